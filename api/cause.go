@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -126,6 +127,9 @@ func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a 
 	// A partial log would show the wrong lines as the last ones. A lost attempt has no others.
 	if err != nil && (a.Cause != fsm.CauseNodeLost || log.Lines() == 0) {
 		c.LogError = err.Error()
+		if errors.Is(err, context.DeadlineExceeded) {
+			c.LogError = "reading the log took longer than " + causeTimeout.String() + ": try again, or use another node"
+		}
 		return
 	}
 	if c.Failed && log.Lines() > 0 {

@@ -118,7 +118,9 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 		}
 		readErr = fmt.Errorf("%w%s", readErr, c.retention)
 	}
-	entry.err, entry.errAt = readErr, time.Now()
+	if ctx.Err() == nil { // the callers that wait for the lock may have more time
+		entry.err, entry.errAt = readErr, time.Now()
+	}
 	// The length of the log is unknown if the attempt's node was lost, so the log may grow until it is sealed.
 	entry.complete = readErr == nil && a.Status.Terminal() && (a.Log != nil || a.LogBytes > 0 && entry.index.Offset() >= a.LogBytes)
 	return entry.index.Snapshot(), readErr

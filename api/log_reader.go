@@ -110,6 +110,9 @@ func (lr *logReader) writtenLines(
 			}
 			finalErr = preferredError(finalErr, err)
 			if ctx.Err() != nil {
+				if errors.Is(finalErr, errNoLog) { // a source that has not responded may have the log
+					finalErr = ctx.Err()
+				}
 				break
 			}
 		}

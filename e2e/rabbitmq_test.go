@@ -70,7 +70,9 @@ func TestRabbitMQ(t *testing.T) {
 		"--amqp-file", filepath.Join(dir, "amqp"), "--webhook-secret-file", filepath.Join(dir, "secret"),
 		"--github-host", host,
 	}
-	b.Cluster = cluster(t, testcluster.Options{Protocol: "http", Args: b.flags, Env: []string{"no_proxy=127.0.0.1"}})
+	// Each build must come from a message. After an election, catch-up would build the head before its webhook is sent.
+	args := append(slices.Clone(b.flags), "--catch-up=false")
+	b.Cluster = cluster(t, testcluster.Options{Protocol: "http", Args: args, Env: []string{"no_proxy=127.0.0.1"}})
 
 	for _, part := range []struct {
 		name string

@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/outline"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 
 // jobCause is the cause of a job's failure.
 type jobCause struct {
-	name string
+	name, status string
 	api.JobCause
 }
 
@@ -43,7 +44,7 @@ func (r *remote) causes(ctx context.Context, b api.Build) []jobCause {
 	for i, j := range failed[:len(causes)] {
 		requests.Go(func() {
 			if c, err := r.client.Cause(ctx, j.ID, len(j.Attempts)); err == nil { // older nodes lack the route
-				causes[i] = jobCause{j.Name, c}
+				causes[i] = jobCause{j.Name, statustext.Of(j.Status, j.Cause, j.Reason), c}
 			}
 		})
 	}
@@ -70,7 +71,7 @@ func (r *remote) printCauses(ctx context.Context, b api.Build) {
 func showCauses(w io.Writer, causes []jobCause) {
 	for _, c := range causes {
 		fmt.Fprintln(w)
-		terminal.Row(w, terminal.Warning(fmt.Sprintf("%s (job %s) failed", c.name, c.Job)+markSuffix(c.Mark)))
+		terminal.Row(w, terminal.Warning(fmt.Sprintf("%s (job %s) %s", c.name, c.Job, c.status)+markSuffix(c.Mark)))
 		showFailedTests(w, &c.JobCause)
 		showAnnotations(w, &c.JobCause)
 		if c.LogError != "" {

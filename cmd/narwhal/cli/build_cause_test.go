@@ -45,3 +45,26 @@ compile (job 1.3) failed
 		t.Errorf("error %v, output:\n%s\nwant:\n%s", err, got, want)
 	}
 }
+
+// If a job did not fail by itself, its last lines must not look like the cause.
+func TestCauseHeadingHasTheStatus(t *testing.T) {
+	for want, outcome := range map[string]fsm.Outcome{
+		"timed out":             {Status: fsm.Failed, Cause: fsm.CauseTimeout},
+		"failed: out of memory": {Status: fsm.Failed, Cause: fsm.CauseOOM},
+	} {
+		w := apitest.New(t, nil, "a")
+		j := apitest.Job(w.Build("unit"), 1)
+		w.Assign(j, "a")
+		w.Start(j)
+		w.Nodes["a"].Logs.Write(t, j, 1, "compiling")
+		w.Finish(j, outcome)
+		got, err := runRemote(t, w.Nodes["a"], func(ctx context.Context, r *remote) error {
+			b, err := r.client.Build(ctx, j.Build)
+			r.printCauses(ctx, b)
+			return err
+		})
+		if err != nil || !strings.Contains(got, "unit (job 1.1) "+want+"\n") {
+			t.Errorf("error %v, output:\n%s\nwant the status %q", err, got, want)
+		}
+	}
+}

@@ -150,12 +150,15 @@ func (o failedOutput) lines(from, to int) (lines []outline.Line) {
 	return lines
 }
 
-// render converts lines, without the blank ones at both ends.
+// render converts lines, without the ends of groups and the blank lines at both ends.
 func (o failedOutput) render(lines []outline.Line) (out []ExcerptLine) {
 	var colours ansi.Colours
 	for _, l := range lines {
 		line := ExcerptLine{N: l.N}
 		if o.log.Outline().IsCommand(l.N) {
+			if c, _ := workflowcmd.Parse(l.Text); c.Name == outline.EndGroup {
+				continue
+			}
 			line.Text, line.HTML = outline.Render(l.Text)
 		} else {
 			line.Text, line.HTML = ansi.Text(l.Text), colours.Line(l.Text)

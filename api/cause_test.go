@@ -58,6 +58,13 @@ func lineNumbers(lines []api.ExcerptLine) (numbers []int) {
 	return numbers
 }
 
+func TestExcerptOmitsGroupEnds(t *testing.T) {
+	c := causeAfter(t, newWorld(t, nil, "a", "b"), failedStep(fsm.CauseFailure), "0\t::group::Fetch", "0\t::endgroup::", "0\tstopped")
+	if got := lineNumbers(c.Excerpt.Output); !slices.Equal(got, []int{1, 3}) {
+		t.Errorf("the excerpt has the lines %v, want 1 and 3", got)
+	}
+}
+
 func TestCauseExcerpt(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	records := slices.Concat([]string{

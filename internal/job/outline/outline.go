@@ -23,9 +23,10 @@ const (
 	maxDuplicates = 1000
 )
 
+// The commands that start and end a group.
 const (
 	startGroup = "group"
-	endGroup   = "endgroup"
+	EndGroup   = "endgroup"
 )
 
 // Line is a line of a log, as it was printed.
@@ -133,7 +134,7 @@ func (b *Builder) apply(l Line, interrupted bool) {
 			return
 		}
 		b.Groups, b.inGroup, b.groupStep = append(b.Groups, Group{From: l.N, To: l.N}), true, l.Step
-	case c.Name == endGroup && b.inGroup:
+	case c.Name == EndGroup && b.inGroup:
 		b.endGroup(l.N)
 	default:
 		return

@@ -19,7 +19,7 @@ func Render(line string) (text, markup string) {
 	case Error, Warning, Notice:
 		text, class = newAnnotation(c).String(), "annotation "+c.Name
 	default:
-		text, class = "::endgroup::", endGroup
+		text, class = "::endgroup::", EndGroup
 	}
 	return text, `<span class="` + class + `">` + html.EscapeString(text) + "</span>"
 }

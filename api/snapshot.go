@@ -79,8 +79,9 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// sealTimeout limits the wait for the logs of finished jobs. A client waits 20 s for the response headers.
-const sealTimeout = 5 * time.Second
+// sealTimeout limits the wait for the logs of finished jobs. After a host crash, a node waits 10 s for gossip before it
+// seals the interrupted logs. A client waits 20 s for the response headers.
+const sealTimeout = 13 * time.Second
 
 // awaitSealedLogs returns a state that has the logs of the attempts that have ended in from. A log is sealed shortly
 // after its attempt's result, and a backup has only sealed logs. After sealTimeout, it returns the current state.

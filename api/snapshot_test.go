@@ -71,39 +71,44 @@ func TestInterruptedSnapshotIsAnError(t *testing.T) {
 	}
 }
 
-// sealingState calls seal after each Watch.
-type sealingState struct {
+// delayedState reports the state before until released is closed.
+type delayedState struct {
 	*apitest.Node
-	seal func()
+	before   *fsm.State
+	released chan struct{}
 }
 
-func (s sealingState) Watch() (*fsm.State, <-chan struct{}) {
-	defer s.seal()
-	return s.Node.Watch()
-}
-
-// unchangingState never reports a change.
-type unchangingState struct{ *apitest.Node }
-
-func (s unchangingState) Watch() (*fsm.State, <-chan struct{}) { return s.State(), nil }
-
-func TestSnapshotWaitsForLogsOfFinishedJobs(t *testing.T) {
-	for name, sealed := range map[string]bool{"the log is sealed": true, "the log is never sealed": false} {
-		t.Run(name, func(t *testing.T) { testSnapshotWaitsForLog(t, sealed) })
+func (s *delayedState) Watch() (*fsm.State, <-chan struct{}) {
+	select {
+	case <-s.released:
+		return s.State(), nil
+	default:
+		return s.before, s.released
 	}
 }
 
-func testSnapshotWaitsForLog(t *testing.T, sealed bool) {
+func TestSnapshotWaitsForLogsOfFinishedJobs(t *testing.T) {
+	for name, test := range map[string]struct{ sealAfter, wantWait time.Duration }{
+		"the log is sealed":                         {time.Second, time.Second},
+		"its node has just restarted after a crash": {11 * time.Second, 11 * time.Second},
+		"the log is sealed too late":                {time.Minute, 13 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) { testSnapshotWaitsForLog(t, test.sealAfter, test.wantWait) })
+	}
+}
+
+func testSnapshotWaitsForLog(t *testing.T, sealAfter, wantWait time.Duration) {
 	w, n := newSettingsWorld(t, nil, "a")
 	id := apitest.Job(w.Build("test"), 1)
 	w.Assign(id, "a")
 	seal := fsm.SealLog{Ref: w.Ref(id), Bytes: 5, Log: fsm.Blob{Digest: "log", Holders: []fsm.NodeID{"a"}}}
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 5})
-	deps, wantOmitted, wantWait := n.Deps(), 1, 5*time.Second
-	deps.State = unchangingState{n}
+	deps, delayed := n.Deps(), &delayedState{Node: n, before: n.State()}
+	deps.State = delayed
+	w.Must(fsm.Command{SealLog: &seal})
+	sealed, wantOmitted := sealAfter == wantWait, 1
 	if sealed {
-		deps.State = sealingState{n, func() { w.Must(fsm.Command{SealLog: &seal}) }}
-		wantOmitted, wantWait = 0, 0
+		wantOmitted = 0
 	}
 	deps.BackupFiles = func(context.Context, io.Writer, *fsm.State) error { return nil }
 	s, err := api.New(api.Config{URL: "http://a", Check: func(fsm.Commit) error { return nil }}, deps, discard())
@@ -113,6 +118,8 @@ func testSnapshotWaitsForLog(t *testing.T, sealed bool) {
 	req, resp := httptest.NewRequest(http.MethodGet, "/api/v1/snapshot?files", nil), httptest.NewRecorder()
 	req.Header.Set("Authorization", "Bearer "+n.Auth.Token())
 	synctest.Test(t, func(t *testing.T) {
+		delayed.released = make(chan struct{})
+		defer time.AfterFunc(sealAfter, func() { close(delayed.released) }).Stop()
 		start := time.Now()
 		s.Handler().ServeHTTP(resp, req)
 		if waited := time.Since(start); waited != wantWait {

@@ -68,7 +68,7 @@ var mayImport = map[string]string{
 	"replica":                "fsm",
 	"internal/settings":      "fsm internal/lib/textfile pipeline",
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
-	"link":                   "fsm internal/lib/backoff pipeline",
+	"link":                   "fsm internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
 	"secret":                 "",
 	"internal/backup": `cluster fsm internal/backup/destination internal/history internal/lib/atomicfile
@@ -96,9 +96,15 @@ var mayImport = map[string]string{
 	"internal/forge/webhooksig": "",
 
 	// Pipelines
-	"pipeline":        "internal/lib/textfile",
+	"pipeline":        "internal/lib/textfile internal/workflow/jobspec",
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
+
+	// Workflows
+	"internal/workflow/expr":    "",
+	"internal/workflow/jobspec": "",
+
+	"internal/workflow": "internal/workflow/expr",
 
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -194,6 +195,9 @@ type Work struct {
 	PackageScope string `json:"package_scope,omitempty"`
 	// MustRun forbids the job to reuse a result, because it is a retry. It still stores its own.
 	MustRun bool `json:"must_run,omitempty"`
+
+	// Workflow is set for a job of a workflow, and for a plan job that reads workflows.
+	Workflow *jobspec.Assignment `json:"workflow,omitempty"`
 
 	// The settings of the repository. If one is zero, the node's flag or the default applies.
 	Variables     map[string]string `json:"variables,omitempty"`      // the pipeline's env overrides them

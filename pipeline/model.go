@@ -1,6 +1,10 @@
 package pipeline
 
-import "time"
+import (
+	"time"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
 
 // Pipeline is the plan for one commit: at least one job, in file order, with matrices and ${…} references expanded.
 type Pipeline struct {
@@ -90,6 +94,9 @@ type Job struct {
 	// AutoCPU and AutoMemory let the cluster choose that value from earlier runs. Resources has it for the first run.
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
+
+	// Workflow is set for a job of a GitHub Actions workflow. Steps then has only the names of its steps.
+	Workflow *jobspec.Spec `json:"workflow,omitempty" since:"11"`
 
 	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`

@@ -1,0 +1,20 @@
+package jobspec
+
+// Assignment is the workflow part of an attempt's work. A plan job has it if the repository's workflows are turned on.
+type Assignment struct {
+	// State and Needs are set for a job of a workflow and for its follow-up plan job. Needs has all jobs that it depends
+	// on directly, in the order in which they ended.
+	State States   `json:"state,omitempty"`
+	Needs []Result `json:"needs,omitempty"`
+
+	Run     Run            `json:"run,omitzero"`
+	Runners Runners        `json:"runners,omitzero"`
+	Actions ActionSettings `json:"actions,omitzero"`
+}
+
+// Result is the end of a job that another one needs.
+type Result struct {
+	Key     string            `json:"key"`    // Spec.Key
+	Result  string            `json:"result"` // success, failure, cancelled or skipped
+	Outputs map[string]string `json:"outputs,omitempty"`
+}

@@ -1,0 +1,63 @@
+// Package jobspec defines what a job of a workflow has in addition to other jobs: Spec in the plan, and Assignment in
+// the leader's message to a node.
+//
+// Invariant: the state machine and the scheduler evaluate no expressions. Whatever they decide by is a typed field
+// here, and the rest is JSON text that only the planner and the supervisor read.
+//
+// Start reading at Spec.
+package jobspec
+
+// Spec is the workflow part of a planned job. It is replicated state.
+type Spec struct {
+	File     string `json:"file,omitempty"`     // the workflow that the event started
+	Workflow string `json:"workflow,omitempty"` // its name, or else File
+	// Key is the job's ID, after the IDs of the jobs that call its workflow and a slash each. It is unique in File,
+	// except that the jobs of a matrix share it.
+	Key string `json:"key,omitempty"`
+	// Title is GitHub's name for the job, such as "test (1.26)" or "release / build".
+	Title string `json:"title,omitempty"`
+	// RunsIf has the states in which the job runs once its dependencies have ended. A placeholder has all states in
+	// which its condition can hold.
+	RunsIf States `json:"runs_if,omitempty"`
+	// MaxParallel limits the running jobs of a matrix. 0 means no limit.
+	MaxParallel int `json:"max_parallel,omitempty"`
+	// Groups holds the concurrency groups of the workflow, of the calling jobs and of the job, outermost first.
+	Groups []Group `json:"groups,omitempty"`
+	// Secrets names the secrets that the job's expressions read, in upper case. A missing one is empty. With AllSecrets,
+	// the job gets all that it may read.
+	Secrets    []string `json:"secrets,omitempty"`
+	AllSecrets bool     `json:"all_secrets,omitempty"`
+	// Failure, if set, is the reason why the job cannot run, such as an invalid file. If the job is reached, it ends as
+	// errored without being placed, and does not trigger fail-fast.
+	Failure string `json:"failure,omitempty"`
+
+	Program  string `json:"program,omitempty"`  // a workflow.Program
+	Contexts string `json:"contexts,omitempty"` // an object with the contexts matrix, strategy and inputs
+
+	Actions []Action `json:"actions,omitempty"`
+	Ports   []Port   `json:"ports,omitempty"`
+}
+
+// Group is a concurrency group with GitHub's rules. Its name is unique in the repository.
+type Group struct {
+	Name             string `json:"name"`
+	CancelInProgress bool   `json:"cancel_in_progress,omitempty"`
+	// Holder identifies the jobs of one build that hold the group together: File for a workflow's group, and a job's
+	// name for that job or for the jobs that it calls.
+	Holder string `json:"holder,omitempty"`
+}
+
+// Action is an action of another repository, pinned to a commit.
+type Action struct {
+	Uses string `json:"uses"` // as a step names it
+	SHA  string `json:"sha"`
+	Blob string `json:"blob,omitempty"` // the SHA-256 of the archive with the repository's files
+}
+
+// Port is a port of a service that the job reaches on localhost.
+type Port struct {
+	Service string `json:"service"`
+	Port    int    `json:"port"`
+	Local   int    `json:"local,omitempty"` // 0 means any free port
+	UDP     bool   `json:"udp,omitempty"`
+}

@@ -104,6 +104,8 @@ var mayImport = map[string]string{
 	"internal/workflow/expr":    "",
 	"internal/workflow/jobspec": "",
 
+	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
+
 	"internal/workflow": "internal/workflow/expr",
 
 	// Import

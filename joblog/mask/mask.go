@@ -7,7 +7,10 @@
 // Start reading at Stream.
 package mask
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Stars replaces a secret.
 const Stars = "***"
@@ -16,8 +19,8 @@ const Stars = "***"
 // and the value could be guessed from the rest.
 const MinLength = 4
 
-// Set is an immutable Aho-Corasick automaton that matches all forms of the secrets. A nil Set masks nothing.
-type Set struct {
+// automaton is an immutable Aho-Corasick automaton that matches all forms of the secrets.
+type automaton struct {
 	nodes []node
 	roots [256]int32
 	// pairs is a bitmap of the first two bytes of every form. It lets the scan skip almost all of a log.
@@ -43,9 +46,9 @@ type node struct {
 	label       byte
 }
 
-// New returns a Set for all forms of the values, or nil if there is nothing to mask.
-func New(values []string) *Set {
-	s := &Set{nodes: make([]node, 1, 256)}
+// newAutomaton returns nil if there is nothing to mask.
+func newAutomaton(values []string) *automaton {
+	s := &automaton{nodes: make([]node, 1, 256)}
 	for _, value := range values {
 		for _, form := range forms(value) {
 			s.add(form)
@@ -58,7 +61,7 @@ func New(values []string) *Set {
 	return s
 }
 
-func (s *Set) add(form string) {
+func (s *automaton) add(form string) {
 	pair := uint(form[0])<<8 | uint(form[1])
 	s.pairs[pair/64] |= 1 << (pair % 64)
 	four := hash(form[0], form[1], form[2], form[3])
@@ -81,7 +84,7 @@ func (s *Set) add(form string) {
 	s.nodes[at].match = s.nodes[at].depth
 }
 
-func (s *Set) child(at int32, label byte) int32 {
+func (s *automaton) child(at int32, label byte) int32 {
 	if at == 0 {
 		return s.roots[label]
 	}
@@ -93,7 +96,7 @@ func (s *Set) child(at int32, label byte) int32 {
 }
 
 // link computes the failure links and propagates matches along them, in breadth-first order.
-func (s *Set) link() {
+func (s *automaton) link() {
 	queue := make([]int32, 0, len(s.nodes))
 	for _, root := range s.roots {
 		if root != 0 {
@@ -111,7 +114,7 @@ func (s *Set) link() {
 	}
 }
 
-func (s *Set) step(at int32, label byte) int32 {
+func (s *automaton) step(at int32, label byte) int32 {
 	for {
 		if to := s.child(at, label); to != 0 || at == 0 {
 			return to
@@ -125,16 +128,17 @@ func (s *Set) String(text string) string {
 	if s == nil {
 		return text
 	}
-	in := Stream{set: s}
+	in := Stream{source: s}
 	return string(in.Close(in.Append(nil, []byte(text))))
 }
 
 // Stream masks input that arrives in chunks. It is not safe for concurrent use.
 type Stream struct {
-	set   *Set
-	state int32
-	held  []byte // input that has not been emitted yet
-	from  int64  // input offset of held
+	source *Set
+	set    *automaton // of source, as of the last chunk
+	state  int32
+	held   []byte // input that has not been emitted yet
+	from   int64  // input offset of held
 	// spans are the secret ranges of held, sorted and disjoint.
 	spans []span
 }
@@ -145,10 +149,11 @@ type span struct {
 }
 
 // Stream returns a new Stream. If s is nil, the stream passes its input through unchanged.
-func (s *Set) Stream() *Stream { return &Stream{set: s} }
+func (s *Set) Stream() *Stream { return &Stream{source: s} }
 
 // Append consumes the next chunk of input, and appends to out the output that later input cannot change.
 func (s *Stream) Append(out, chunk []byte) []byte {
+	s.refresh()
 	if s.set == nil {
 		return append(out, chunk...)
 	}
@@ -174,15 +179,32 @@ func (s *Stream) Append(out, chunk []byte) []byte {
 	return s.emit(out, len(s.held)-int(s.set.nodes[s.state].depth))
 }
 
+// refresh switches to the current values of the Set, and scans the held input again.
+func (s *Stream) refresh() {
+	current := s.source.automaton()
+	if current == s.set {
+		return
+	}
+	s.set, s.state = current, 0
+	s.spans = slices.DeleteFunc(s.spans, func(sp span) bool { return !sp.emitted }) // the scan finds the others again
+	for i, b := range s.held {
+		s.state = s.set.step(s.state, b)
+		if n := s.set.nodes[s.state].match; n > 0 {
+			s.addSpan(s.from+int64(i+1), int64(n))
+		}
+	}
+}
+
 // Close ends the input and appends the held-back output to out.
 func (s *Stream) Close(out []byte) []byte {
+	s.refresh()
 	out = s.emit(out, len(s.held))
 	s.state = 0
 	return out
 }
 
 // safePrefixLen returns the length of a prefix of chunk in which no form can start.
-func (s *Set) safePrefixLen(chunk []byte) int {
+func (s *automaton) safePrefixLen(chunk []byte) int {
 	for i := 1; i < len(chunk); i++ {
 		pair := uint(chunk[i-1])<<8 | uint(chunk[i])
 		if s.pairs[pair/64]&(1<<(pair%64)) == 0 {
@@ -209,7 +231,7 @@ func (s *Stream) addSpan(end, n int64) {
 		if last.end <= merged.start {
 			break
 		}
-		merged.start, merged.emitted = min(merged.start, last.start), last.emitted
+		merged = span{min(merged.start, last.start), max(merged.end, last.end), last.emitted}
 		s.spans = s.spans[:len(s.spans)-1]
 	}
 	s.spans = append(s.spans, merged)

@@ -2,8 +2,8 @@
 //
 //	::name key=value,key=value::data
 //
-// It knows the syntax and stop-commands. The caller decides which names exist and what they do. The older syntax
-// ##[name] is not supported.
+// It knows the syntax and stop-commands. The caller decides which names exist and what they do. Only ParseLegacy
+// reads the older syntax, ##[name key=value;key=value]data.
 //
 // Invariant: parsing takes linear time, and Parse reverses each escape that Escapings makes.
 //
@@ -39,13 +39,34 @@ func Parse(line string) (c Command, ok bool) {
 }
 
 // MayStart reports whether more text can make a command of the start of a line.
-func MayStart(start string) bool {
+func MayStart(start string) bool { return mayStartWith(start, delimiter) }
+
+func mayStartWith(start, prefix string) bool {
 	start = strings.TrimLeftFunc(start, unicode.IsSpace)
-	return strings.HasPrefix(start, delimiter) || strings.HasPrefix(delimiter, start)
+	return strings.HasPrefix(start, prefix) || strings.HasPrefix(prefix, start)
+}
+
+// New returns a command without properties.
+func New(name, data string) Command { return Command{Name: name, data: dataEscaper.Replace(data)} }
+
+// With returns c with a further property, unless value is empty.
+func (c Command) With(key, value string) Command {
+	if value != "" {
+		c.properties = strings.TrimPrefix(c.properties+","+propertyEscaper.Replace(key)+"="+propertyEscaper.Replace(value), ",")
+	}
+	return c
+}
+
+// String returns the line that Parse reads as c.
+func (c Command) String() string {
+	return delimiter + strings.TrimSuffix(c.Name+" "+c.properties, " ") + delimiter + c.data
 }
 
 // Data returns the unescaped text after the second "::".
 func (c Command) Data() string { return dataUnescaper.Replace(c.data) }
+
+// RawData returns that text as it was printed.
+func (c Command) RawData() string { return c.data }
 
 // Property returns the unescaped value of a property, or "". It ignores the case of key and the spaces around it. If
 // a key is repeated, its last value counts.
@@ -61,6 +82,8 @@ func (c Command) Property(key string) string {
 
 var (
 	lineBreakEscaper  = strings.NewReplacer("\r", "%0D", "\n", "%0A")
+	dataEscaper       = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A")
+	propertyEscaper   = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A", ":", "%3A", ",", "%2C")
 	dataUnescaper     = strings.NewReplacer("%25", "%", "%0D", "\r", "%0A", "\n")
 	propertyUnescaper = strings.NewReplacer("%25", "%", "%0D", "\r", "%0A", "\n", "%3A", ":", "%2C", ",")
 )

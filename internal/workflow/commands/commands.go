@@ -1,0 +1,181 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/codepr/narwhal/internal/job/workflowcmd"
+	"github.com/codepr/narwhal/joblog/mask"
+)
+
+// maxMasked limits the bytes that a job adds to its mask. Each needs about 500 bytes of memory.
+const maxMasked = 128 << 10
+
+// Job holds the state of the commands that outlasts a step.
+type Job struct {
+	Workspace string
+	Mask      *mask.Set // not nil
+	Debug     bool      // show the messages of ::debug::
+
+	matchers atomic.Pointer[[]*matcher] // newest first; replaced, never changed
+
+	mu     sync.Mutex
+	masked map[string]bool
+	size   int // of masked
+}
+
+// Effects holds what the commands of a process have set, in order.
+type Effects struct {
+	Outputs, State, Env []Variable
+	Path                []string
+	// Err is the first command that failed. It fails the step.
+	Err error
+}
+
+// Variable is a name with its value.
+type Variable struct{ Name, Value string }
+
+// Effects returns the effects so far. The caller flushes the stream first.
+func (s *Stream) Effects() Effects {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.effects
+}
+
+// handlers has the commands that do not go to the log.
+var handlers = map[string]func(*Stream, workflowcmd.Command) error{
+	"add-mask":    (*Stream).addMask,
+	"add-matcher": func(s *Stream, c workflowcmd.Command) error { return s.job.addMatchers(c.Data()) },
+	"remove-matcher": func(s *Stream, c workflowcmd.Command) error {
+		return s.job.removeMatchers(c.Property("owner"), c.Data())
+	},
+	"set-output": func(s *Stream, c workflowcmd.Command) error { return s.set(&s.effects.Outputs, c) },
+	"save-state": func(s *Stream, c workflowcmd.Command) error { return s.set(&s.effects.State, c) },
+	"set-env":    (*Stream).setEnv,
+	"add-path":   (*Stream).addPath,
+	"debug":      (*Stream).debug,
+	"echo":       func(*Stream, workflowcmd.Command) error { return nil }, // commands may hold secrets, so none is echoed
+}
+
+func parse(line string) (workflowcmd.Command, bool) {
+	if c, ok := workflowcmd.Parse(line); ok {
+		return c, true
+	}
+	return workflowcmd.ParseLegacy(line)
+}
+
+// run handles a line. It returns false if the line is ordinary output.
+func (s *Stream) run(line string) bool {
+	c, ok := parse(line)
+	if !ok || !s.filter.Accept(c) {
+		return false
+	}
+	switch c.Name {
+	case "error", "warning", "notice", "group", "endgroup":
+		s.println(s.job.withRelativeFile(c).String())
+		return true
+	}
+	handler := handlers[c.Name]
+	if handler == nil {
+		return false
+	}
+	if err := handler(s, c); err != nil {
+		s.fail(fmt.Errorf("::%s:: failed: %w", c.Name, err))
+	}
+	return true
+}
+
+func (s *Stream) fail(err error) {
+	s.println(workflowcmd.New("error", err.Error()).String())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.effects.Err = cmp.Or(s.effects.Err, err)
+}
+
+func (s *Stream) set(list *[]Variable, c workflowcmd.Command) error {
+	const maxValues = 10_000
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case c.Property("name") == "":
+		return fmt.Errorf("it has no name; write ::%s name=NAME::VALUE", c.Name)
+	case len(*list) == maxValues:
+		return fmt.Errorf("the step has set more than %d values", maxValues)
+	}
+	*list = append(*list, Variable{c.Property("name"), c.Data()})
+	return nil
+}
+
+const allowUnsecure = "or set ACTIONS_ALLOW_UNSECURE_COMMANDS=true"
+
+func (s *Stream) setEnv(c workflowcmd.Command) error {
+	if !s.unsecure {
+		return errors.New("the command is disabled; write to $GITHUB_ENV, " + allowUnsecure)
+	}
+	return s.set(&s.effects.Env, c)
+}
+
+func (s *Stream) addPath(c workflowcmd.Command) error {
+	if !s.unsecure {
+		return errors.New("the command is disabled; write to $GITHUB_PATH, " + allowUnsecure)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.effects.Path = append(s.effects.Path, c.Data())
+	return nil
+}
+
+func (s *Stream) debug(c workflowcmd.Command) error {
+	if s.job.Debug {
+		s.println("debug: " + strings.ReplaceAll(c.Data(), "\n", "\ndebug: "))
+	}
+	return nil
+}
+
+func (s *Stream) addMask(c workflowcmd.Command) error {
+	value := strings.TrimSpace(c.Data())
+	if len(value) < mask.MinLength {
+		message := fmt.Sprintf("::add-mask:: does not mask a value of fewer than %d bytes", mask.MinLength)
+		s.println(workflowcmd.New("warning", message).String())
+		return nil
+	}
+	// A script that does not escape its value prints %25 and the like as they are.
+	return errors.Join(s.job.addMask(value), s.job.addMask(strings.TrimSpace(c.RawData())))
+}
+
+func (j *Job) addMask(value string) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	switch {
+	case j.masked[value]:
+		return nil
+	case j.size+len(value) > maxMasked:
+		return fmt.Errorf("the job masks more than %d KiB; keep large secrets in files", maxMasked>>10)
+	case j.masked == nil:
+		j.masked = make(map[string]bool)
+	}
+	j.masked[value], j.size = true, j.size+len(value)
+	j.Mask.Add(value)
+	return nil
+}
+
+// hideTracedMask removes the value from a line in which `set -x` shows an add-mask command.
+func hideTracedMask(line string) string {
+	const command = "::add-mask::"
+	if before, _, found := strings.Cut(line, command); found && strings.HasPrefix(line, "+") {
+		return before + command + mask.Stars
+	}
+	return line
+}
+
+// withRelativeFile makes the file of an annotation relative to the workspace.
+func (j *Job) withRelativeFile(c workflowcmd.Command) workflowcmd.Command {
+	if file, ok := strings.CutPrefix(c.Property("file"), j.Workspace+"/"); ok {
+		return c.With("file", file) // the last value of a property counts
+	}
+	return c
+}

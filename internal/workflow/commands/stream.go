@@ -1,0 +1,176 @@
+// Package commands runs the workflow commands that the steps of a workflow print, and applies problem matchers to their
+// other output. Annotations and groups pass through to the log, where package outline finds them.
+//
+// Invariant: no part of a line with add-mask, set-output, save-state or set-env reaches the log, however the output is
+// split, and a mask applies to all later output. Other output is not delayed.
+//
+// Start reading at Stream.Write.
+package commands
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+
+	"github.com/codepr/narwhal/internal/job/workflowcmd"
+)
+
+const (
+	// maxCommand limits a line with a command. GitHub allows outputs of 1 MB.
+	maxCommand = 1 << 20
+	// maxIndent limits the white space that may precede a command.
+	maxIndent = 256
+)
+
+// Log receives a step's output. *joblog.Stream implements it.
+type Log interface {
+	Write(p []byte)
+	Pending() bool
+	Flush()
+	FlushPartial()
+	Command(text string)
+	Close()
+}
+
+// Stream is a Log that filters the output of one process, and of its background processes.
+type Stream struct {
+	Log
+	job *Job
+
+	mode    lineMode
+	line    []byte // the unfinished line, or its start
+	filter  workflowcmd.Filter
+	matches matchState
+
+	mu       sync.Mutex // background processes keep writing after the step has ended
+	effects  Effects
+	unsecure bool
+}
+
+// lineMode says what happens to the rest of the current line.
+type lineMode uint8
+
+const (
+	undecided lineMode = iota // it is held, and may become a command
+	passing                   // it goes to the log
+	holding                   // it is held until it ends
+	dropping                  // it is too long for a command
+)
+
+// Stream returns the filter for a process. unsecure allows set-env and add-path.
+func (j *Job) Stream(log Log, unsecure bool) *Stream {
+	return &Stream{Log: log, job: j, unsecure: unsecure}
+}
+
+// Write consumes the next chunk of output.
+func (s *Stream) Write(p []byte) {
+	for len(p) > 0 {
+		n := s.plainLines(p)
+		if n > 0 {
+			s.Log.Write(p[:n])
+			p = p[n:]
+			continue
+		}
+		part, rest, ended := bytes.Cut(p, []byte{'\n'})
+		s.consume(part)
+		if ended {
+			s.endLine("\n")
+		}
+		p = rest
+	}
+}
+
+// plainLines returns the length of the complete lines at the start of p that need no processing.
+func (s *Stream) plainLines(p []byte) (n int) {
+	if s.mode != undecided || len(s.line) > 0 || s.job.hasMatchers() {
+		return 0
+	}
+	for {
+		end := bytes.IndexByte(p[n:], '\n')
+		if end < 0 || classify(p[n:n+end]) == holding {
+			return n
+		}
+		n += end + 1
+	}
+}
+
+// classify returns the mode of a line with the given start.
+func classify(start []byte) lineMode {
+	text := bytes.TrimLeft(start[:min(len(start), maxIndent)], " \t\r")
+	if len(text) > 0 && text[0] != ':' && text[0] != '#' && text[0] != '+' || len(text) == 0 && len(start) >= maxIndent {
+		return passing
+	}
+	head := string(text[:min(len(text), len("##["))])
+	switch {
+	case bytes.HasPrefix(text, []byte("::")), head == "##[", bytes.HasPrefix(start, []byte("+")) && isTrace(start):
+		return holding
+	case workflowcmd.MayStart(head), workflowcmd.MayStartLegacy(head), len(bytes.TrimLeft(start, "+")) == 0 && len(start) < 8:
+		return undecided
+	}
+	return passing
+}
+
+// isTrace reports whether a line starts like one of `set -x`, which shows the arguments of a command before it runs.
+func isTrace(line []byte) bool { return bytes.HasPrefix(bytes.TrimLeft(line, "+"), []byte(" ")) }
+
+// consume adds text without a line feed to the current line.
+func (s *Stream) consume(text []byte) {
+	switch s.mode {
+	case dropping:
+		return
+	case passing:
+		s.Log.Write(text)
+		s.line = append(s.line, text[:min(len(text), max(maxMatchedLine+1-len(s.line), 0))]...)
+		return
+	}
+	s.line = append(s.line, text...)
+	if s.mode == undecided {
+		s.mode = classify(s.line)
+	}
+	if s.mode == holding && len(s.line) > maxCommand {
+		s.mode = passing
+		if c, ok := parse(string(s.line)); ok && handlers[c.Name] != nil {
+			s.mode = dropping
+			s.fail(fmt.Errorf("::%s:: is longer than %d KiB; pass the data in a file", c.Name, maxCommand>>10))
+		}
+	}
+	if s.mode == passing {
+		s.Log.Write(s.line)
+	}
+}
+
+// endLine processes the current line. ending is its line feed, if it has one.
+func (s *Stream) endLine(ending string) {
+	line, mode := s.line, s.mode
+	s.line, s.mode = s.line[:0], undecided
+	switch {
+	case mode == dropping, mode != passing && s.run(string(line)):
+		return
+	case mode == passing:
+		s.Log.Write([]byte(ending))
+	default:
+		s.Log.Write([]byte(hideTracedMask(string(line)) + ending))
+	}
+	if annotation, ok := s.matches.next(s.job, line); ok {
+		if ending == "" {
+			s.Log.Flush()
+		}
+		s.println(annotation.String())
+	}
+}
+
+func (s *Stream) println(line string) { s.Log.Write([]byte(line + "\n")) }
+
+// Flush ends the unfinished line. A command without a line feed takes effect.
+func (s *Stream) Flush() {
+	if len(s.line) > 0 {
+		s.endLine("")
+	}
+	s.Log.Flush()
+}
+
+// Close ends the stream.
+func (s *Stream) Close() {
+	s.Flush()
+	s.Log.Close()
+}

@@ -104,6 +104,9 @@ var mayImport = map[string]string{
 	"internal/workflow/expr":    "",
 	"internal/workflow/jobspec": "",
 
+	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
+		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask`,
+
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
 	"internal/workflow": "internal/workflow/expr",
@@ -136,7 +139,8 @@ var mayImport = map[string]string{
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/remoteexec joblog
 		joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/imagebuild internal/job/script internal/job/testlist internal/lib/backoff
-		internal/job/coverage internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline`,
+		internal/job/coverage internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline
+		internal/workflow/steps`,
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -30,6 +31,8 @@ type Task struct {
 	Dir   string   `json:"dir"` // the workspace; it must exist
 	Env   []string `json:"env"` // KEY=VALUE, for every step; later entries win
 	Steps []Step   `json:"steps"`
+	// Workflow is set for a job of a workflow. Its program runs instead of Steps, which have only names.
+	Workflow *steps.Job `json:"workflow,omitempty"`
 	// Timeout limits the total time of all steps. 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Grace is the time between SIGTERM and SIGKILL when a step is stopped. 0 means DefaultGrace.

@@ -1,0 +1,64 @@
+// Package steps runs the steps of a workflow's job, with GitHub's rules: scripts, JavaScript actions and composite
+// actions. It evaluates each step when it is reached. The supervisor starts the processes and records the results.
+//
+// Invariant: all state of the steps is in the supervisor's memory, so a restart of the node repeats no step. This
+// package writes no secret to a disk.
+//
+// Start reading at Job.
+package steps
+
+import (
+	"context"
+
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+// Job is the supervisor's description of a workflow's job. It is passed as JSON, and holds no secrets. Its paths are
+// absolute, as the steps see them.
+type Job struct {
+	Program workflow.Program `json:"program"`
+	// Contexts is an object with github, vars, matrix, strategy, inputs and needs.
+	Contexts expr.Value `json:"contexts,omitzero"`
+
+	// Temp is RUNNER_TEMP, and ToolCache is RUNNER_TOOL_CACHE. Both must exist, and the job's user must be able to write
+	// to them.
+	Temp      string `json:"temp"`
+	ToolCache string `json:"tool_cache"`
+	// Actions maps the "uses" of each action of another repository to the root of that repository's files.
+	Actions map[string]string `json:"actions,omitempty"`
+	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.
+	Node []string `json:"node,omitempty"`
+	// Checkout is the directory in which the node has staged the build's own commit.
+	Checkout   string         `json:"checkout,omitempty"`
+	Ports      []jobspec.Port `json:"ports,omitempty"`
+	RunnerName string         `json:"runner_name,omitempty"`
+}
+
+// Hooks holds the optional parts of a running job. Each may be the zero value.
+type Hooks struct {
+	// ActionEnv returns further variables for a process of a JavaScript action. They override all others.
+	ActionEnv func(uses string) ([]string, error)
+	// Native may run a step instead of its action. If handled is false, the action runs. An error fails the step.
+	Native func(ctx context.Context, step *NativeStep) (handled bool, err error)
+	// Container and Services are job.container and job.services.
+	Container, Services expr.Value
+}
+
+// NativeStep is a step that uses an action of another repository.
+type NativeStep struct {
+	Uses string
+	// Inputs is the step's evaluated "with", an object of strings. It does not have the action's defaults.
+	Inputs expr.Value
+	// GitHub is the github context, with workspace and token.
+	GitHub expr.Value
+	Env    []string // the environment that a process of the step would get
+	// Printf writes a line to the step's log.
+	Printf func(format string, args ...any)
+
+	// Outputs receives the step's outputs. It is not nil.
+	Outputs map[string]string
+	// Post, if the hook sets it, runs as the step's post step.
+	Post func(ctx context.Context) error
+}

@@ -1,0 +1,19 @@
+package supervise
+
+import (
+	"context"
+
+	"github.com/codepr/narwhal/internal/workflow/steps"
+)
+
+// startWorkflowHooks starts what the steps of a workflow need besides processes. It runs before the first step. The
+// caller calls stop after the last step, also if there is an error.
+func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop func(), err error) {
+	var stops []func()
+	stop = func() {
+		for _, fn := range stops {
+			fn()
+		}
+	}
+	return hooks, stop, ctx.Err()
+}

@@ -109,7 +109,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": "internal/workflow/expr",
+	"internal/workflow": "internal/workflow/expr internal/workflow/jobspec",
 
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github

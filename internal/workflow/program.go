@@ -29,10 +29,11 @@ type SecretMapping struct {
 // Need describes a member of the needs context.
 type Need struct {
 	ID string `json:"id"`
-	// Key is the jobspec.Spec.Key of the jobs that provide the result and the outputs.
+	// Key is the jobspec.Spec.Key of the needed job. The keys of the jobs that it calls start with it and a slash.
 	Key string `json:"key,omitempty"`
-	// Jobs and Outputs are set instead of Key if the needed job calls a reusable workflow. Jobs is that workflow's jobs
-	// context, and Outputs has the templates of its outputs.
+	// Jobs and Outputs are set if the needed job calls a reusable workflow. Jobs is that workflow's jobs context, and
+	// Outputs has the templates of its outputs. Inputs is its inputs context, if they read it.
 	Jobs    []Need     `json:"jobs,omitempty"`
 	Outputs expr.Value `json:"outputs,omitzero"`
+	Inputs  expr.Value `json:"inputs,omitzero"`
 }

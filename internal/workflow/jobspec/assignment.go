@@ -6,6 +6,8 @@ type Assignment struct {
 	// on directly, in the order in which they ended.
 	State States   `json:"state,omitempty"`
 	Needs []Result `json:"needs,omitempty"`
+	// Placeholder is the job that a follow-up plan job replaces.
+	Placeholder *Spec `json:"placeholder,omitempty"`
 
 	Run     Run            `json:"run,omitzero"`
 	Runners Runners        `json:"runners,omitzero"`

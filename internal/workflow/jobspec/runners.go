@@ -1,7 +1,9 @@
 package jobspec
 
-// Runners holds the settings that decide where a job runs.
+// Runners holds the facts that decide where a job runs.
 type Runners struct {
-	// Labels is the setting that maps the labels of runs-on to images and nodes.
+	// Labels holds the rules of the setting runs-on, in the order in which they are tried.
 	Labels []string `json:"labels,omitempty"`
+	// AMD64 is true if the cluster has an amd64 node. Labels such as ubuntu-latest then select that architecture.
+	AMD64 bool `json:"amd64,omitempty"`
 }

@@ -96,7 +96,7 @@ var mayImport = map[string]string{
 	"internal/forge/webhooksig": "",
 
 	// Pipelines
-	"pipeline":        "internal/lib/textfile internal/workflow/jobspec",
+	"pipeline":        "internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec",
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
@@ -109,7 +109,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": "internal/workflow/expr internal/workflow/jobspec",
+	"internal/workflow": "internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/jobspec pipeline",
 
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github
@@ -209,6 +209,7 @@ var mayImport = map[string]string{
 	"internal/lib/errmark":                       "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/textfile":                      "",
+	"internal/lib/yamldoc":                       "",
 	"internal/lib/tlstrust":                      "internal/lib/textfile",
 	"internal/lib/xmlfile":                       "internal/lib/textfile",
 	"cmd/narwhal/internal/dotenv":                "internal/lib/textfile",

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
 // isTemplate reports whether a key of "jobs" names a template, which never runs.
@@ -109,8 +111,7 @@ func (x *extender) parent(n *yaml.Node) (parent extended, ok bool) {
 		return parent, false
 	case len(x.stack) <= maxExtendsDepth:
 		if parent = x.resolve(name); parent.depth < maxExtendsDepth {
-			measurer := sizer{done: map[*yaml.Node]treeSize{}, open: map[*yaml.Node]bool{}}
-			return parent, x.grow(n, measurer.measure(parent.job, 1))
+			return parent, x.grow(n, yamldoc.Measure(parent.job, map[*yaml.Node]yamldoc.Size{}))
 		}
 	}
 	x.stopf(n, "extends: jobs are nested more than %d levels deep", maxExtendsDepth)

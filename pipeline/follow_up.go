@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
 // FollowUp is the input of a follow-up plan job, which adds jobs to a running build. It either replaces a placeholder,
@@ -71,7 +73,7 @@ func (r *reader) planDeferred(f *File, facts Facts, inputs map[string]string) Pi
 	}
 	single := *f
 	single.jobs = []*jobDecl{&decl}
-	r.anchors = make(map[*yaml.Node]treeSize)
+	r.anchors = make(map[*yaml.Node]yamldoc.Size)
 	var p Pipeline
 	if len(r.errs) == 0 && r.checkExpandedSize(&single) {
 		p = r.planAndCheck(&single, facts, inputs)

@@ -11,6 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
 // loader turns a pipeline file and the files that it includes into one tree without "include", "extends" and templates.
@@ -19,7 +20,7 @@ type loader struct {
 	*reader
 	source *Source
 	bangs  []*yaml.Node
-	total  treeSize // of all files and copies so far, with aliases expanded
+	total  yamldoc.Size // of all files and copies so far, with aliases expanded
 	// stopped is set once a limit is exceeded or a file cannot be read. failure is the error of such a read.
 	stopped bool
 	failure error
@@ -58,7 +59,7 @@ var filesTooLarge = fmt.Sprintf("the pipeline's files are larger than %d MiB in 
 
 func newLoader(s *Source) *loader {
 	return &loader{
-		reader: &reader{anchors: map[*yaml.Node]treeSize{}, budget: maxExpanded}, source: s,
+		reader: &reader{anchors: map[*yaml.Node]yamldoc.Size{}, budget: maxExpanded}, source: s,
 		repos: map[[2]string]Tree{}, used: map[location]bool{},
 	}
 }
@@ -68,7 +69,7 @@ func (l *loader) parse(f *sourceFile) *yaml.Node {
 	if len(f.data) <= MaxSize {
 		f.data = textfile.Decode(f.data)
 	}
-	root, size, e := readDocument(f.data, l.anchors)
+	root, size, e := yamldoc.Read(f.data, l.anchors, `"steps" or "jobs"`)
 	if e != nil {
 		l.errs = append(l.errs, f.errorAt(e.Line, e.Column, e.Message))
 		l.stopped = true // otherwise many includes of one invalid file would each be parsed
@@ -76,21 +77,21 @@ func (l *loader) parse(f *sourceFile) *yaml.Node {
 	}
 	l.bangs = append(l.bangs, markBangs(f.data, root)...)
 	l.files.add(f, root)
-	if size.bytes = max(size.bytes, len(f.data)); !l.grow(root, size) {
+	if size.Bytes = max(size.Bytes, len(f.data)); !l.grow(root, size) {
 		return nil
 	}
 	return root
 }
 
 // grow adds to the size of the pipeline. It reports an error at n and returns false if a limit is exceeded.
-func (l *loader) grow(n *yaml.Node, size treeSize) bool {
-	l.total.nodes += size.nodes
-	l.total.bytes += size.bytes
+func (l *loader) grow(n *yaml.Node, size yamldoc.Size) bool {
+	l.total.Nodes += size.Nodes
+	l.total.Bytes += size.Bytes
 	switch {
 	case l.stopped:
-	case l.total.nodes > maxNodes:
+	case l.total.Nodes > maxNodes:
 		l.stopf(n, `the pipeline's files have more than %d values in total after expanding aliases and "extends"`, maxNodes)
-	case l.total.bytes > maxExpanded:
+	case l.total.Bytes > maxExpanded:
 		l.stopf(n, `%s after expanding aliases, inputs and "extends"`, filesTooLarge)
 	}
 	return !l.stopped

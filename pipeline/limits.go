@@ -1,9 +1,13 @@
 package pipeline
 
-import "time"
+import (
+	"time"
+
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
+)
 
 // MaxSize is the maximum size of a pipeline file in bytes.
-const MaxSize = 1 << 20
+const MaxSize = yamldoc.MaxSize
 
 // MaxScript is the maximum total size of a step's commands in bytes. The shell receives them as one argument, and
 // Linux limits the size of an argument.
@@ -48,9 +52,8 @@ const (
 
 	// These limits apply after expanding aliases, so that neither a few anchors nor defaults that are copied into
 	// every job can produce a huge document.
-	maxNodes    = 100_000
-	maxExpanded = 4 * MaxSize // bytes of text
-	maxDepth    = 64
+	maxNodes    = yamldoc.MaxNodes
+	maxExpanded = yamldoc.MaxExpanded // bytes of text
 
 	maxErrors = 50
 	// maxFound limits the work spent on a file that is full of errors. It exceeds maxErrors because errors are not

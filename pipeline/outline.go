@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
 // newFile returns a File that has only the operator's defaults.
@@ -136,16 +138,15 @@ func (r *reader) jobDecl(e entry) *jobDecl {
 // checkExpandedSize checks that the file stays within its limits after defaults and matrices are expanded. This
 // bounds the time and memory that Plan uses.
 func (r *reader) checkExpandedSize(f *File) bool {
-	measurer := sizer{done: r.anchors, open: map[*yaml.Node]bool{}}
-	sizeOf := func(stepsSize []entry) (sum treeSize) {
+	sizeOf := func(stepsSize []entry) (sum yamldoc.Size) {
 		for _, e := range stepsSize {
-			size := measurer.measure(e.value, 1)
-			sum.nodes += size.nodes + 1
-			sum.bytes += size.bytes + len(e.key)
+			size := yamldoc.Measure(e.value, r.anchors)
+			sum.Nodes += size.Nodes + 1
+			sum.Bytes += size.Bytes + len(e.key)
 		}
 		return sum
 	}
-	tops := make(map[*File]treeSize)
+	tops := make(map[*File]yamldoc.Size)
 	steps, nodes, bytes := 0, 0, 0
 	for _, decl := range f.jobs {
 		top, measured := tops[decl.file]
@@ -155,13 +156,13 @@ func (r *reader) checkExpandedSize(f *File) bool {
 		}
 		jobSize := sizeOf(decl.settings)
 		if decl.steps.value != nil {
-			stepsSize := measurer.measure(decl.steps.value, 1)
-			jobSize.nodes += stepsSize.nodes
-			jobSize.bytes += stepsSize.bytes
+			stepsSize := yamldoc.Measure(decl.steps.value, r.anchors)
+			jobSize.Nodes += stepsSize.Nodes
+			jobSize.Bytes += stepsSize.Bytes
 			steps += len(decl.steps.value.Content)
 		}
-		nodes += (top.nodes + jobSize.nodes) * len(decl.instances)
-		bytes += (top.bytes + jobSize.bytes) * len(decl.instances)
+		nodes += (top.Nodes + jobSize.Nodes) * len(decl.instances)
+		bytes += (top.Bytes + jobSize.Bytes) * len(decl.instances)
 		switch {
 		case steps > maxSteps:
 			r.errorf(decl.steps.at, "steps: too many steps in the file; the limit is %d", maxSteps)

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
 const (
@@ -21,7 +23,7 @@ var plainTags = map[yaml.Kind][]string{
 	yaml.SequenceNode: {"!!seq"},
 }
 
-// reader walks a document that readDocument has accepted and collects its errors. If a value is invalid, the method
+// reader walks a document that yamldoc.Read has accepted and collects its errors. If a value is invalid, the method
 // that reads it records an error and returns false.
 type reader struct {
 	files    fileSet
@@ -29,7 +31,7 @@ type reader struct {
 	seenErrs map[Error]bool // the contents of errs, as a set
 	warnings Errors
 	// anchors holds the expanded size of every anchored node in the file.
-	anchors map[*yaml.Node]treeSize
+	anchors map[*yaml.Node]yamldoc.Size
 	// scope holds the names that ${…} can refer to at the current position. It is nil if references are not allowed
 	// there.
 	scope        *scope
@@ -215,7 +217,7 @@ func (r *reader) merged(n *yaml.Node, keyPath string) []entry {
 }
 
 // mergeValue returns the entries of the value of a << key, which is a map or a list of maps. The recursion ends
-// because the expanded document is at most maxDepth deep.
+// because the expanded document is at most yamldoc.MaxDepth deep.
 func (r *reader) mergeValue(n *yaml.Node, keyPath string) []entry {
 	sources := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
 // includePrefix starts the name of the variable that passes an input of an included file to a command.
@@ -139,7 +141,7 @@ func (w *rewriter) text(n *yaml.Node, keyPath string) *yaml.Node {
 			replaced = append(replaced, seg)
 			continue
 		}
-		if !w.grow(n, treeSize{bytes: len(value)}) {
+		if !w.grow(n, yamldoc.Size{Bytes: len(value)}) {
 			return n
 		}
 		inner, _ := splitRefs(value) // includeInput has checked it
@@ -216,7 +218,7 @@ func (w *rewriter) addVariables(all []entry) []entry {
 		if hasEntry(variables, variable) {
 			w.errorf(env, "env: %s passes the input %s to the command; choose another name", variable, quote(name))
 		}
-		w.grow(at, treeSize{nodes: 2, bytes: len(variable) + len(w.inputs[name])})
+		w.grow(at, yamldoc.Size{Nodes: 2, Bytes: len(variable) + len(w.inputs[name])})
 		variables = append(variables, entry{variable, stringNode(at, variable), stringNode(at, w.inputs[name])})
 	}
 	all[i].value = mapNode(env, variables)

@@ -4,13 +4,17 @@
 // expressions unevaluated. A missing key is the zero value. Package plan turns a Workflow into jobs, and package steps
 // runs one of them.
 //
-// Invariant: the reader rejects every key that it does not know, and every expression that uses a context which is not
-// available at its place.
+// Invariant: in a workflow, every unknown key is an error or a warning. So is every feature that narwhal cannot run; see
+// Workflow.Unsupported. An expression uses only the contexts that are available at its place. Package yamldoc limits
+// the size, the nesting and the aliases of a file.
 //
-// Start reading at Workflow.
+// Start reading at Workflow, and then at Read. schema.go has the table of keys.
 package workflow
 
-import "github.com/codepr/narwhal/internal/workflow/expr"
+import (
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/pipeline"
+)
 
 // Pos is a position in a file. Both numbers start at 1.
 type Pos struct {
@@ -29,6 +33,9 @@ type Workflow struct {
 	Concurrency expr.Value
 	Permissions expr.Value
 	Jobs        []Job // in file order
+
+	source   *node
+	warnings pipeline.Errors
 }
 
 // Event is an entry of "on".
@@ -91,6 +98,8 @@ type Job struct {
 	With           expr.Value
 	Secrets        expr.Value
 	InheritSecrets bool
+
+	source *node
 }
 
 // Step is a step of a job or of a composite action. It has either Uses or Run.
@@ -120,4 +129,8 @@ type Action struct {
 	PreIf, PostIf   string // empty means always()
 
 	Steps []Step // of a composite action
+
+	path     string
+	source   *node
+	warnings pipeline.Errors
 }

@@ -47,6 +47,8 @@ type Names struct {
 	Contexts  []string
 	Status    bool // always, cancelled, failure and success
 	HashFiles bool
+	// StatusOfJobs accepts arguments of success and failure, as GitHub does in a job's condition. A Scope rejects them.
+	StatusOfJobs bool
 }
 
 // Expr is a parsed expression.
@@ -266,6 +268,9 @@ func (p *parser) call(t token) *Expr {
 		return p.fail(t, t.text+"() is available only in a condition")
 	case p.names != nil && name == "hashfiles" && !p.names.HashFiles:
 		return p.fail(t, t.text+"() is available only in a step")
+	}
+	if p.names != nil && p.names.StatusOfJobs && (name == "success" || name == "failure") {
+		f.maxArgs = maxArgs
 	}
 	var args []*Expr
 	if !p.accept(")") {

@@ -1,4 +1,10 @@
-package pipeline
+// Package yamldoc parses a YAML file from an untrusted source into a tree of nodes, and explains syntax errors.
+//
+// Invariant: a tree is safe to walk. No alias refers to itself, and with aliases expanded the tree stays within
+// MaxNodes, MaxExpanded and MaxDepth.
+//
+// Start reading at Read.
+package yamldoc
 
 import (
 	"bytes"
@@ -13,20 +19,33 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// readDocument returns the root of the single YAML document in data, and its expanded size. It adds the size of each
-// anchored node to anchors. The tree is safe to walk: no alias refers to itself, and with aliases expanded it stays
-// within maxNodes, maxExpanded and maxDepth. The error has no File.
+// The limits of a file. All but MaxSize apply after expanding aliases.
+const (
+	MaxSize     = 1 << 20 // bytes
+	MaxNodes    = 100_000
+	MaxExpanded = 4 * MaxSize // bytes of text
+	MaxDepth    = 64
+)
+
+// Error is a mistake in a file. Line and Column count from 1; Column counts characters.
+type Error struct {
+	Line, Column int
+	Message      string
+}
+
+// Read returns the root of the single YAML document in data, and its expanded size. It adds the size of each anchored
+// node to anchors. required names the keys that the error for an empty file asks for.
 //
 // yaml.v3 keeps aliases as pointers in a Node tree, so the cost of decoding is bounded by the file's size (at worst
 // about 130 MB of short-lived memory for 1 MiB). Decoding into Go values would expand the aliases, so this package
 // never does that.
-func readDocument(data []byte, anchors map[*yaml.Node]treeSize) (*yaml.Node, treeSize, *Error) {
+func Read(data []byte, anchors map[*yaml.Node]Size, required string) (*yaml.Node, Size, *Error) {
 	if e := checkBytes(data); e != nil {
-		return nil, treeSize{}, e
+		return nil, Size{}, e
 	}
-	root, e := decodeOne(data)
+	root, e := decodeOne(data, required)
 	if e != nil {
-		return nil, treeSize{}, e
+		return nil, Size{}, e
 	}
 	s := sizer{done: anchors, open: map[*yaml.Node]bool{}}
 	size := s.measure(root, 1)
@@ -65,13 +84,13 @@ func checkBytes(data []byte) *Error {
 	return nil
 }
 
-func decodeOne(data []byte) (*yaml.Node, *Error) {
+func decodeOne(data []byte, required string) (*yaml.Node, *Error) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var doc yaml.Node
 	err := decode(dec, &doc)
 	switch {
 	case errors.Is(err, io.EOF):
-		return nil, &Error{Line: 1, Column: 1, Message: `the file is empty; add "steps" or "jobs"`}
+		return nil, &Error{Line: 1, Column: 1, Message: "the file is empty; add " + required}
 	case err != nil:
 		return nil, syntaxError(data, err)
 	}
@@ -85,14 +104,13 @@ func decodeOne(data []byte) (*yaml.Node, *Error) {
 		return nil, syntaxError(data, err)
 	}
 	root := doc.Content[0]
-	if root.Kind == yaml.ScalarNode && root.Tag == nullTag {
-		return nil, &Error{Line: root.Line, Column: root.Column,
-			Message: `the file is empty; add "steps" or "jobs"`}
+	if root.Kind == yaml.ScalarNode && root.Tag == "!!null" {
+		return nil, &Error{Line: root.Line, Column: root.Column, Message: "the file is empty; add " + required}
 	}
 	return root, nil
 }
 
-// decode converts a panic in the YAML parser into an error. The parser has had such bugs, and a pipeline file must
+// decode converts a panic in the YAML parser into an error. The parser has had such bugs, and a file must
 // never crash a node.
 func decode(dec *yaml.Decoder, n *yaml.Node) (err error) {
 	defer func() {
@@ -187,43 +205,49 @@ func firstColumn(data []byte, line int) int {
 	return len(text) - len(bytes.TrimLeft(text, " ")) + 1
 }
 
-// treeSize is the size of a node with all its aliases expanded.
-type treeSize struct{ nodes, bytes, depth int }
+// Size is the size of a node with all its aliases expanded.
+type Size struct{ Nodes, Bytes, Depth int }
 
-// sizer computes treeSizes. It measures each anchor once, so its work is linear in the size of the file.
-type sizer struct {
-	done map[*yaml.Node]treeSize // sizes of anchored nodes
-	open map[*yaml.Node]bool     // anchored nodes that are being measured
-	err  *Error                  // the first exceeded limit, which stops the walk
+// Measure returns the size of a node in a tree that Read has returned with these anchors.
+func Measure(n *yaml.Node, anchors map[*yaml.Node]Size) Size {
+	s := sizer{done: anchors, open: map[*yaml.Node]bool{}}
+	return s.measure(n, 1)
 }
 
-func (s *sizer) measure(n *yaml.Node, level int) treeSize {
+// sizer computes Sizes. It measures each anchor once, so its work is linear in the size of the file.
+type sizer struct {
+	done map[*yaml.Node]Size // sizes of anchored nodes
+	open map[*yaml.Node]bool // anchored nodes that are being measured
+	err  *Error              // the first exceeded limit, which stops the walk
+}
+
+func (s *sizer) measure(n *yaml.Node, level int) Size {
 	if n.Kind == yaml.AliasNode {
 		if s.open[n.Alias] {
 			s.fail(n, fmt.Sprintf("alias *%s is used inside its own anchor &%s", n.Value, n.Value))
 		}
 		return s.done[n.Alias] // an anchor always precedes its aliases
 	}
-	if level > maxDepth {
-		s.fail(n, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
-		return treeSize{}
+	if level > MaxDepth {
+		s.fail(n, fmt.Sprintf("values are nested more than %d levels deep", MaxDepth))
+		return Size{}
 	}
 	if n.Anchor != "" {
 		s.open[n] = true
 	}
-	sum := treeSize{nodes: 1, bytes: len(n.Value), depth: 1}
+	sum := Size{Nodes: 1, Bytes: len(n.Value), Depth: 1}
 	for _, child := range n.Content {
 		c := s.measure(child, level+1)
-		sum.nodes += c.nodes
-		sum.bytes += c.bytes
-		sum.depth = max(sum.depth, c.depth+1)
+		sum.Nodes += c.Nodes
+		sum.Bytes += c.Bytes
+		sum.Depth = max(sum.Depth, c.Depth+1)
 		switch {
-		case sum.nodes > maxNodes:
-			s.fail(child, fmt.Sprintf("the file has more than %d values after expanding aliases", maxNodes))
-		case sum.bytes > maxExpanded:
-			s.fail(child, fmt.Sprintf("the file is larger than %d MiB after expanding aliases", maxExpanded>>20))
-		case sum.depth > maxDepth:
-			s.fail(child, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
+		case sum.Nodes > MaxNodes:
+			s.fail(child, fmt.Sprintf("the file has more than %d values after expanding aliases", MaxNodes))
+		case sum.Bytes > MaxExpanded:
+			s.fail(child, fmt.Sprintf("the file is larger than %d MiB after expanding aliases", MaxExpanded>>20))
+		case sum.Depth > MaxDepth:
+			s.fail(child, fmt.Sprintf("values are nested more than %d levels deep", MaxDepth))
 		}
 		if s.err != nil {
 			return sum

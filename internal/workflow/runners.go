@@ -1,0 +1,48 @@
+package workflow
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
+)
+
+var foreignLabel = regexp.MustCompile(`(?i)(^|[-_])(?:(windows)|(macos|osx))($|[-_\d])`)
+
+// ForeignRunner explains why a job with a label of runs-on cannot run. It returns "" unless the label names Windows or
+// macOS.
+func ForeignRunner(label string) (message string) {
+	m := foreignLabel.FindStringSubmatch(label)
+	if m == nil {
+		return ""
+	}
+	system := "macOS"
+	if m[2] != "" {
+		system = "Windows"
+	}
+	return fmt.Sprintf("runs-on: %.60q is a %s runner, and narwhal runs jobs only on Linux; to skip such jobs, "+
+		"add %.70q to the setting runs-on", label, system, label+"=skip")
+}
+
+// foreignRunners reports the labels of a job, and the values of its matrix that runs-on reads.
+func (r *report) foreignRunners(job *node) {
+	runsOn, matrix := job.get("runs-on"), job.get("strategy", "matrix")
+	labels := slices.Concat(runsOn.items(), runsOn.get("labels").items())
+	for _, ref := range expr.ReferencesIn(runsOn.value()) {
+		if ref[0] != "matrix" || len(ref) < 2 {
+			continue
+		}
+		for _, value := range matrix.get(ref[1]).items() {
+			labels = append(labels, value.get(ref[2:]...).items()...)
+		}
+		for _, entry := range matrix.get("include").items() {
+			labels = append(labels, entry.get(ref[1:]...).items()...)
+		}
+	}
+	for _, label := range labels {
+		if message := ForeignRunner(label.text()); message != "" && label.isLiteral() {
+			r.errorf(label.pos, "%s", message)
+		}
+	}
+}

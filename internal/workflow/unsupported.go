@@ -1,0 +1,200 @@
+package workflow
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+const keepAtForge = "keep this job at the forge"
+
+// Unsupported returns what is valid at GitHub but does not work in narwhal. An error prevents a job or the whole
+// workflow from running. A warning describes a key that has no effect, or another effect than at GitHub.
+func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
+	r := &report{path: w.Path, warnings: slices.Clone(w.warnings)}
+	r.unsupportedEvents(w.On)
+	r.unsupportedSettings(w.source)
+	for i := range w.Jobs {
+		r.unsupportedJob(w, &w.Jobs[i])
+		r.foreignRunners(w.Jobs[i].source)
+	}
+	return Sorted(r.errs), Sorted(r.warnings)
+}
+
+// UnsupportedIn returns the reasons why a job of the workflow cannot run. It omits the job's runner, which depends on the
+// matrix and on a setting; see ForeignRunner.
+func (w *Workflow) UnsupportedIn(job *Job) pipeline.Errors {
+	r := &report{path: w.Path}
+	r.unsupportedJob(w, job)
+	return Sorted(r.errs)
+}
+
+// Unsupported is like Workflow.Unsupported, for an action.
+func (a *Action) Unsupported() (errs, warnings pipeline.Errors) {
+	r := &report{path: a.path, warnings: slices.Clone(a.warnings)}
+	if a.Using == "docker" {
+		r.errorf(a.source.get("runs", "using").pos,
+			`using: Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`)
+	}
+	r.unsupportedSteps(a.source.get("runs", "steps"))
+	return Sorted(r.errs), Sorted(r.warnings)
+}
+
+// builtTypes lists the activity types of pull_request that start a build.
+var builtTypes = []string{"opened", "synchronize", "reopened"}
+
+func (r *report) unsupportedEvents(events []Event) {
+	isBuilt := func(activity string) bool { return slices.Contains(builtTypes, activity) }
+	starts := func(e Event) bool {
+		types := e.Filters["types"]
+		return supportedEvents[e.Name] != nil && (e.Name != "pull_request" || len(types) == 0 || slices.ContainsFunc(types, isBuilt))
+	}
+	add, effect := r.errorf, "so the workflow never runs; keep it at the forge, or add push, pull_request, schedule or workflow_dispatch"
+	if slices.ContainsFunc(events, starts) {
+		add, effect = r.warnf, "so only the other events start the workflow"
+	}
+	for _, e := range events {
+		switch others := slices.DeleteFunc(slices.Clone(e.Filters["types"]), isBuilt); {
+		case supportedEvents[e.Name] == nil:
+			add(e.Pos, "on: the event %s is not supported, %s", e.Name, effect)
+		case e.Name == "pull_request" && len(others) > 0:
+			add(e.Pos, "pull_request: the types other than opened, synchronize and reopened (%.200s) are not supported, %s",
+				strings.Join(others, ", "), effect)
+		}
+	}
+}
+
+// filterConflicts reports filters that GitHub's parser accepts, but with which GitHub runs no job.
+func (r *report) filterConflicts(on *node) {
+	for _, event := range on.fields() {
+		for _, filter := range event.fields() {
+			if opposite := event.get(filter.key + "-ignore"); !filter.data.IsNull() && !opposite.value().IsNull() {
+				r.errorf(opposite.keyPos, `%s: %q and %q exclude each other; use only %[2]q, with patterns that start with "!"`,
+					event.key, filter.key, opposite.key)
+			}
+		}
+	}
+}
+
+// unsupportedSettings warns about the keys that a workflow and a job have in common.
+func (r *report) unsupportedSettings(n *node) {
+	var scopes []string
+	permissions := n.get("permissions")
+	for _, scope := range permissions.fields() {
+		if scope.text() == "write" && scope.key != "id-token" {
+			scopes = append(scopes, scope.key)
+		}
+	}
+	if permissions.text() == "write-all" {
+		scopes = []string{"everything"}
+	}
+	if scopes != nil {
+		r.warnf(permissions.keyPos, "permissions: narwhal creates no token with write access to %s; "+
+			"store a token with that access as the secret GITHUB_TOKEN", strings.Join(scopes, ", "))
+	}
+	if queue := n.get("concurrency", "queue"); queue != nil && queue.text() != "single" {
+		r.warnf(queue.keyPos, `queue: only "single" is supported, so a new waiting run replaces the one that is waiting`)
+	}
+	if mail := n.get("enable-email-notifications"); mail.value().Truthy() {
+		r.warnf(mail.keyPos, "%s: narwhal sends no email; set up its chat notifications instead", mail.key)
+	}
+}
+
+func (r *report) unsupportedJob(w *Workflow, job *Job) {
+	n := job.source
+	r.unsupportedSettings(n)
+	r.unsupportedSteps(n.get("steps"))
+	r.identityToken(w.source, n)
+	r.filterConflicts(w.source.get("on"))
+	if job.Uses == "" && len(job.Steps) == 0 {
+		r.errorf(job.Pos, `%s: the job has no steps; add "steps"`, job.ID)
+	}
+	if uses := n.get("uses"); uses != nil {
+		r.calledWorkflow(uses.pos, job.Uses)
+	}
+	if snapshot := n.get("snapshot"); snapshot != nil {
+		r.errorf(snapshot.keyPos, `snapshot: images of runners are not supported; build a container image, and use it as "container"`)
+	}
+	if _, err := expr.ParseCondition(job.If, nil); err != nil {
+		r.errorf(job.KeyPos["if"], "if: a status function with the names of jobs is not supported; compare needs.JOB.result instead")
+	}
+	environment := job.Environment
+	if environment.Kind() == expr.Object {
+		environment = environment.Get("name")
+	}
+	refs := expr.ReferencesIn(environment)
+	if refs.Reads("needs") || refs.Reads("matrix") && expr.ReferencesIn(job.Strategy.Get("matrix")).Reads("needs") {
+		r.errorf(job.KeyPos["environment"], "environment: a name that comes from another job is not supported, because it "+
+			`decides the job's secrets; write one job for each environment, and select it with "if"`)
+	}
+}
+
+// identityToken reports a job that asks for an OIDC token. A calling job only passes the permission on.
+func (r *report) identityToken(workflow, job *node) {
+	inherited := func(key string) *node {
+		if own := job.get(key); own != nil {
+			return own
+		}
+		return workflow.get(key)
+	}
+	const message = "%s: OIDC tokens are not supported; remove this line and use a stored secret, or " + keepAtForge
+	if job.get("uses") != nil {
+		return
+	}
+	if n := inherited("permissions").get("id-token"); n.text() == "write" {
+		r.errorf(n.keyPos, message, n.key)
+	}
+	if n := inherited("enable-openid-connect"); n.value().Truthy() {
+		r.errorf(n.keyPos, message, n.key)
+	}
+}
+
+func (r *report) calledWorkflow(pos Pos, text string) {
+	switch uses, err := ParseUses(text); {
+	case err != nil:
+		r.errorf(pos, "uses: %v", err)
+	case !strings.HasSuffix(uses.Path, ".yml") && !strings.HasSuffix(uses.Path, ".yaml"):
+		r.errorf(pos, `uses: %.100q is not a workflow file; name one such as ./.github/workflows/test.yml, or move an action to "steps"`, text)
+	}
+}
+
+func (r *report) unsupportedSteps(steps *node) {
+	for _, step := range steps.items() {
+		for _, n := range step.fields() {
+			switch {
+			case slices.Contains(controlKeys, n.key), n.key == "background" && n.data.Truthy():
+				r.errorf(n.keyPos, `%s: steps that run at the same time are not supported; use separate jobs, "services", or & in a script`, n.key)
+			case n.key == "uses":
+				if problem := actionProblem(strings.TrimSpace(n.text())); problem != "" {
+					r.errorf(n.pos, "uses: %s", problem)
+				}
+			}
+		}
+	}
+}
+
+// hostedActions maps the actions that work only with a service of GitHub to that service and the way out.
+var hostedActions = map[string][2]string{
+	"github/codeql-action":             {"code scanning", `run the scanner in a "run" step`},
+	"actions/dependency-review-action": {"dependency graph", `run a scanner in a "run" step`},
+	"actions/attest":                   {"attestations", `sign with a stored key in a "run" step`},
+	"actions/attest-build-provenance":  {"attestations", `sign with a stored key in a "run" step`},
+	"actions/attest-sbom":              {"attestations", `sign with a stored key in a "run" step`},
+	"actions/deploy-pages":             {"Pages", "push the site to a branch"},
+}
+
+func actionProblem(text string) string {
+	uses, err := ParseUses(text)
+	switch hosted, isHosted := hostedActions[strings.ToLower(uses.Repo)]; {
+	case err != nil:
+		return err.Error()
+	case uses.Docker != "":
+		return `docker:// actions are not supported; use the image as the job's "container", or run the tool in a "run" step`
+	case isHosted:
+		return fmt.Sprintf("%s needs GitHub's %s, which narwhal cannot use; %s, or %s", uses.Repo, hosted[0], hosted[1], keepAtForge)
+	}
+	return ""
+}

@@ -107,6 +107,13 @@ var mayImport = map[string]string{
 	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask`,
 
+	"internal/workflow/event": `fsm internal/lib/display internal/workflow internal/workflow/expr
+		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
+
+	"internal/workflow/filter": "",
+
+	"internal/workflow/payload": "internal/workflow/expr",
+
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
 	"internal/workflow": "internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/jobspec pipeline",
@@ -119,7 +126,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/condition": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source pipeline`,
 	"cmd/narwhal/internal/importer/github": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft
-		cmd/narwhal/internal/importer/source`,
+		cmd/narwhal/internal/importer/source internal/workflow/filter`,
 	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
 	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed
@@ -128,8 +135,8 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs
-	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/settings
-		joblog/mask link pipeline`,
+	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
+		internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure

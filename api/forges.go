@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // DeliveryStats is the delivery state of a forge or an outgoing webhook.
@@ -131,9 +132,6 @@ var knownForges = map[string]fsm.TargetKind{
 	"github.com": fsm.KindGitHub, "gitlab.com": fsm.KindGitLab, "codeberg.org": fsm.KindGitea,
 }
 
-// forgePaths gives the API path of each kind of self-hosted forge.
-var forgePaths = map[fsm.TargetKind]string{fsm.KindGitHub: "/api/v3", fsm.KindGitLab: "/api/v4", fsm.KindGitea: "/api/v1"}
-
 // forgeAddress matches a host, optionally followed by a prefix of repository paths.
 var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
 
@@ -166,10 +164,7 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"kind: required for %s: use github, gitlab or gitea", host)
 	}
-	target.URL = "https://" + host + forgePaths[target.Kind]
-	if host == "github.com" {
-		target.URL = "https://api.github.com"
-	}
+	target.URL = origin.APIURL(target.Kind, "https://"+host)
 	if in.Body.URL != "" {
 		target.URL = strings.TrimRight(in.Body.URL, "/")
 	}

@@ -51,6 +51,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if b.Commit.Event != EventManual {
 		b.Commit.WhenEvent = ""
 	}
+	tx.dropWorkflowFields(&b.Commit)
 	tx.inheritCommitFacts(b)
 	tx.classifyRef(b, c)
 	tx.classifyEvent(b, old)

@@ -45,6 +45,7 @@ func (tx *txn) replaceSchedules(build BuildID, c *Commit, specs []pipeline.Sched
 		}
 		key := scheduleKey(c.Repo, branch, &spec)
 		next := &Schedule{Repo: c.Repo, Branch: branch, Spec: spec, Build: build, Commit: *c, Last: from}
+		next.Commit.Payload = nil // it describes the push
 		if prev, ok := last[string(key)]; ok {
 			next.Last = prev
 		}

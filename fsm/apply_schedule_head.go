@@ -85,7 +85,8 @@ func (tx *txn) refreshSchedules(j *Job, o *Outcome) (removed bool) {
 	}
 	moved := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Cause == CauseReplaced })
 	return moved && !slices.ContainsFunc(defined, func(s pipeline.Schedule) bool {
-		return s.Branch == c.Branch() && s.Pipeline == b.Commit.Pipeline && maps.Equal(s.Inputs, b.Inputs)
+		sameJobs := s.Pipeline == b.Commit.Pipeline && s.Workflow == b.Commit.Workflow
+		return s.Branch == c.Branch() && sameJobs && maps.Equal(s.Inputs, b.Inputs)
 	})
 }
 

@@ -68,6 +68,13 @@ type Commit struct {
 	Pipeline string `json:"pipeline,omitempty" since:"9"`
 	// WhenEvent replaces Event in the pipeline's conditions and variables, and nowhere else. Only a manual build has it.
 	WhenEvent Event `json:"when_event,omitempty" since:"11"`
+	// Workflow is the path of the workflow that a user or its schedule has started. Nothing else runs in such a build.
+	Workflow string `json:"workflow,omitempty" since:"11"`
+	// Cron is the expression of that schedule.
+	Cron string `json:"cron,omitempty" since:"11"`
+	// Payload is the compressed body of the forge's webhook; see package internal/workflow/payload. Apply keeps it only
+	// if the repository runs workflows. Its text is not trusted, and only the build's jobs receive it.
+	Payload []byte `json:"payload,omitempty" since:"11" optional:"true"`
 	// RepoUnconfirmed is true if the repository is linked, and the webhook did not have its ID. Apply sets it. The plan
 	// job then asks the forge whether the clone URL still leads to that repository.
 	RepoUnconfirmed bool `json:"repo_unconfirmed,omitempty" since:"11" optional:"true"`

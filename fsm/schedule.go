@@ -28,6 +28,10 @@ func (s *Schedule) BuildCommit() Commit {
 	c.Event, c.Before, c.ReceivedAt = EventSchedule, "", time.Time{}
 	c.Previous, c.Delivery, c.Unverified = "", "", false // the ref was verified for s.Build
 	c.Pipeline, c.WhenEvent, c.Base = s.Spec.Pipeline, "", ""
+	c.Workflow, c.Cron = s.Spec.Workflow, ""
+	if c.Workflow != "" {
+		c.Cron = s.Spec.Cron
+	}
 	return c
 }
 

@@ -280,6 +280,8 @@ type Schedule struct {
 	OnDefault bool `json:"on_default,omitempty" since:"7" optional:"true"`
 	// Pipeline is the Job.Pipeline of the jobs that the schedule starts.
 	Pipeline string `json:"pipeline,omitempty" since:"9"`
+	// Workflow is the path of the workflow that has the schedule. It is empty for a pipeline file.
+	Workflow string `json:"workflow,omitempty" since:"11"`
 }
 
 // Resources is a job's reservation on its node. It is also its hard limit, except as Job.CPUBurst allows.

@@ -35,6 +35,8 @@ const (
 
 	AllowTriggers = fsm.AllowTriggersSetting
 
+	Workflows = "workflows"
+
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
 
@@ -116,6 +118,11 @@ func intakeSettings() []Definition {
 
 func jobSettings() []Definition {
 	return []Definition{
+		{
+			Name: Workflows, Kind: KindBool, Scope: Anywhere, Default: "false",
+			Label: "GitHub Actions workflows", Section: jobSection,
+			Summary: "Run the workflows in .github/workflows, .forgejo/workflows or .gitea/workflows",
+		},
 		{
 			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true, Default: "ubuntu", check: pipeline.CheckImage,
 			Label: "Default image", Section: jobSection, Example: "debian:13",

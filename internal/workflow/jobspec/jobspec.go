@@ -34,6 +34,9 @@ type Spec struct {
 	Program  string `json:"program,omitempty"`  // a workflow.Program
 	Contexts string `json:"contexts,omitempty"` // an object with the contexts matrix, strategy and inputs
 
+	// EventInputs is github.event.inputs: the inputs of a workflow_dispatch as text, with their defaults.
+	EventInputs map[string]string `json:"event_inputs,omitempty"`
+
 	Actions []Action `json:"actions,omitempty"`
 	Ports   []Port   `json:"ports,omitempty"`
 }

@@ -2,5 +2,17 @@ package jobspec
 
 // Run holds the facts of the github context that are not in the build's commit.
 type Run struct {
-	Attempt int `json:"attempt,omitempty"` // 1, plus the number of retries of the build
+	ID      uint64 `json:"id,omitempty"`      // the build, or the first one that it retries
+	Attempt int    `json:"attempt,omitempty"` // 1, plus the number of retries of that build so far
+	// Actor is the user who started build ID, and TriggeringActor the one who started this retry. Each may be empty.
+	Actor           string `json:"actor,omitempty"`
+	TriggeringActor string `json:"triggering_actor,omitempty"`
+	Protected       bool   `json:"protected,omitempty"` // the ref is one of the repository's protected refs
+
+	// These fields locate the repository on its forge. Each is empty if it is not known.
+	Forge        string `json:"forge,omitempty"` // github, gitea or gitlab
+	ServerURL    string `json:"server_url,omitempty"`
+	APIURL       string `json:"api_url,omitempty"`
+	Repository   string `json:"repository,omitempty"` // its path below ServerURL
+	RepositoryID string `json:"repository_id,omitempty"`
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rhysd/actionlint"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/workflow/filter"
 )
 
 // notInGlobs are the characters that have another meaning in narwhal's globs than in GitHub's filters.
@@ -24,11 +25,11 @@ func (p pattern) isGlob() bool { return !strings.ContainsAny(p.text, notInGlobs)
 
 // patternsOf returns the entries of a filter and of its -ignore counterpart.
 func patternsOf(include, ignore *actionlint.WebhookEventFilter) (all []pattern) {
-	for i, filter := range []*actionlint.WebhookEventFilter{include, ignore} {
-		if filter == nil {
+	for i, list := range []*actionlint.WebhookEventFilter{include, ignore} {
+		if list == nil {
 			continue
 		}
-		for _, s := range filter.Values {
+		for _, s := range list.Values {
 			text, negated := strings.CutPrefix(s.Value, "!")
 			all = append(all, pattern{text, negated != (i == 1), s.Pos})
 		}
@@ -56,8 +57,8 @@ func (w *workflow) nameFilter(variable string, patterns []pattern) ([]draft.Text
 	}
 	program := choose(patterns[0].exclude, "{ m = 1 } ", "")
 	for _, p := range patterns {
-		expr, ok := filterRegexp(p.text)
-		if !ok {
+		expr, err := filter.Regexp(p.text)
+		if err != nil || !quotable.MatchString(p.text) {
 			return w.globs(patterns), nil
 		}
 		program += "/^" + expr + "$/ { m = " + choose(p.exclude, "0", "1") + " } "
@@ -67,10 +68,5 @@ func (w *workflow) nameFilter(variable string, patterns []pattern) ([]draft.Text
 	return nil, []test{{subject: w.computed.Add("matches", draft.Lit(script)), operand: "true"}}
 }
 
-// filterRegexp converts a pattern to a POSIX regular expression. In a pattern, ? and + repeat the previous character.
-func filterRegexp(pattern string) (expr string, ok bool) {
-	const valid = `^(\*\*?|(\[[0-9A-Za-z.-]+\]|[0-9A-Za-z_./@-])[?+]?)+$`
-	expr = strings.NewReplacer("**/", `(.*\/)?`, "**", ".*", "*", `[^\/]*`, ".", `\.`, "/", `\/`).Replace(pattern)
-	_, err := regexp.CompilePOSIX(expr)
-	return expr, err == nil && regexp.MustCompile(valid).MatchString(pattern)
-}
+// quotable matches the patterns whose regular expressions mean the same in all versions of awk.
+var quotable = regexp.MustCompile(`^(\*\*?|(\[[0-9A-Za-z.-]+\]|[0-9A-Za-z_./@-])[?+]?)+$`)

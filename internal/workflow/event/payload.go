@@ -1,0 +1,150 @@
+package event
+
+// This file computes github.event. The payload of a webhook keeps its members, and the facts of the build fill in those
+// that it lacks. A build without a webhook has only the latter.
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/payload"
+	"github.com/codepr/narwhal/link"
+)
+
+// Warning returns a message if github.event lacks parts of the webhook of c, and otherwise "".
+func Warning(c fsm.Commit) string {
+	if len(c.Payload) == 0 {
+		return ""
+	}
+	switch _, omitted, err := payload.Unpack(c.Payload); {
+	case err != nil:
+		return fmt.Sprintf("github.event has only the facts of the commit, because the webhook's payload is invalid: %v", err)
+	case omitted != "":
+		return "the webhook's payload is too large to store, so github.event lacks " + display.Line(omitted, 100)
+	}
+	return ""
+}
+
+// received returns the payload of c's webhook in GitHub's form. It is null if there is none, or if it is invalid.
+func received(c fsm.Commit) expr.Value {
+	if len(c.Payload) == 0 {
+		return expr.Value{}
+	}
+	event, _, _ := payload.Unpack(c.Payload) // Warning reports the error
+	switch {
+	case !event.Get("object_kind").IsNull():
+		return fromGitLab(event, c.SHA)
+	case event.Get("action").String() == "synchronized": // Gitea's spelling
+		return event.With("action", expr.Str(synchronize))
+	case !event.Get("compare_url").IsNull():
+		return event.With("compare", event.Get("compare_url"))
+	}
+	return event
+}
+
+func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
+	c, sent := w.Commit, received(w.Commit)
+	repo := repositoryObject(w, run)
+	var event expr.Value
+	switch Name(c) {
+	case Push:
+		event = pushEvent(w, run)
+	case PullRequest:
+		event = pullRequestEvent(w, run, repo, cmp.Or(sent.Get("action").String(), guessAction(c)))
+	case MergeGroup:
+		event = texts("action", checksRequested).With("merge_group", texts(
+			"head_sha", c.SHA, "head_ref", c.Ref, "base_sha", c.Before, "base_ref", "refs/heads/"+baseBranch(w),
+		).With("head_commit", commitObject(c, run)))
+	case Schedule:
+		event = texts("schedule", c.Cron, "workflow", c.Workflow)
+	case Dispatch:
+		event = texts("ref", c.Ref, "workflow", c.Workflow).With("inputs", expr.Value{})
+	}
+	return fill(sent, event.With("repository", repo).With("sender", texts("login", run.Actor)))
+}
+
+// fill returns sent with the members of defaults that it lacks, at any depth. A member that is null stays null.
+func fill(sent, defaults expr.Value) expr.Value {
+	if sent.IsNull() {
+		return defaults
+	}
+	for key, fallback := range defaults.Fields() {
+		if member, ok := sent.Lookup(key); !ok {
+			sent = sent.With(key, fallback)
+		} else if member.Kind() == expr.Object {
+			sent = sent.With(key, fill(member, fallback))
+		}
+	}
+	return sent
+}
+
+func pushEvent(w *link.Work, run jobspec.Run) expr.Value {
+	c, head := w.Commit, commitObject(w.Commit, run)
+	created := c.Previous != "" && strings.Trim(c.Previous, "0") == ""
+	before := cmp.Or(w.Build.PreviousCommit, strings.Repeat("0", len(c.SHA)))
+	return texts("ref", c.Ref, "before", before, "after", c.SHA).
+		With("created", expr.Boolean(created)).With("deleted", expr.Boolean(false)).With("forced", expr.Boolean(false)).
+		With("base_ref", expr.Value{}).With("commits", expr.List(head)).With("head_commit", head).
+		With("pusher", texts("name", run.Actor))
+}
+
+func pullRequestEvent(w *link.Work, run jobspec.Run, repo expr.Value, action string) expr.Value {
+	c, number := w.Commit, expr.Num(float64(w.Commit.PullRequest))
+	headRepo := repo
+	if w.FromFork() { // its name is not known
+		headRepo = texts("full_name", "").With("fork", expr.Boolean(true))
+	}
+	pull := texts("state", "open", "title", c.Message).With("number", number).With("body", expr.Value{}).
+		With("draft", expr.Boolean(false)).With("merged", expr.Boolean(false)).With("labels", expr.List()).
+		With("user", texts("login", cmp.Or(c.Author, run.Actor))).
+		With("head", texts("ref", headBranch(c), "sha", c.SHA).With("repo", headRepo)).
+		With("base", texts("ref", baseBranch(w), "sha", cmp.Or(w.Merge.Base, c.Before)).With("repo", repo))
+	event := texts("action", action).With("number", number).With("pull_request", pull)
+	if action == synchronize {
+		return event.Merge(texts("before", c.Previous, "after", c.SHA))
+	}
+	return event
+}
+
+// guessAction returns the activity type of a pull request that has no payload.
+func guessAction(c fsm.Commit) string {
+	switch {
+	case c.Reopened:
+		return reopened
+	case c.Previous != "":
+		return synchronize
+	}
+	return opened
+}
+
+func commitObject(c fsm.Commit, run jobspec.Run) expr.Value {
+	return texts("id", c.SHA, "message", c.Message, "url", run.ServerURL+"/"+run.Repository+"/commit/"+c.SHA).
+		With("author", texts("name", c.Author))
+}
+
+func repositoryObject(w *link.Work, run jobspec.Run) expr.Value {
+	repo := texts(
+		"name", path.Base(run.Repository), "full_name", run.Repository, "default_branch", defaultBranch(w),
+		"html_url", run.ServerURL+"/"+run.Repository, "clone_url", cloneURL(run),
+	).With("owner", texts("login", owner(run.Repository))).With("fork", expr.Boolean(false))
+	if id, err := strconv.ParseUint(run.RepositoryID, 10, 53); err == nil {
+		return repo.With("id", expr.Num(float64(id)))
+	}
+	return repo
+}
+
+// texts returns an object of strings from alternating keys and values.
+func texts(pairs ...string) expr.Value {
+	fields := make([]expr.Field, len(pairs)/2)
+	for i := range fields {
+		fields[i] = expr.Field{Key: pairs[2*i], Value: expr.Str(pairs[2*i+1])}
+	}
+	return expr.Map(fields...)
+}

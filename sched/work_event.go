@@ -1,0 +1,39 @@
+package sched
+
+import (
+	"cmp"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+// workflowRun returns the facts about b that the github context needs.
+func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
+	site, first := origin.SiteOf(s, b.Commit), firstRun(s, b)
+	run := jobspec.Run{
+		ID: uint64(first), Attempt: 1, TriggeringActor: b.By, Protected: s.OnProtectedRef(b.Commit),
+		Forge: string(site.Kind), ServerURL: site.WebURL, APIURL: site.APIURL, Repository: site.Path,
+	}
+	if original, ok := s.Build(first); ok {
+		run.Actor = original.By
+	}
+	if repo, ok := s.Repo(b.Commit.Repo); ok {
+		run.RepositoryID = repo.ForgeID
+	}
+	for other := range s.Builds(b.ID + 1) {
+		if other.ID <= first {
+			break
+		}
+		if other.RetryOf != 0 && firstRun(s, other) == first {
+			run.Attempt++
+		}
+	}
+	return run
+}
+
+// firstRun returns the oldest known build that b is or retries. That build may be archived.
+func firstRun(s *fsm.State, b *fsm.Build) fsm.BuildID {
+	oldest := originalOf(s, b)
+	return cmp.Or(oldest.RetryOf, oldest.ID)
+}

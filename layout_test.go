@@ -118,6 +118,10 @@ var mayImport = map[string]string{
 
 	"internal/workflow": "internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/jobspec pipeline",
 
+	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
+	"internal/workflow/results/channel": "internal/lib/backoff",
+	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
+
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github
 		cmd/narwhal/internal/importer/gitlab cmd/narwhal/internal/importer/source
@@ -140,14 +144,15 @@ var mayImport = map[string]string{
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure
-		runner/internal/planner runner/internal/reuse`,
+		runner/internal/planner runner/internal/reuse internal/workflow/results/channel`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy internal/job/imagebuild
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/remoteexec joblog
 		joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/imagebuild internal/job/script internal/job/testlist internal/lib/backoff
 		internal/job/coverage internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline
-		internal/workflow/steps`,
+		internal/workflow/steps
+		internal/workflow/results internal/workflow/results/channel internal/workflow/toolcache`,
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile

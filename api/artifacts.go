@@ -96,7 +96,7 @@ func artifactsOf(s *fsm.State, id string, n int, name string) (*ArtifactList, er
 	}
 	if found == nil {
 		return nil, problem(http.StatusNotFound, CodeNotFound,
-			"job %s (%s) has no artifacts: declare them in narwhal.yml", j.ID, j.Name)
+			"job %s (%s) has no artifacts: declare them in narwhal.yml, or upload them in the workflow", j.ID, j.Name)
 	}
 	if s.Expired(j.ID, &found.Artifacts, s.Now()) {
 		return nil, problem(http.StatusGone, CodeGone,
@@ -123,7 +123,12 @@ func artifactNames(a *fsm.Artifacts) string {
 }
 
 // subsets returns the names of the selected artifacts, or nil if all are selected.
-func (l *ArtifactList) subsets() []string { return strings.Fields(l.Selected) }
+func (l *ArtifactList) subsets() []string {
+	if l.Selected != "" {
+		return []string{l.Selected}
+	}
+	return l.Artifacts.Uploaded()
+}
 
 func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput) (*struct{ Body ArtifactList }, error) {
 	list, err := artifactsOf(stateOf(ctx), in.ID, in.Attempt, in.Name)
@@ -136,8 +141,9 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput)
 	}
 	defer func() { _ = f.Close() }()
 	list.Files = []Artifact{}
+	subsets := list.subsets()
 	err = archive.Each(ctx, f, archiveLimits, func(e archive.Entry, _ io.Reader) error {
-		if e.Mode.IsDir() || !e.In(list.subsets()) {
+		if e.Mode.IsDir() || !e.In(subsets) {
 			return nil
 		}
 		if len(list.Files) == maxListedFiles {
@@ -214,8 +220,12 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer func() { _ = f.Close() }()
+	name := fmt.Sprintf("%s-%d", list.Job, list.Attempt)
 	if list.Selected != "" {
-		setDownloadHeaders(w, fmt.Sprintf("%s-%d-%s.tar.zst", list.Job, list.Attempt, list.Selected), 0)
+		name += "-" + list.Selected
+	}
+	setDownloadHeaders(w, name+".tar.zst", list.Artifacts.Archive.Size)
+	if list.subsets() != nil {
 		w.Header().Del("Content-Length") // unknown until the files are compressed again
 		if err := archive.Filter(r.Context(), w, f, list.subsets(), archiveLimits); err != nil {
 			h.log.Debug("sending artifact archive failed", "job", list.Job, "error", err)
@@ -223,7 +233,6 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	setDownloadHeaders(w, fmt.Sprintf("%s-%d.tar.zst", list.Job, list.Attempt), list.Artifacts.Archive.Size)
 	if _, err := io.Copy(w, f); err != nil {
 		h.log.Debug("sending artifact archive failed", "job", list.Job, "err", err)
 	}
@@ -235,9 +244,9 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer func() { _ = f.Close() }()
-	name := r.URL.Query().Get("path")
+	name, uploaded := r.URL.Query().Get("path"), list.Artifacts.Uploaded()
 	err := archive.Each(r.Context(), f, archiveLimits, func(e archive.Entry, content io.Reader) error {
-		if !e.Mode.IsRegular() || e.Link != "" || e.Path != name && listedPath(e.Path) != name {
+		if !e.Mode.IsRegular() || e.Link != "" || !e.In(uploaded) || e.Path != name && listedPath(e.Path) != name {
 			return nil
 		}
 		setDownloadHeaders(w, path.Base(listedPath(e.Path)), e.Size)
@@ -278,5 +287,5 @@ type artifactsInput struct {
 	ReadInput
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
 	Attempt int    `query:"attempt" minimum:"0" doc:"Attempt number; defaults to the latest attempt that has artifacts"`
-	Name    string `query:"name" maxLength:"100" doc:"List only the files of the artifact with this name"`
+	Name    string `query:"name" maxLength:"255" doc:"List only the files of the artifact with this name"`
 }

@@ -53,7 +53,8 @@ type Entry struct {
 	Mode    fs.FileMode `json:"mode"` // includes the type bits
 	ModTime time.Time   `json:"mod_time"`
 	Link    string      `json:"link,omitempty"` // target of a symbolic or hard link
-	// Subsets holds the names of the subsets that the entry belongs to, separated by commas.
+	// Subsets holds the names of the subsets that the entry belongs to, separated by commas. A slash stands for a
+	// comma in a name.
 	Subsets string `json:"subsets,omitempty"`
 }
 

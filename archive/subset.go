@@ -6,13 +6,10 @@ package archive
 import (
 	"archive/tar"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-
-	"github.com/klauspost/compress/zstd"
 )
 
 const (
@@ -22,7 +19,7 @@ const (
 
 // Subset is a named selection of files. Paths and Exclude are as in PackOptions.
 type Subset struct {
-	Name    string // must not contain a comma
+	Name    string // must not contain a comma or a slash
 	Paths   []string
 	Exclude []string
 }
@@ -30,7 +27,7 @@ type Subset struct {
 // In reports whether the entry belongs to one of the named subsets. Every entry is in an empty list.
 func (e *Entry) In(subsets []string) bool {
 	for name := range strings.SplitSeq(e.Subsets, ",") {
-		if slices.Contains(subsets, name) {
+		if slices.Contains(subsets, strings.ReplaceAll(name, "/", ",")) {
 			return true
 		}
 	}
@@ -71,24 +68,14 @@ func (w *walker) addToSubset(name string) {
 // Filter writes an archive with those entries of r that are in one of the subsets. After any error, the caller must
 // discard the output.
 func Filter(ctx context.Context, w io.Writer, r io.Reader, subsets []string, limits Limits) error {
-	z, err := newFrameWriter(w, zstd.WithEncoderConcurrency(1))
-	if err != nil {
-		return fmt.Errorf("filter archive: %w", err)
-	}
-	tw := tar.NewWriter(z)
-	err = each(ctx, r, limits, func(e Entry, content io.Reader) error {
-		if !e.In(subsets) {
-			return nil
-		}
-		if err := tw.WriteHeader(e.header()); err != nil {
-			return err
-		}
-		_, err := io.Copy(tw, content)
-		return err
+	err := Write(w, limits, func(add func(Entry, io.Reader) error) error {
+		return each(ctx, r, limits, func(e Entry, content io.Reader) error {
+			if !e.In(subsets) {
+				return nil
+			}
+			return add(e, content)
+		})
 	})
-	if err == nil {
-		err = errors.Join(tw.Close(), z.Close())
-	}
 	if err != nil {
 		return fmt.Errorf("filter archive: %w", err)
 	}

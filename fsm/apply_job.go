@@ -208,8 +208,10 @@ func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 
 // endAttempt records an attempt's outcome, then requeues or ends its job.
 func (tx *txn) endAttempt(j *Job, a *Attempt, o Outcome) {
+	tx.limitRunArtifacts(j, &o)
 	tx.recordEnd(j, a, &o)
 	if !tx.requeueForRetry(j, &o) {
+		tx.deleteArtifacts(j, o.DeletedArtifacts)
 		tx.conclude(j, o)
 	}
 }

@@ -38,6 +38,11 @@ type NamedArtifact struct {
 	Name  string `json:"name"`
 	Files int    `json:"files"`
 	Bytes int64  `json:"bytes"` // total size of the files
+
+	// ID is set for an artifact that a workflow's job has uploaded. Its files are in a directory with its name.
+	ID uint64 `json:"id,omitempty" since:"11"`
+	// MediaType is set if that upload was one file without a zip archive around it.
+	MediaType string `json:"media_type,omitempty" since:"11"`
 }
 
 // Find looks up a named artifact.

@@ -162,6 +162,9 @@ type Outcome struct {
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
+	// DeletedArtifacts holds the IDs of the artifacts of other jobs that a workflow's job has deleted or overwritten.
+	DeletedArtifacts []uint64 `json:"deleted_artifacts,omitempty" since:"11"`
+
 	Coverage *Coverage `json:"coverage,omitempty" since:"11" optional:"true"`
 
 	// LogOneCopy is set if the node could not store the end of the log on a second node, although it should have.

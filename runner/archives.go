@@ -82,6 +82,9 @@ type logFunc func(format string, args ...any)
 // fetchInputs fetches the job's caches and artifacts, and records in the task which archives to unpack and to pack.
 // It is called after the checkout and before the first step.
 func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
+	if t.Work.Spec.Workflow != nil { // its actions request archives while it runs
+		return listArtifacts(t)
+	}
 	logMissingArtifacts(&t.Work, logf)
 	if len(t.Work.Spec.Cache) == 0 && !t.Work.Spec.BuildsImages() && len(t.Work.Artifacts) == 0 {
 		return nil
@@ -109,6 +112,9 @@ func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.O
 		if len(artifactsToSave(spec, o.Status)) > 0 {
 			o = at.collectArtifacts(ctx, t, o, logf)
 		}
+	}
+	if t.Work.Spec.Workflow != nil {
+		o = at.collectUploads(ctx, t, o, logf)
 	}
 	if o.Status == fsm.Passed {
 		at.collectCaches(ctx, t, logf)

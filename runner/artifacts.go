@@ -129,8 +129,7 @@ func saveFailureCause(err error) fsm.Cause {
 	return fsm.CauseNodeLost
 }
 
-// collectArtifacts saves the job's artifacts. If the job passed but they cannot be saved, the outcome becomes
-// Errored, because dependent jobs would lack their input.
+// collectArtifacts saves the job's artifacts.
 func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
 	a, err := at.storeArtifacts(ctx, t, artifactsToSave(t.Work.Spec.Artifacts, o.Status), logf)
 	switch {
@@ -138,17 +137,25 @@ func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task
 		o.Artifacts = &a
 	case errors.Is(err, errNoArtifacts):
 		logf("artifacts: no files to save")
-	case o.Status == fsm.Passed:
-		return fsm.Outcome{
-			Status: fsm.Errored, Cause: saveFailureCause(err),
-			Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
-			Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests, Summary: o.Summary,
-			Outputs: o.Outputs, LiteralOutputs: o.LiteralOutputs, Warnings: o.Warnings, Coverage: o.Coverage,
-		}
 	default:
-		at.warnf(t, logf, "cannot save artifacts: %v", err)
+		return at.withoutArtifacts(t, o, err, logf)
 	}
 	return o
+}
+
+// withoutArtifacts returns the outcome of a job whose artifacts cannot be saved. If the job passed, it becomes Errored,
+// because dependent jobs would lack their input.
+func (at *archiveTransfer) withoutArtifacts(t executor.Task, o fsm.Outcome, err error, logf logFunc) fsm.Outcome {
+	if o.Status != fsm.Passed {
+		at.warnf(t, logf, "cannot save artifacts: %v", err)
+		return o
+	}
+	return fsm.Outcome{
+		Status: fsm.Errored, Cause: saveFailureCause(err),
+		Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
+		Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests, Summary: o.Summary,
+		Outputs: o.Outputs, LiteralOutputs: o.LiteralOutputs, Warnings: o.Warnings, Coverage: o.Coverage,
+	}
 }
 
 // unpackedRatio limits the unpacked size of artifacts, as a multiple of the archive size limit.

@@ -90,21 +90,17 @@ func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c p
 		return false, nil
 	}
 	if err == nil {
-		err = at.stageCache(ctx, t, e, pending.File, logf)
+		err = at.useCache(ctx, t, e, pending.File, logf)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case errors.Is(err, ErrNoBlob):
 		logf("%s: the archive is lost and will be rebuilt: %v", pending.Name, err)
-		at.warnOnError("cannot delete the entry of a lost cache", e, at.caches.Drop(ctx, e))
 		return false, nil
 	case err != nil:
 		logf("%s: cannot fetch: %v", pending.Name, err)
 		return false, nil
-	}
-	if at.now().Sub(e.UsedAt) > time.Hour {
-		at.warnOnError("cannot record cache use", e, at.caches.Used(ctx, e))
 	}
 	name := pending.Name
 	if exact = e.Key == pending.Key; !exact {
@@ -113,6 +109,19 @@ func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c p
 	}
 	t.Restore = append(t.Restore, executor.Restore{Name: name, Archive: pending.File, Paths: c.Paths, Optional: true})
 	return exact, nil
+}
+
+// useCache stages a cache and records its use. If its archive is lost, it deletes the entry, so that a job saves it again.
+func (at *archiveTransfer) useCache(ctx context.Context, t *executor.Task, e fsm.CacheEntry, file string, logf logFunc) error {
+	err := at.stageCache(ctx, t, e, file, logf)
+	switch {
+	case ctx.Err() != nil:
+	case errors.Is(err, ErrNoBlob):
+		at.warnOnError("cannot delete the entry of a lost cache", e, at.caches.Drop(ctx, e))
+	case err == nil && at.now().Sub(e.UsedAt) > time.Hour:
+		at.warnOnError("cannot record cache use", e, at.caches.Used(ctx, e))
+	}
+	return err
 }
 
 // warnOnError logs a cache index error that does not affect the job.

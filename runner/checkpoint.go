@@ -35,8 +35,12 @@ const (
 func checkpointKeyName(b fsm.Blob) string { return "checkpoint/" + b.Digest }
 
 // waitForRun waits for the job to end, and stores its checkpoints while it runs. If the job failed, it also waits until
-// the remaining ones are stored, because a retry may need them.
+// the remaining ones are stored, because a retry may need them. For a workflow's job, it serves the requests for caches
+// and artifacts.
 func (r *Runner) waitForRun(a *attempt, t executor.Task, run executor.Run, logf logFunc) (fsm.Outcome, error) {
+	if t.Work.Spec.Workflow != nil {
+		defer r.archives.serveChannel(a.ctx, t, logf)()
+	}
 	if !t.Work.Spec.HasCheckpoints() {
 		return r.awaitResult(a.ctx, a, run)
 	}
@@ -138,9 +142,7 @@ func (s *checkpointSaver) save(ctx context.Context, step int) {
 	} else {
 		s.record(c)
 	}
-	if root, err := os.OpenRoot(s.task.Dir); err == nil { // the file is not encrypted, and may be large
-		_ = errors.Join(root.Remove(filepath.Join(executor.OutDir, file)), root.Close()) // or else with the directory
-	}
+	removeOutput(s.task, file) // it is not encrypted, and may be large
 }
 
 // store encrypts a checkpoint into the blob store and replicates it. It returns the blob and its sealed key.

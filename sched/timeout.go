@@ -35,7 +35,8 @@ func slack(j *fsm.Job) time.Duration {
 	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return 0
 	}
-	if len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints() {
+	declaresArchives := len(j.Spec.Cache) > 0 || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints()
+	if declaresArchives || j.Spec.BuildsImages() || j.Spec.Workflow != nil {
 		return uploadSlack
 	}
 	return timeoutSlack

@@ -79,6 +79,9 @@ func sizedSpec(j *fsm.Job) *pipeline.Job {
 // artifacts returns the artifacts that j receives from its dependencies, whether or not they passed, and the names
 // that it selects from them.
 func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][]string) {
+	if j.Spec.Workflow != nil {
+		return runArtifacts(s, j), nil
+	}
 	out, names := make(map[string]fsm.Artifacts), make(map[string][]string)
 	for _, seq := range j.Needs {
 		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: seq})

@@ -1,0 +1,194 @@
+package results
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/codepr/narwhal/archive"
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
+)
+
+// artifactStore holds the artifacts that a job sees: those of earlier jobs, and its own. All protocols share it.
+type artifactStore struct {
+	Config
+	scratch *scratch
+	earlier []channel.Artifact
+
+	converting singleflight.Group
+	zips       table[uint64, *zipFile]
+
+	mu       sync.Mutex
+	manifest channel.Manifest
+	sizes    map[uint64]int64 // of the archives of manifest.Uploaded
+	lastID   uint64
+}
+
+func newArtifactStore(cfg Config, files *scratch) (*artifactStore, error) {
+	earlier, err := channel.ReadJSON[[]channel.Artifact](cfg.Node.In, channel.ManifestFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the list of artifacts: %w", err)
+	}
+	s := &artifactStore{Config: cfg, scratch: files, earlier: earlier, sizes: make(map[uint64]int64)}
+	for _, a := range earlier { // another node's clock may be ahead
+		s.lastID = max(s.lastID, a.ID)
+	}
+	return s, nil
+}
+
+// An ID consists of the milliseconds since idEpoch and the low seqBits of the job's number. It is unique in the build
+// without a request to the leader.
+const seqBits = 12
+
+var idEpoch = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// nextID returns a new ID. The caller holds mu.
+func (s *artifactStore) nextID() uint64 {
+	now := uint64(max(time.Since(idEpoch).Milliseconds(), 0))
+	s.lastID = max(now, s.lastID>>seqBits+1)<<seqBits | uint64(s.Seq)%(1<<seqBits)
+	return s.lastID
+}
+
+func createdAt(a channel.Artifact) time.Time {
+	return idEpoch.Add(time.Duration(a.ID>>seqBits) * time.Millisecond)
+}
+
+// list returns the artifacts with a name, or all if name is empty, oldest first. Several jobs can use one name.
+func (s *artifactStore) list(name string) []channel.Artifact {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := slices.DeleteFunc(slices.Concat(s.earlier, s.manifest.Uploaded), func(a channel.Artifact) bool {
+		return name != "" && a.Name != name || slices.Contains(s.manifest.Deleted, a.ID)
+	})
+	slices.SortFunc(all, func(a, b channel.Artifact) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// addFile adds a file or a directory to an artifact. Its path is relative to the artifact.
+type addFile func(archive.Entry, io.Reader) error
+
+// save stores an artifact with the files that fill adds, and returns its ID. It replaces the job's own artifact of
+// that name.
+func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint64, error) {
+	path, size, err := s.scratch.write(func(w io.Writer) error {
+		limits := archive.Limits{Bytes: s.ArtifactsLimit * channel.UnpackedRatio}
+		return archive.Write(w, limits, func(add func(archive.Entry, io.Reader) error) error {
+			return fill(func(e archive.Entry, content io.Reader) error {
+				e.Path, e.Subsets = a.Name+"/"+e.Path, a.Subset()
+				a.Bytes += e.Size
+				return add(e, content)
+			})
+		})
+	})
+	if err != nil {
+		return 0, err
+	}
+	defer remove(path) // unless it is renamed
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a.ID = s.nextID()
+	s.sizes[a.ID] = size
+	next := s.manifest
+	next.Uploaded = append(withoutName(next.Uploaded, a.Name), a)
+	if err := s.checkLimits(next); err != nil {
+		return 0, err
+	}
+	if err := channel.Publish(path, filepath.Join(s.Node.Out, a.File())); err != nil {
+		return 0, err
+	}
+	return a.ID, s.publish(next)
+}
+
+func withoutName(list []channel.Artifact, name string) []channel.Artifact {
+	return slices.DeleteFunc(slices.Clone(list), func(a channel.Artifact) bool { return a.Name == name })
+}
+
+// checkLimits applies the node's limits now, so that the step that exceeds one fails. The caller holds mu.
+func (s *artifactStore) checkLimits(m channel.Manifest) error {
+	if err := m.Check(); err != nil {
+		return invalid(err)
+	}
+	var packed, unpacked int64
+	for _, a := range m.Uploaded {
+		packed, unpacked = packed+s.sizes[a.ID], unpacked+a.Bytes
+	}
+	if limit := s.ArtifactsLimit; limit > 0 && (packed > limit || unpacked > limit*channel.UnpackedRatio) {
+		return fmt.Errorf("with the job's other artifacts, %w", tooLarge(limit))
+	}
+	return nil
+}
+
+// publish replaces the manifest, and deletes the archives that it no longer lists. The caller holds mu.
+func (s *artifactStore) publish(next channel.Manifest) error {
+	if err := channel.WriteJSON(s.Node.Out, channel.ManifestFile, next); err != nil {
+		return err
+	}
+	for _, a := range s.manifest.Uploaded {
+		if !slices.Contains(next.Uploaded, a) {
+			remove(filepath.Join(s.Node.Out, a.File()))
+		}
+	}
+	s.manifest = next
+	return nil
+}
+
+// delete deletes all artifacts with a name.
+func (s *artifactStore) delete(name string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := channel.Manifest{Uploaded: withoutName(s.manifest.Uploaded, name), Deleted: slices.Clone(s.manifest.Deleted)}
+	for _, a := range s.earlier {
+		if a.Name == name && !slices.Contains(next.Deleted, a.ID) {
+			next.Deleted = append(next.Deleted, a.ID)
+		}
+	}
+	if err := s.checkLimits(next); err != nil {
+		return err
+	}
+	return s.publish(next)
+}
+
+// open returns an artifact as a zip file. For an artifact of another job, it waits for the node.
+func (s *artifactStore) open(ctx context.Context, a channel.Artifact) (*zipFile, error) {
+	_, err, _ := s.converting.Do(strconv.FormatUint(a.ID, 10), func() (any, error) {
+		if _, ok := s.zips.get(a.ID); ok {
+			return nil, nil
+		}
+		path, err := s.archiveOf(ctx, a)
+		if err != nil {
+			return nil, err
+		}
+		z, err := writeZip(ctx, s.scratch, path, a.Name)
+		if err == nil {
+			s.zips.put(a.ID, z)
+		}
+		return nil, err
+	})
+	z, _ := s.zips.get(a.ID)
+	return z, err
+}
+
+func (s *artifactStore) archiveOf(ctx context.Context, a channel.Artifact) (path string, err error) {
+	if !slices.Contains(s.earlier, a) {
+		return filepath.Join(s.Node.Out, a.File()), nil
+	}
+	response, err := s.Node.Fetch(ctx, a.ID)
+	switch {
+	case err != nil:
+		return "", errorf(http.StatusServiceUnavailable, "cannot fetch artifact %s: %v", a.Name, err)
+	case !response.Found:
+		return "", errorf(http.StatusNotFound, "artifact %s has expired or is lost; rebuild the commit", a.Name)
+	}
+	return filepath.Join(s.Node.In, response.File), nil
+}

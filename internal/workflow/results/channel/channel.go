@@ -1,0 +1,130 @@
+// Package channel connects the supervisor of a workflow's job with its node while the job runs. The supervisor writes
+// numbered requests into the attempt's output directory. The node handles them in order, and writes the responses into
+// the input directory. Artifacts are listed in a manifest, which the node reads when the job has ended.
+//
+// Invariant: the channel consists of files that appear only when they are complete, so a restart of the node loses no
+// request. A request has no path and no scope, because the job can write any request.
+//
+// Start reading at Request. Client is the supervisor's side, and runner/workflow_channel.go is the node's.
+package channel
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Limits for one attempt.
+const (
+	MaxRequests    = 10_000
+	MaxRequestSize = 64 << 10 // bytes
+	MaxCaches      = 100      // saved caches
+	MaxKeys        = 10       // in one lookup
+	MaxKeyLength   = 512      // characters
+)
+
+// Op is the operation of a request.
+type Op string
+
+// The operations.
+const (
+	// RestoreCache stages the cache that matches Key or RestoreKeys, by GitHub's rules.
+	RestoreCache Op = "restore_cache"
+	// CheckCache reports whether the scope that the job writes has Key.
+	CheckCache Op = "check_cache"
+	// SaveCache stores the request's UploadFile under Key.
+	SaveCache Op = "save_cache"
+	// FetchArtifact stages the archive that contains Artifact.
+	FetchArtifact Op = "fetch_artifact"
+)
+
+// Request is a request of the supervisor.
+type Request struct {
+	Op          Op       `json:"op"`
+	Key         string   `json:"key,omitempty"`
+	RestoreKeys []string `json:"restore_keys,omitempty"`
+	// Version separates caches that have the same key. Clients derive it from the paths and the compression.
+	Version string `json:"version,omitempty"`
+	// Tools selects the tool cache. Its keys match only exactly, and saving replaces an entry.
+	Tools    bool   `json:"tools,omitempty"`
+	Artifact uint64 `json:"artifact,omitempty"`
+}
+
+// CheckKeys returns an error if a cache's keys are invalid.
+func (r Request) CheckKeys() error {
+	if len(r.RestoreKeys) >= MaxKeys {
+		return fmt.Errorf("a lookup has more than %d keys; remove some restore keys", MaxKeys)
+	}
+	if r.Key == "" {
+		return errors.New("the cache key is empty; set it")
+	}
+	for _, key := range append([]string{r.Key}, r.RestoreKeys...) {
+		if utf8.RuneCountInString(key) > MaxKeyLength || !utf8.ValidString(key) || strings.ContainsAny(key, ",\x00") {
+			return fmt.Errorf("a cache key is invalid; use at most %d characters and no comma", MaxKeyLength)
+		}
+	}
+	return nil
+}
+
+// Response is the node's response to a request.
+type Response struct {
+	Found bool   `json:"found,omitempty"`
+	Key   string `json:"key,omitempty"`  // of the cache that matched
+	File  string `json:"file,omitempty"` // the staged archive, in the input directory
+	Error string `json:"error,omitempty"`
+}
+
+// HeartbeatFile is in the input directory. The node replaces it every second while it handles a request.
+const HeartbeatFile = "heartbeat"
+
+// RequestFile returns the name in the output directory of request n. The first is 1.
+func RequestFile(n int) string { return "request-" + strconv.Itoa(n) + ".json" }
+
+// UploadFile returns the name in the output directory of the archive that request n saves.
+func UploadFile(n int) string { return "upload-" + strconv.Itoa(n) }
+
+// ResponseFile returns the name in the input directory of the response to request n.
+func ResponseFile(n int) string { return "response-" + strconv.Itoa(n) + ".json" }
+
+// WriteJSON creates or replaces a file that the other side reads. It is not synced, because a job does not survive a
+// crash of its host.
+func WriteJSON[T any](dir, name string, value T) error {
+	f, err := os.CreateTemp(dir, "tmp-")
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(json.NewEncoder(f).Encode(value), f.Close()); err == nil {
+		err = Publish(f.Name(), filepath.Join(dir, name))
+	}
+	if err != nil {
+		_ = os.Remove(f.Name()) // or else with the attempt's directory
+	}
+	return err
+}
+
+// ReadJSON reads a file that the node has written.
+func ReadJSON[T any](dir, name string) (value T, err error) {
+	data, err := os.ReadFile(filepath.Join(dir, name))
+	if err == nil {
+		err = json.Unmarshal(data, &value)
+	}
+	return value, err
+}
+
+// Publish renames a complete file, and makes it readable for the other side, which may be another user.
+func Publish(from, to string) error {
+	if err := os.Chmod(from, 0o644); err != nil {
+		return err
+	}
+	return os.Rename(from, to)
+}
+
+func isPrintable(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}

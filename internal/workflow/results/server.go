@@ -1,0 +1,169 @@
+// Package results serves the protocols of GitHub's caches and artifacts to the actions of one job: cache v1 and v2,
+// artifacts v3 and v4, and Azure's block blobs. The supervisor runs the server on the job's loopback interface. It
+// stores nothing beyond the job; package channel passes the files to the node.
+//
+// Invariant: every request needs the job's token or a signed URL, because other users can reach the loopback interface
+// of a job that is not in a container.
+//
+// Start reading at Start.
+package results
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
+)
+
+// Config describes the job that a server belongs to.
+type Config struct {
+	Node *channel.Client
+	// Seq is the job's number in its build. It keeps the artifact IDs of parallel jobs apart.
+	Seq uint32
+	// CacheLimit is the maximum size of a cache in bytes, and ArtifactsLimit that of all artifacts. 0 means no limit.
+	CacheLimit, ArtifactsLimit int64
+	// Mask hides values in the job's log.
+	Mask func(values ...string)
+	// Warnf reports a problem that the clients do not show.
+	Warnf func(format string, args ...any)
+}
+
+// Server is a running server.
+type Server struct {
+	url, token string
+	http       *http.Server
+	scratch    *scratch
+	cancel     context.CancelFunc
+	serving    sync.WaitGroup
+	requests   sync.RWMutex // each handler holds it for reading
+}
+
+// Start starts a server. The caller must close it.
+func Start(cfg Config) (*Server, error) {
+	files := &scratch{node: cfg.Node}
+	store, err := newArtifactStore(cfg, files)
+	if err != nil {
+		return nil, err
+	}
+	listener, err := net.Listen("tcp", loopback+":0")
+	if err != nil {
+		return nil, fmt.Errorf("start the server for caches and artifacts: %w", err)
+	}
+	secret, signature := rand.Text(), rand.Text()
+	cfg.Mask(secret, signature)
+	s := &Server{url: "http://" + listener.Addr().String() + "/", token: newToken(secret), scratch: files}
+	blobs := newBlobService(s.url, signature)
+	api := http.NewServeMux()
+	api.Handle("/", handler(unknownRoute))
+	(&cacheService{Config: cfg, scratch: files, blobs: blobs}).register(api)
+	(&artifactService{store: store, blobs: blobs}).register(api)
+	(&containerService{store: store, blobs: blobs, url: s.url}).register(api)
+	root := http.NewServeMux()
+	root.Handle("/", s.requireToken(api))
+	blobs.register(root)
+	s.serve(listener, root)
+	return s, nil
+}
+
+const loopback = "127.0.0.1"
+
+func (s *Server) serve(listener net.Listener, routes http.Handler) {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	s.http = &http.Server{
+		ReadHeaderTimeout: time.Minute,
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ErrorLog:          log.New(io.Discard, "", 0), // the clients report failed connections
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			s.requests.RLock()
+			defer s.requests.RUnlock()
+			if ctx.Err() == nil {
+				routes.ServeHTTP(w, r)
+			}
+		}),
+	}
+	s.serving.Go(func() { _ = s.http.Serve(listener) }) // it returns when Close closes the listener
+}
+
+// Close stops the server, and deletes all files except those for the node.
+func (s *Server) Close() {
+	s.cancel()
+	_ = s.http.Close() // it fails only if the listener is already closed
+	s.serving.Wait()
+	s.requests.Lock()
+	defer s.requests.Unlock()
+	s.scratch.removeAll()
+}
+
+// newToken returns a token in the form of a JWT. The clients read two IDs from its scope, and send them back. The
+// secret takes the place of the signature.
+func newToken(secret string) string {
+	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
+	claims := fmt.Sprintf(`{"scp":"Actions.Results:%s:job"}`, runBackendID)
+	return encode(`{"alg":"HS256","typ":"JWT"}`) + "." + encode(claims) + "." + secret
+}
+
+func (s *Server) requireToken(next http.Handler) http.Handler {
+	return handler(func(w http.ResponseWriter, r *http.Request) error {
+		if !equalSecrets(r.Header.Get("Authorization"), "Bearer "+s.token) {
+			return errorf(http.StatusUnauthorized, "the request needs ACTIONS_RUNTIME_TOKEN as its bearer token")
+		}
+		next.ServeHTTP(w, r)
+		return nil
+	})
+}
+
+func equalSecrets(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+
+func unknownRoute(_ http.ResponseWriter, r *http.Request) error {
+	return errorf(http.StatusNotFound, "narwhal does not serve %s %.200s", r.Method, r.URL.Path)
+}
+
+// scratch creates the server's temporary files. They are in the output directory, so that a rename publishes them.
+type scratch struct {
+	node  *channel.Client
+	mu    sync.Mutex
+	paths []string
+}
+
+// write creates a file with the output of fill, and returns its path and size.
+func (s *scratch) write(fill func(io.Writer) error) (path string, size int64, err error) {
+	f, err := s.node.TempFile()
+	if err != nil {
+		return "", 0, err
+	}
+	if err = fill(f); err == nil {
+		size, err = f.Seek(0, io.SeekCurrent)
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		remove(f.Name())
+		return "", 0, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.paths = append(s.paths, f.Name())
+	return f.Name(), size, nil
+}
+
+func (s *scratch) removeAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, path := range s.paths {
+		remove(path)
+	}
+	s.paths = nil
+}
+
+// remove deletes a temporary file if it still exists. If that fails, the node deletes it with the attempt's directory.
+func remove(path string) { _ = os.Remove(path) }

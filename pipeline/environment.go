@@ -63,9 +63,15 @@ func (r *reader) environmentURL(job *Job, n *yaml.Node) {
 	if !ok {
 		return
 	}
-	if u, err := url.Parse(text); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
+	if !IsEnvironmentURL(text) {
 		r.errorf(n, "environment.url: %s is not an http or https URL", quote(text))
 		return
 	}
 	job.EnvironmentURL = text
+}
+
+// IsEnvironmentURL reports whether text can be the URL of a deployment.
+func IsEnvironmentURL(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && len(text) <= maxEnvironmentURL && u.Host != "" && (u.Scheme == "https" || u.Scheme == "http")
 }

@@ -63,6 +63,9 @@ type Cleanup struct {
 
 // HasCleanup reports whether a step of the job can run after the job's cancellation or timeout.
 func (j *Job) HasCleanup() bool {
+	if j.Workflow != nil { // its conditions and post steps are known only when it runs
+		return true
+	}
 	for i := range j.Steps {
 		if s := &j.Steps[i]; s.Skip == "" && s.When.Cleanup != (Cleanup{}) {
 			return true

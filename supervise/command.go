@@ -24,6 +24,9 @@ func (h *execHost) commandIn(ctx context.Context, dir string, step int, argv, en
 	if err != nil {
 		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))
 	}
+	if h.task.Workflow != nil && out.script == nil {
+		h.task.joinCgroups(pid)
+	}
 	h.task.lowerPriority(pid)
 	h.onStart(step, pid)
 	var (
@@ -80,8 +83,9 @@ func (h *execHost) stopOnCancel(ctx context.Context, pid int, exited <-chan stru
 		return false
 	default:
 	}
+	stop := h.interruptFirst(ctx, pid, exited)
 	h.signal(pid, syscall.SIGTERM)
-	if !h.waitGrace(ctx, pid, exited) {
+	if !h.waitGrace(stop, pid, exited) {
 		h.signal(pid, syscall.SIGKILL)
 	}
 	return true
@@ -94,10 +98,9 @@ func (h *execHost) signal(group int, sig syscall.Signal) {
 	}
 }
 
-// waitGrace waits for the process group to exit, for at most the grace period. It uses the task's grace period if
-// there is no stop request. It reports whether the group exited in time.
-func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{}) bool {
-	stop := h.task.stopCause(ctx)
+// waitGrace waits for the process group to exit, for at most the grace period. It reports whether the group exited
+// in time.
+func (h *execHost) waitGrace(stop *Stop, pid int, exited <-chan struct{}) bool {
 	grace := time.NewTimer(stop.Grace)
 	defer grace.Stop()
 	select {

@@ -49,6 +49,7 @@ type output struct {
 	buffer *[]byte
 	// scanner removes the script's markers from the output. It is nil unless a script is running.
 	scanner *script.Scanner
+	script  *os.File // of a workflow's shell, or nil
 }
 
 func openOutput(to sink) (*output, error) {
@@ -69,7 +70,11 @@ func openOutput(to sink) (*output, error) {
 // files returns a step's stdin, stdout and stderr. Fd puts the write end into blocking mode, which programs expect.
 // The read end stays non-blocking.
 func (o *output) files() []uintptr {
-	return []uintptr{o.null.Fd(), o.write.Fd(), o.write.Fd()}
+	files := []uintptr{o.null.Fd(), o.write.Fd(), o.write.Fd()}
+	if o.script != nil {
+		return withScript(files, o.script)
+	}
+	return files
 }
 
 // forward passes the first n bytes of the buffer to the sink.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/mask"
 	"github.com/codepr/narwhal/pipeline"
@@ -33,6 +34,8 @@ type run struct {
 	restored   int  // number of steps that were restored from a checkpoint
 	// checkoutRefs is the packedRefsDigest of the checkout. It is set only in a job with checkpoints.
 	checkoutRefs string
+	// environmentURL is the evaluated environment.url of a workflow's job.
+	environmentURL string
 
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
@@ -129,6 +132,9 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
+	if task.Workflow != nil {
+		r.mask = steps.NewMask(task.SecretValues)
+	}
 	if len(task.Marks) > 0 && task.Members == nil {
 		r.pids = readPIDCounter()
 	}
@@ -193,6 +199,9 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 			}
 			return internalError("%v", err)
 		}
+	}
+	if r.task.Workflow != nil {
+		return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runWorkflow)
 	}
 	return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runSteps)
 }

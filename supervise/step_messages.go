@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -43,14 +44,19 @@ func (r *run) logStepStart(i int) {
 
 // describe returns the message for a step that did not pass. If a command failed, the message names it.
 func (r *run) describe(i int, res exitResult) string {
-	command := script.Describe(r.mask.String(res.command))
-	if command == "" || res.status != fsm.Failed {
-		return "step " + r.label(i) + ": " + res.message
-	}
 	name := r.task.Steps[i].Name
 	prefix := "step " + name + ": "
 	if script.Unnamed(i, name) {
 		prefix = ""
+	}
+	return cmp.Or(r.describeCommand(prefix, res), "step "+r.label(i)+": "+res.message)
+}
+
+// describeCommand returns prefix and a message that names the command that failed, or "" if none did.
+func (r *run) describeCommand(prefix string, res exitResult) string {
+	command := script.Describe(r.mask.String(res.command))
+	if command == "" || res.status != fsm.Failed {
+		return ""
 	}
 	switch code, exited := strings.CutPrefix(res.message, exitMessage); {
 	case exited:

@@ -37,8 +37,8 @@ func (f valueFiles) path(variable string) string {
 }
 
 // create creates empty files that any of the job's users can write, and returns their environment entries.
-func (f valueFiles) create() (env []string, err error) {
-	for _, variable := range valueFileVariables {
+func (f valueFiles) create(variables []string) (env []string, err error) {
+	for _, variable := range variables {
 		path := f.path(variable)
 		file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
 		if err == nil {
@@ -53,8 +53,8 @@ func (f valueFiles) create() (env []string, err error) {
 }
 
 // remove deletes the files. If that fails, they are deleted with the attempt's directory.
-func (f valueFiles) remove() {
-	for _, variable := range valueFileVariables {
+func (f valueFiles) remove(variables []string) {
+	for _, variable := range variables {
 		_ = os.RemoveAll(f.path(variable))
 	}
 }
@@ -75,6 +75,15 @@ func (f valueFiles) read(variable string) ([]byte, error) {
 
 // assignments reads and parses $NARWHAL_ENV or $NARWHAL_OUTPUT.
 func (f valueFiles) assignments(variable string, checkName func(string) error) (map[string]string, error) {
+	data, err := f.readWhole(variable)
+	if err != nil {
+		return nil, err
+	}
+	return parseValueFile(variable, data, checkName)
+}
+
+// readWhole is like read, but a file that is too large is an error.
+func (f valueFiles) readWhole(variable string) ([]byte, error) {
 	data, err := f.read(variable)
 	if err == nil && len(data) > maxValueFile {
 		err = fmt.Errorf("the file is larger than %d MiB; pass large data in the workspace or as artifacts", maxValueFile>>20)
@@ -82,6 +91,10 @@ func (f valueFiles) assignments(variable string, checkName func(string) error) (
 	if err != nil {
 		return nil, fmt.Errorf("$%s: %w", variable, err)
 	}
+	return data, nil
+}
+
+func parseValueFile(variable string, data []byte, checkName func(string) error) (map[string]string, error) {
 	values, err := parseAssignments(data, checkName)
 	if err != nil {
 		return nil, fmt.Errorf("$%s, %w", variable, err)
@@ -104,16 +117,18 @@ func readRegular(file *os.File, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, limit))
 }
 
+func (r *run) valueFilesDir() (string, error) { return filepath.Abs(cmp.Or(r.task.SocketDir, r.dir)) }
+
 // runWithValues runs one try of a step with the variables that earlier steps exported, and collects the values that
 // it passes on. They replace those of an earlier try. An invalid file fails a step that would otherwise pass.
 func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step *Step, secrets []string) exitResult {
-	prefix, err := filepath.Abs(filepath.Join(cmp.Or(r.task.SocketDir, r.dir), fmt.Sprintf("step-%d.", i+1)))
+	dir, err := r.valueFilesDir()
 	if err != nil {
 		return internalError("%v", err)
 	}
-	files := valueFiles(prefix)
-	defer files.remove()
-	fileEnv, err := files.create()
+	files := valueFiles(filepath.Join(dir, fmt.Sprintf("step-%d.", i+1)))
+	defer files.remove(valueFileVariables)
+	fileEnv, err := files.create(valueFileVariables)
 	if err != nil {
 		return internalError("%v", err)
 	}

@@ -54,7 +54,7 @@ func (v *jobValues) collect(i int, files valueFiles, testLists []string) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.summary -= len(v.steps[i].summary)
-	v.steps[i] = stepValues{summary: v.readSummary(files), testLists: testLists}
+	v.steps[i] = stepValues{summary: v.readSummary(files, summaryFileVariable), testLists: testLists}
 	v.summary += len(v.steps[i].summary)
 	env, err := v.readEnv(files)
 	if err != nil {
@@ -116,10 +116,10 @@ func (v *jobValues) readOutputs(files valueFiles) (outputs map[string]string, li
 }
 
 // readSummary returns the step's summary. A summary is only informative, so a problem with it does not fail the step.
-func (v *jobValues) readSummary(files valueFiles) string {
-	data, err := files.read(summaryFileVariable)
+func (v *jobValues) readSummary(files valueFiles, variable string) string {
+	data, err := files.read(variable)
 	if err != nil {
-		v.logf("$%s: %v", summaryFileVariable, err)
+		v.logf("$%s: %v", variable, err)
 	}
 	text := maskMarkdown(v.mask, strings.Join(textfile.Lines(data), "\n"))
 	text = strings.Trim(strings.ToValidUTF8(text, "\ufffd"), "\n")
@@ -131,7 +131,7 @@ func (v *jobValues) readSummary(files valueFiles) string {
 	if len(text)+len(separator) <= room {
 		return text + separator
 	}
-	v.logf("$%s: truncated, because the summary of a job is limited to %d KiB", summaryFileVariable, pipeline.MaxSummary>>10)
+	v.logf("$%s: truncated, because the summary of a job is limited to %d KiB", variable, pipeline.MaxSummary>>10)
 	if room < 0 { // an earlier step has added the note
 		return ""
 	}

@@ -47,6 +47,8 @@ type Group struct {
 type Outline struct {
 	Groups  []Group
 	Omitted int // annotations over the limit
+	// Headings has an entry for each step that has been reached, if the steps run in order. It is append-only.
+	Headings []Heading
 
 	annotations [len(levels)][]Annotation // append-only
 	commands    []uint64                  // bit n is set if line n is a command that took effect
@@ -84,6 +86,9 @@ func (b *Builder) Add(l Line, partial bool) {
 	}
 	if b.inGroup {
 		b.Groups[len(b.Groups)-1].To = l.N
+	}
+	if l.Step == joblog.Narwhal && !l.Echo {
+		b.addHeading(l.Text)
 	}
 	if l.Echo || l.Step == joblog.Narwhal || !workflowcmd.MayStart(l.Text) {
 		return

@@ -4,7 +4,7 @@
 // Invariant: all state of the steps is in the supervisor's memory, so a restart of the node repeats no step. This
 // package writes no secret to a disk.
 //
-// Start reading at Job.
+// Start reading at Run.
 package steps
 
 import (
@@ -34,12 +34,15 @@ type Job struct {
 	Checkout   string         `json:"checkout,omitempty"`
 	Ports      []jobspec.Port `json:"ports,omitempty"`
 	RunnerName string         `json:"runner_name,omitempty"`
+	// Cgroups holds the directories of the cgroups that each process joins, if the job has no container.
+	Cgroups []string `json:"cgroups,omitempty"`
 }
 
 // Hooks holds the optional parts of a running job. Each may be the zero value.
 type Hooks struct {
-	// ActionEnv returns further variables for a process of a JavaScript action. They override all others.
-	ActionEnv func(uses string) ([]string, error)
+	// Action is called before each process of a JavaScript action, with its variables. main is false for a pre or post
+	// step. The entries of extra override all others. after is called when the process has ended.
+	Action func(ctx context.Context, uses string, env []string, main bool) (extra []string, after func(), err error)
 	// Native may run a step instead of its action. If handled is false, the action runs. An error fails the step.
 	Native func(ctx context.Context, step *NativeStep) (handled bool, err error)
 	// Container and Services are job.container and job.services.

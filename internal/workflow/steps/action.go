@@ -1,0 +1,196 @@
+package steps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+)
+
+// runAction runs a stage of a step that has "uses".
+func (r *runner) runAction(ctx context.Context, c *call) Result {
+	with, err := expandStrings(c.scope, c.With, "with")
+	if err != nil {
+		return r.fail(c, err)
+	}
+	with = expr.Map().Merge(with) // the case of an input does not matter
+	if res, handled := r.runNative(ctx, c, with); handled {
+		return res
+	}
+	if err := r.load(c.step); err != nil {
+		res := r.fail(c, err)
+		if errors.Is(err, errDocker) { // continue-on-error must not hide that the step cannot run here
+			res.Status, res.Cause = fsm.Errored, fsm.CauseConfig
+		}
+		return res
+	}
+	inputs, err := r.inputs(c, with)
+	if err != nil {
+		return r.fail(c, err)
+	}
+	if c.inner != nil {
+		return r.runComposite(ctx, c, inputs)
+	}
+	return r.runNode(ctx, c, with, inputs)
+}
+
+// inputs adds an action's defaults to the inputs that the step passes.
+func (r *runner) inputs(c *call, with expr.Value) (expr.Value, error) {
+	var defaults []expr.Field
+	for _, input := range c.action.Inputs {
+		if _, passed := with.Lookup(input.Name); passed {
+			continue
+		}
+		value, err := c.scope.Text(input.Default.String())
+		if err != nil {
+			return with, fmt.Errorf("%s: the default of the input %s: %w", c.Uses, input.Name, err)
+		}
+		defaults = append(defaults, text(input.Name, value))
+	}
+	if c.stage == mainStage {
+		r.checkInputs(c, with)
+	}
+	return with.Merge(expr.Map(defaults...)), nil
+}
+
+// checkInputs warns of the inputs that the action has deprecated or does not declare.
+func (r *runner) checkInputs(c *call, with expr.Value) {
+	declared := c.action.Inputs
+	for name := range with.Fields() {
+		i := slices.IndexFunc(declared, func(input workflow.Input) bool { return strings.EqualFold(input.Name, name) })
+		switch {
+		case i < 0:
+			r.annotate(c, "warning", fmt.Sprintf("%s has no input %q; %s", c.Uses, name, listInputs(declared)))
+		case declared[i].Deprecation != "":
+			r.annotate(c, "warning", fmt.Sprintf("the input %q of %s is deprecated: %s", name, c.Uses, declared[i].Deprecation))
+		}
+	}
+}
+
+func listInputs(inputs []workflow.Input) string {
+	if len(inputs) == 0 {
+		return "it has no inputs"
+	}
+	names := make([]string, len(inputs))
+	for i, input := range inputs {
+		names[i] = input.Name
+	}
+	return "its inputs are " + strings.Join(names, ", ")
+}
+
+// runNode runs a script of a JavaScript action. No shell starts it, because dash would drop INPUT_* with hyphens.
+func (r *runner) runNode(ctx context.Context, c *call, with, inputs expr.Value) Result {
+	a := c.action
+	if c.stage == mainStage && a.Pre != "" && !c.hasPre {
+		r.annotate(c, "warning", fmt.Sprintf("the pre step of %s does not run, because a local action is read only when "+
+			"its step is reached", c.Uses))
+	}
+	argv, err := r.nodeCommand(c)
+	if err != nil {
+		return r.fail(c, err)
+	}
+	env := r.environment(c)
+	delete(env, "NODE_ICU_DATA") // it describes the job's own node
+	for name, value := range c.state {
+		env["STATE_"+name] = value
+	}
+	for name, value := range inputs.Fields() {
+		env["INPUT_"+strings.ToUpper(strings.ReplaceAll(name, " ", "_"))] = value.String()
+	}
+	if r.Hooks.Action != nil {
+		more, after, err := r.callActionHook(ctx, c, env)
+		if err != nil {
+			return r.fail(c, err)
+		}
+		defer after()
+		setEntries(env, more)
+	}
+	if a.Post != "" {
+		r.registerPost(c.step)
+	}
+	return r.runProcess(ctx, c, Process{Argv: argv, Dir: r.Workspace, Command: c.Uses}, env, r.describeUse(c, with))
+}
+
+func (r *runner) callActionHook(ctx context.Context, c *call, env map[string]string) ([]string, func(), error) {
+	list, err := entries(env)
+	if err != nil {
+		return nil, nil, err
+	}
+	return r.Hooks.Action(ctx, c.Uses, list, c.stage == mainStage)
+}
+
+func (r *runner) nodeCommand(c *call) ([]string, error) {
+	a := c.action
+	name := [...]string{mainStage: a.Main, preStage: a.Pre, postStage: a.Post}[c.stage]
+	file := filepath.Join(a.dir, name)
+	if _, err := os.Stat(file); err != nil {
+		return nil, fmt.Errorf("%s has no file %s, which its action.yml names; use a version that includes its built files",
+			c.Uses, name)
+	}
+	if len(r.job.Node) > 0 {
+		return append(slices.Clone(r.job.Node), file), nil
+	}
+	node := r.Host.LookPath("node", r.baseEnv["PATH"])
+	if node == "" {
+		return nil, fmt.Errorf("%s is a JavaScript action, and %s has no node in its PATH; install Node.js", c.Uses, r.Where)
+	}
+	return []string{node, file}, nil
+}
+
+// describeUse returns an action and its inputs, as the log shows them.
+func (r *runner) describeUse(c *call, with expr.Value) string {
+	lines := []string{c.Uses}
+	for name, value := range with.Fields() {
+		masked := strings.TrimRight(r.Mask.String(value.String()), "\n") // before its lines are indented
+		lines = append(lines, "  "+name+": "+strings.ReplaceAll(masked, "\n", "\n    "))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// runNative lets Hooks.Native run a step, or runs the post step that the hook has set.
+func (r *runner) runNative(ctx context.Context, c *call, with expr.Value) (res Result, handled bool) {
+	mayHandle := c.stage == mainStage && r.Hooks.Native != nil && !c.hasPre && c.source.Repo != ""
+	if !mayHandle && c.nativePost == nil {
+		return res, false
+	}
+	ctx, stopped := r.untilCanceled(ctx, c)
+	var err error
+	if c.nativePost != nil {
+		handled, err = true, c.nativePost(ctx)
+	} else {
+		handled, err = r.callNative(ctx, c, with)
+	}
+	switch {
+	case err == nil:
+		res = success
+	case ctx.Err() != nil:
+		res = r.Host.Stopped(ctx)
+	default:
+		res = r.fail(c, fmt.Errorf("%s: %w", c.Uses, err))
+	}
+	res.canceled = stopped() && res.Failed()
+	return res, handled || err != nil
+}
+
+func (r *runner) callNative(ctx context.Context, c *call, with expr.Value) (handled bool, err error) {
+	step := &NativeStep{
+		Uses: c.Uses, Inputs: with, GitHub: c.scope.Contexts.Get("github"), Outputs: c.outputs,
+		Printf: func(format string, args ...any) { r.println(fmt.Sprintf(format, args...)) },
+	}
+	if step.Env, err = entries(r.environment(c)); err != nil {
+		return false, err
+	}
+	handled, err = r.Hooks.Native(ctx, step)
+	if step.Post != nil {
+		c.nativePost = step.Post
+		r.registerPost(c.step)
+	}
+	return handled, err
+}

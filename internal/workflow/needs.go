@@ -16,7 +16,7 @@ func NeedsContext(needs []Need, results []jobspec.Result, contexts expr.Value) (
 	for i, need := range needs {
 		result := need.result(results)
 		outputs := need.jobOutputs(results)
-		if len(need.Jobs) > 0 && result != "skipped" {
+		if !need.Outputs.IsNull() && result != "skipped" {
 			var err error
 			if outputs, err = need.callOutputs(results, contexts); err != nil {
 				return expr.Value{}, err

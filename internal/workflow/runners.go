@@ -22,7 +22,7 @@ func ForeignRunner(label string) (message string) {
 		system = "Windows"
 	}
 	return fmt.Sprintf("runs-on: %.60q is a %s runner, and narwhal runs jobs only on Linux; to skip such jobs, "+
-		"add %.70q to the setting runs-on", label, system, label+"=skip")
+		"add the rule %.70q to the setting runs-on", label, system, label+" skip")
 }
 
 // foreignRunners reports the labels of a job, and the values of its matrix that runs-on reads.

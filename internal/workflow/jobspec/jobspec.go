@@ -19,6 +19,10 @@ type Spec struct {
 	// RunsIf has the states in which the job runs once its dependencies have ended. A placeholder has all states in
 	// which its condition can hold.
 	RunsIf States `json:"runs_if,omitempty"`
+	// Calls has an entry for each ID in Key before the job's own, outermost first. The job runs only if they all start.
+	Calls []Call `json:"calls,omitempty"`
+	// Environments lists those to which the jobs of a placeholder can deploy.
+	Environments []string `json:"environments,omitempty"`
 	// MaxParallel limits the running jobs of a matrix. 0 means no limit.
 	MaxParallel int `json:"max_parallel,omitempty"`
 	// Groups holds the concurrency groups of the workflow, of the calling jobs and of the job, outermost first.

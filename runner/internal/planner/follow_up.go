@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -12,6 +13,9 @@ import (
 
 // planFollowUp returns the outcome of a plan job that adds jobs to a running build. The commit must have been fetched.
 func (p *Planner) planFollowUp(ctx context.Context) fsm.Outcome {
+	if w := p.work.Workflow; w != nil && w.Placeholder != nil {
+		return p.planWorkflowFollowUp(ctx)
+	}
 	name, file, err := p.loadFollowUp(ctx)
 	if err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
@@ -20,6 +24,11 @@ func (p *Planner) planFollowUp(ctx context.Context) fsm.Outcome {
 	if err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
+	return p.followUpOutcome(ctx, name, plan)
+}
+
+// followUpOutcome returns the outcome of a follow-up plan job for a finished plan.
+func (p *Planner) followUpOutcome(ctx context.Context, name string, plan pipeline.Pipeline) fsm.Outcome {
 	for _, warning := range plan.Warnings {
 		p.logf("warning: %v", warning)
 	}
@@ -60,17 +69,26 @@ func (p *Planner) loadFollowUp(ctx context.Context) (name string, file *pipeline
 		file, err = pipeline.ReadGenerated(g, p.readOptions(), w.Variables)
 		return g.Generate.File, file, err
 	}
+	if err := p.ensureMerge(ctx); err != nil {
+		return "", nil, err
+	}
+	return p.loadPipeline(ctx, withSHA(w.Commit, cmp.Or(w.Merge.SHA, w.Commit.SHA)))
+}
+
+// ensureMerge recreates the build's merge commit, if it has one.
+func (p *Planner) ensureMerge(ctx context.Context) error {
+	w := p.work
 	if w.Merge.SHA == "" {
-		return p.loadPipeline(ctx, w.Commit)
+		return nil
 	}
 	git, ok := p.cfg.Checkout.(merger)
 	if !ok {
-		return "", nil, errCannotMerge
+		return errCannotMerge
 	}
 	if err := git.EnsureMerge(ctx, w.Commit, w.Merge); err != nil {
-		return "", nil, checkoutError{err}
+		return checkoutError{err}
 	}
-	return p.loadPipeline(ctx, withSHA(w.Commit, w.Merge.SHA))
+	return nil
 }
 
 // logGenerated writes a generated file to the log, so that users can look up the line of an error.

@@ -22,8 +22,14 @@ type historyReader interface {
 func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*fsm.CommitHistory, error) {
 	deployed := make(map[string]bool)
 	for i := range plan.Jobs {
-		if j := &plan.Jobs[i]; j.Environment != "" && j.Skip == "" {
+		j := &plan.Jobs[i]
+		if j.Environment != "" && j.Skip == "" {
 			deployed[p.work.Deployed[j.Environment]] = true
+		}
+		if j.Workflow != nil {
+			for _, name := range j.Workflow.Environments {
+				deployed[p.work.Deployed[name]] = true
+			}
 		}
 	}
 	c := p.work.Commit

@@ -103,9 +103,12 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 // planCommit plans a fetched commit and returns the outcome of the plan job. If the pipeline asks for the merge result
 // of a pull request, the pipeline file of that result replaces it, because it belongs to the files that the jobs get.
 func (p *Planner) planCommit(ctx context.Context) fsm.Outcome {
+	if p.work.Workflow != nil {
+		return p.planWithWorkflows(ctx)
+	}
 	name, file, plan, err := p.planFile(ctx, p.work.Commit)
 	var merge fsm.Merge
-	if err == nil && slices.ContainsFunc(plan.Jobs, func(j pipeline.Job) bool { return j.Clone.Merge }) {
+	if err == nil && needsMerge(plan.Jobs) {
 		if merge, err = p.createMerge(ctx); err != nil {
 			return failure.Outcome(err, fsm.CauseCheckout)
 		}
@@ -119,6 +122,11 @@ func (p *Planner) planCommit(ctx context.Context) fsm.Outcome {
 		}
 		return o
 	}
+	return p.firstPlanOutcome(ctx, name, plan, merge)
+}
+
+// firstPlanOutcome returns the outcome of a build's first plan job for a finished plan.
+func (p *Planner) firstPlanOutcome(ctx context.Context, name string, plan pipeline.Pipeline, merge fsm.Merge) fsm.Outcome {
 	o, err := planOutcome(name, plan)
 	if err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
@@ -193,7 +201,16 @@ func (e checkoutError) Unwrap() error { return e.error }
 func (checkoutError) Cause() fsm.Cause { return fsm.CauseCheckout }
 
 // buildPlan computes the build's jobs.
-func (p *Planner) buildPlan(ctx context.Context, file *pipeline.File) (none pipeline.Pipeline, err error) {
+func (p *Planner) buildPlan(ctx context.Context, file *pipeline.File) (pipeline.Pipeline, error) {
+	plan, err := p.planJobs(ctx, file)
+	if err != nil {
+		return plan, err
+	}
+	return p.finishPlan(ctx, plan)
+}
+
+// planJobs evaluates a pipeline file for the job's commit.
+func (p *Planner) planJobs(ctx context.Context, file *pipeline.File) (none pipeline.Pipeline, err error) {
 	facts := p.commitFacts()
 	if text, err := p.commitText(ctx); err != nil {
 		return none, checkoutError{err}
@@ -213,6 +230,11 @@ func (p *Planner) buildPlan(ctx context.Context, file *pipeline.File) (none pipe
 		p.logf("no schedule applies to branch %s; the first schedule is for branch %s",
 			facts.Branch, file.Schedules[0].Branch)
 	}
+	return plan, nil
+}
+
+// finishPlan applies Config.Adjust, and adapts the plan to the cluster's state version.
+func (p *Planner) finishPlan(ctx context.Context, plan pipeline.Pipeline) (none pipeline.Pipeline, err error) {
 	if p.cfg.Adjust != nil {
 		if err := p.cfg.Adjust(ctx, &plan); err != nil {
 			return none, err

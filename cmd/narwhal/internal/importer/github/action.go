@@ -11,6 +11,7 @@ import (
 	"github.com/rhysd/actionlint"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 )
 
 // action converts a step with "uses", and tracks which inputs have been read.
@@ -129,8 +130,8 @@ func (a *action) argument(s *actionlint.String) draft.Text { return a.word(a.var
 
 // arguments returns an input that the action splits into words without a shell.
 func (a *action) arguments(name string) (out draft.Text) {
-	words, ok := splitWords(a.input(name))
-	if !ok {
+	words, err := dockerflags.Words(a.input(name))
+	if err != nil {
 		a.problem(a.pos, "a quote in "+draft.Quote(name)+" is not closed", "correct it and import again")
 	}
 	for _, word := range words {

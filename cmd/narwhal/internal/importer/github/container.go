@@ -10,6 +10,7 @@ import (
 	"github.com/rhysd/actionlint"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 )
 
 // runner converts runs-on and container. It returns false if the job needs another operating system.
@@ -98,13 +99,10 @@ func (j *job) container(c *actionlint.Container, service *draft.Service) draft.C
 	if len(c.Volumes) > 0 || service == nil && len(c.Ports) > 0 {
 		j.problem(c.Pos, "the container has volumes or publishes ports", `use the workspace, or "volumes" with a grant`)
 	}
-	words, ok := splitWords(j.literal(c.Options))
-	for i := 0; i < len(words); i++ {
-		name, text, inline := strings.Cut(words[i], "=")
-		if !inline && name != "--privileged" && name != "--init" && i+1 < len(words) {
-			i, text = i+1, words[i+1]
-		}
-		ok = j.option(&out, service, name, text) && ok
+	flags, err := dockerflags.Parse(j.literal(c.Options))
+	ok := err == nil
+	for _, f := range flags {
+		ok = j.option(&out, service, f.Name, f.Value) && ok
 	}
 	if !ok {
 		j.problem(c.Options.Pos, "not all of the options "+draft.Quote(c.Options.Value)+" have an equivalent",
@@ -115,11 +113,11 @@ func (j *job) container(c *actionlint.Container, service *draft.Service) draft.C
 
 func (j *job) option(out *draft.Container, service *draft.Service, name, text string) bool {
 	switch name {
-	case "--user", "-u":
+	case "--user":
 		out.User = draft.Lit(text)
 	case "--privileged":
 		out.Privileged = true
-	case "--env", "-e":
+	case "--env":
 		name, text, ok := strings.Cut(text, "=")
 		out.Env.Set(name, draft.Lit(text))
 		return ok
@@ -135,29 +133,6 @@ func (j *job) option(out *draft.Container, service *draft.Service, name, text st
 		return false
 	}
 	return true
-}
-
-// splitWords splits arguments at spaces outside quotes. ok is false if a quote is not closed.
-func splitWords(s string) (words []string, ok bool) {
-	var word []byte
-	var quote byte
-	for i := 0; i <= len(s); i++ {
-		switch {
-		case i == len(s), quote == 0 && s[i] <= ' ':
-			if word != nil {
-				words, word = append(words, string(word)), nil
-			}
-		case s[i] == '\\' && i+1 < len(s) && s[i+1] == '"':
-			i, word = i+1, append(word, '"')
-		case s[i] == quote:
-			quote = 0
-		case quote == 0 && (s[i] == '"' || s[i] == '\''):
-			quote, word = s[i], append([]byte{}, word...)
-		default:
-			word = append(word, s[i])
-		}
-	}
-	return words, quote == 0
 }
 
 func (j *job) services() {

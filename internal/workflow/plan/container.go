@@ -1,0 +1,231 @@
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/dockerflags"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+const (
+	maxServices = 16
+	maxPorts    = 256 // of a job
+)
+
+// splitContainer separates the parts of a container's template that can read secrets from the rest.
+func splitContainer(template expr.Value) (rest, env expr.Value) {
+	if template.Kind() != expr.Object {
+		return template, env
+	}
+	var fields []expr.Field
+	for key, v := range template.Fields() {
+		switch {
+		case key == "env" && v.Kind() == expr.Object:
+			env = v
+		case key == "credentials":
+			fields = append(fields, expr.Field{Key: key, Value: expr.Boolean(true)})
+		default:
+			fields = append(fields, expr.Field{Key: key, Value: v})
+		}
+	}
+	return expr.Map(fields...), env
+}
+
+// readContainer evaluates a container without the env of splitContainer. It returns nil if the image is empty. key is
+// the job's key that has the container.
+func (in *instance) readContainer(key string, template expr.Value) (*container, error) {
+	v, err := in.scope.Expand(template)
+	if err != nil {
+		return nil, err
+	}
+	if readsRunner(expr.ReferencesIn(template)) {
+		const message = "github.workspace is not known before the job starts; the job's container has the workspace " +
+			"already, and a service cannot mount it"
+		_ = in.mistake(key, message) // the caller adds the position
+		return nil, errors.New(message)
+	}
+	return in.evaluatedContainer(key, v)
+}
+
+func (in *instance) evaluatedContainer(key string, v expr.Value) (*container, error) {
+	if v.Kind() != expr.Object {
+		v = expr.Map().With("image", v)
+	}
+	keys := []string{"image", "env", "ports", "volumes", "options", "credentials"}
+	if key == "services" {
+		keys = append(keys, "command", "entrypoint")
+	}
+	image, err := toText(v.Get("image"))
+	image = strings.TrimPrefix(strings.TrimSpace(image), "docker://")
+	if err = cmp.Or(err, checkKeys(v, keys...)); err != nil || image == "" {
+		return nil, err
+	}
+	c := &container{image: image, env: make(map[string]string), health: defaultHealth}
+	if err := cmp.Or(pipeline.CheckImage(image), c.read(v)); err != nil {
+		return nil, err
+	}
+	if !v.Get("credentials").IsNull() {
+		in.warnf(key, `"credentials" is not used; narwhal pulls with those that "narwhal registry set" has stored`)
+	}
+	if len(c.ignored) > 0 {
+		in.warnf(key, "narwhal ignores the options %s", strings.Join(sortedSet(c.ignored), ", "))
+	}
+	return c, in.useVolumes(c)
+}
+
+// useVolumes rejects a named volume that two containers of a job share. Otherwise it is an ordinary directory.
+func (in *instance) useVolumes(c *container) error {
+	for _, name := range c.namedVolumes {
+		if slices.Contains(in.volumes, name) {
+			return fmt.Errorf("containers cannot share the named volume %.60q; use a path of the host, or the network", name)
+		}
+	}
+	in.volumes = append(in.volumes, c.namedVolumes...)
+	return nil
+}
+
+// setContainer applies "container". It returns the templates of the variables that only the supervisor can evaluate.
+func (in *instance) setContainer(job *pipeline.Job) (lateEnv expr.Value, err error) {
+	template, env := splitContainer(in.job.Container)
+	var early, late []expr.Field
+	for name, v := range env.Fields() {
+		refs := expr.ReferencesIn(v)
+		if readsOnly(refs, "vars", "inputs", "matrix", "strategy") {
+			early = append(early, expr.Field{Key: name, Value: v})
+		} else {
+			late = append(late, expr.Field{Key: name, Value: v})
+		}
+	}
+	if late != nil {
+		lateEnv = expr.ExactMap(late...)
+	}
+	if early != nil {
+		template = template.With("env", expr.ExactMap(early...))
+	}
+	c, err := in.readContainer("container", template)
+	if c == nil || err != nil {
+		return lateEnv, err
+	}
+	if len(c.ports) > 0 || c.health.command != "" {
+		in.warnf("container", "narwhal ignores the ports and the health check of a job's container")
+	}
+	c.entrypoint = nil // GitHub replaces it too
+	job.Image, job.Env = c.image, nilIfEmpty(c.env)
+	job.Container, job.Host, err = c.access()
+	return lateEnv, err
+}
+
+var serviceName = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
+
+// setServices applies "services". A service with an empty image is left out.
+func (in *instance) setServices(job *pipeline.Job) error {
+	if in.job.Services.Kind() != expr.Object {
+		return in.addComputedServices(job, in.job.Services)
+	}
+	for id, v := range in.job.Services.Fields() {
+		template, env := splitContainer(v)
+		if expr.HasExpression(expr.Str(id)) {
+			if err := in.addComputedServices(job, expr.Map().With(id, v)); err != nil {
+				return err
+			}
+			continue
+		}
+		c, err := in.readContainer("services", template)
+		if err == nil {
+			err = in.addService(job, id, c, env)
+		}
+		if err != nil {
+			return fmt.Errorf("%.60s: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// addComputedServices adds services whose names are the result of an expression.
+func (in *instance) addComputedServices(job *pipeline.Job, template expr.Value) error {
+	if !readsOnly(expr.ReferencesIn(template), "github", "vars", "inputs", "needs", "matrix", "strategy") {
+		return errors.New("a service whose name is an expression cannot read secrets or env; write its name")
+	}
+	all, err := in.scope.Expand(template)
+	if err != nil {
+		return err
+	}
+	if all.Kind() != expr.Object && !isEmpty(all) {
+		return wrongType(all, "a mapping")
+	}
+	for id, v := range all.Fields() {
+		c, err := in.evaluatedContainer("services", v)
+		if err == nil {
+			err = in.addService(job, id, c, expr.Value{})
+		}
+		if err != nil {
+			return fmt.Errorf("%.60s: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// addService adds a service unless c is nil. env holds the templates of further variables.
+func (in *instance) addService(job *pipeline.Job, id string, c *container, env expr.Value) (err error) {
+	name := strings.ToLower(id)
+	switch {
+	case c == nil:
+		return nil
+	case !serviceName.MatchString(name) || name == "localhost":
+		return errors.New(`the name is not a host name; use up to 63 letters, digits, "_", "." and "-"`)
+	case slices.ContainsFunc(job.Services, func(s pipeline.Service) bool { return s.Name == name }):
+		return errors.New("another service has the same name")
+	case len(job.Services) == maxServices:
+		return fmt.Errorf("a job can have at most %d services", maxServices)
+	}
+	s := pipeline.Service{Name: name, Image: c.image, Command: c.command, Ready: c.health.ready()}
+	if s.Container, s.Host, err = c.access(); err != nil {
+		return err
+	}
+	secrets := make(map[string]string)
+	for variable, template := range env.Fields() {
+		text, secret, err := in.serviceVariable(template)
+		if err = cmp.Or(err, c.setVariable(variable, text)); err != nil {
+			return fmt.Errorf("env.%.60s: %w", variable, err)
+		}
+		if secret != "" {
+			secrets[variable] = secret
+		}
+	}
+	maps.DeleteFunc(c.env, func(variable, _ string) bool { return secrets[variable] != "" })
+	s.Env, s.SecretEnv = nilIfEmpty(c.env), nilIfEmpty(secrets)
+	job.Services = append(job.Services, s)
+	return addPorts(job.Workflow, name, c.ports)
+}
+
+func addPorts(spec *jobspec.Spec, service string, ports []dockerflags.Port) error {
+	for _, p := range ports {
+		port := jobspec.Port{Service: service, Port: p.Container, Local: p.Host, UDP: p.UDP}
+		taken := func(other jobspec.Port) bool { return other.Local == port.Local && other.UDP == port.UDP }
+		switch {
+		case slices.Contains(spec.Ports, port):
+		case port.Local != 0 && slices.ContainsFunc(spec.Ports, taken):
+			return fmt.Errorf("port %d of localhost is published twice", port.Local)
+		case len(spec.Ports) == maxPorts:
+			return fmt.Errorf("a job can publish at most %d ports", maxPorts)
+		default:
+			spec.Ports = append(spec.Ports, port)
+		}
+	}
+	return nil
+}
+
+func nilIfEmpty(m map[string]string) map[string]string {
+	if len(m) == 0 {
+		return nil
+	}
+	return m
+}

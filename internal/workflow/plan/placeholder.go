@@ -1,0 +1,170 @@
+package plan
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// deferred is the Program of a placeholder. It is replicated state: add fields, but do not rename them.
+type deferred struct {
+	Level level           `json:"level"`
+	Job   string          `json:"job"`
+	Needs []workflow.Need `json:"needs"`
+	// Access lists the permissions on the host that its jobs may ask for.
+	Access []string `json:"access,omitempty"`
+}
+
+// planReferences returns the references in all values that the planner evaluates.
+func (d *decl) planReferences() expr.References {
+	j := d.job
+	container, _ := splitContainer(j.Container) // the supervisor evaluates the variables that read needs
+	refs := expr.ReferencesIn(expr.Str(j.Name), j.Strategy, j.Concurrency, j.RunsOn, container, j.Services,
+		d.envOfServices(), j.TimeoutMinutes, j.ContinueOnError, j.With, j.Secrets)
+	if condition, err := expr.ParseCondition(j.If, nil); err == nil {
+		refs = append(refs, condition.References()...)
+	}
+	return refs
+}
+
+// placeholder returns a job that stands for the declaration until its dependencies have ended. A trial without their
+// results finds the secrets, environments and host access that its jobs can have.
+func (d *decl) placeholder(runsIf jobspec.States) part {
+	d.trial, d.trialSteps = true, nil
+	warnings := d.warnings
+	tried := d.instances(runsIf)
+	d.trial, d.warnings = false, warnings // the follow-up plan reports those of the real jobs
+	if hasInputs(tried.need) && expr.ReferencesIn(d.job.With, d.job.Strategy).Reads("needs") {
+		return d.failed(runsIf, d.position("with", `the outputs of a workflow cannot read "inputs" if its call reads "needs"; `+
+			"pass the value through an output of one of its jobs"))
+	}
+	job := d.single(runsIf)
+	job.Deferred = &pipeline.Deferred{Job: job.Name}
+	state := deferred{Level: d.level, Job: d.job.ID, Needs: d.needs}
+	for i := range tried.jobs {
+		state.Access = addAccess(&job, &tried.jobs[i], state.Access)
+	}
+	if all := job.Workflow.Environments; len(all) == 1 {
+		job.Environment = all[0]
+	}
+	data, err := json.Marshal(state)
+	if err != nil {
+		return d.failed(runsIf, fmt.Errorf("encode the placeholder: %w", err))
+	}
+	d.bytes += len(data)
+	job.Workflow.Program = string(data)
+	d.preparePlaceholder(&job)
+	return part{[]pipeline.Job{job}, tried.need}
+}
+
+func hasInputs(n workflow.Need) bool {
+	return !n.Inputs.IsNull() || slices.ContainsFunc(n.Jobs, hasInputs)
+}
+
+// preparePlaceholder pins the actions of the trial's jobs, so that the follow-up plan uses the same commits.
+func (d *decl) preparePlaceholder(job *pipeline.Job) {
+	for _, steps := range d.trialSteps {
+		tried := *job
+		tried.Workflow = new(*job.Workflow)
+		d.prepare(&tried, steps)
+		for _, action := range tried.Workflow.Actions {
+			if !slices.Contains(job.Workflow.Actions, action) {
+				job.Workflow.Actions = append(job.Workflow.Actions, action)
+			}
+		}
+	}
+}
+
+// addAccess extends a placeholder to cover a job. It returns access with the job's permissions on the host.
+func addAccess(placeholder, job *pipeline.Job, access []string) []string {
+	addSecrets(placeholder, job)
+	if spec := placeholder.Workflow; job.Environment != "" {
+		spec.Environments = sortedSet(append(spec.Environments, job.Environment))
+	}
+	for _, host := range hostAccess(job) {
+		if !slices.Contains(access, host.String()) {
+			access = append(access, host.String())
+			// A service for each, so that the rules for capabilities apply to the placeholder.
+			placeholder.Services = append(placeholder.Services, pipeline.Service{
+				Name: fmt.Sprintf("container-%d", len(access)), Image: job.Image, Host: host,
+			})
+		}
+	}
+	return access
+}
+
+func hostAccess(job *pipeline.Job) []*pipeline.HostAccess {
+	all := []*pipeline.HostAccess{job.Host}
+	for _, s := range job.Services {
+		all = append(all, s.Host)
+	}
+	return slices.DeleteFunc(all, func(h *pipeline.HostAccess) bool { return h == nil })
+}
+
+// FollowUp returns the jobs that replace the placeholder of a follow-up plan job. They inherit its dependencies.
+func FollowUp(in Input) (pipeline.Pipeline, error) {
+	a := in.Work.Workflow
+	var state deferred
+	if err := json.Unmarshal([]byte(a.Placeholder.Program), &state); err != nil {
+		return pipeline.Pipeline{}, fmt.Errorf("decode the placeholder: %w", err)
+	}
+	name, _, _ := strings.Cut(state.Level.Name, "/")
+	p := newPlanner(&in, name, a.Placeholder.File)
+	p.setBase(jobspec.Spec{File: a.Placeholder.File, Workflow: a.Placeholder.Workflow, EventInputs: a.Placeholder.EventInputs})
+	w, err := p.load(source{state.Level.Repo, state.Level.Path})
+	if err != nil {
+		return pipeline.Pipeline{}, err
+	}
+	job := w.Job(state.Job)
+	if job == nil {
+		return pipeline.Pipeline{}, fmt.Errorf("%s no longer has the job %s; retry the whole build", w.Path, state.Job)
+	}
+	jobs := p.declare(state.Level, w, job).replace(state.Needs, a)
+	for i := range jobs {
+		checkAccess(&jobs[i], a.Placeholder, state.Access)
+	}
+	return pipeline.Pipeline{Jobs: jobs, Warnings: p.warnings, FollowUp: true}, cmp.Or(p.fatal, p.tooLarge)
+}
+
+// replace expands a declaration whose dependencies have ended.
+func (d *decl) replace(needs []workflow.Need, a *jobspec.Assignment) []pipeline.Job {
+	context, err := workflow.NeedsContext(needs, a.Needs, d.contexts)
+	if err != nil {
+		return d.failed(jobspec.AllStates, d.position("needs", err.Error())).jobs
+	}
+	d.needs, d.ended, d.scope.Contexts = needs, true, d.scope.Contexts.With("needs", context)
+	if runsIf, _ := d.runsIf(); runsIf&a.State == 0 { // expand reports the error
+		return d.skipped(d.falseCondition()).jobs
+	}
+	return d.expand(d).jobs
+}
+
+// checkAccess fails a job that asks for more than its placeholder did, and removes its access.
+func checkAccess(job *pipeline.Job, placeholder *jobspec.Spec, access []string) {
+	var problem string
+	spec := job.Workflow
+	unlisted := func(allowed []string) func(string) bool {
+		return func(name string) bool { return name != "" && !slices.Contains(allowed, name) }
+	}
+	switch {
+	case slices.ContainsFunc(append([]string{job.Environment}, spec.Environments...), unlisted(placeholder.Environments)):
+		problem = "the name of an environment cannot depend on the outputs of other jobs; " +
+			`write a job for each environment, and select one with "if"`
+	case slices.ContainsFunc(hostAccess(job), func(h *pipeline.HostAccess) bool { return unlisted(access)(h.String()) }):
+		problem = "a container's access to the host cannot depend on the outputs of other jobs; write its options and volumes"
+	case !placeholder.AllSecrets && slices.ContainsFunc(job.SecretNames(), unlisted(placeholder.Secrets)):
+		problem = "the secrets of a service cannot depend on the outputs of other jobs; always pass the same ones"
+	default:
+		return
+	}
+	fail(job, errors.New(spec.File+": job "+spec.Key+": "+problem))
+	job.Environment, job.Host, job.Services, job.Deferred, spec.Environments = "", nil, nil, nil, nil
+}

@@ -1,0 +1,215 @@
+// Package plan turns the workflows of a commit into the jobs of a build, by GitHub's rules.
+//
+// Matrices and calls of reusable workflows are flattened. A job that cannot be planned before its dependencies have
+// ended becomes a placeholder, which FollowUp replaces. Steps are not evaluated: a job carries them in its program.
+//
+// Invariant: the result depends only on Input, and contains no secret. A mistake in a workflow becomes the Failure of
+// one of its jobs, and never an error of the plan.
+//
+// Start reading at Workflows, and then at planner.expand in job.go.
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// maxJobs limits the jobs of a plan. It leaves room for plan jobs in a build.
+const maxJobs = fsm.MaxBuildJobs - 24
+
+// Input holds everything that a plan depends on. An error of a function ends the plan, except as noted.
+type Input struct {
+	// Work is that of the plan job. Its Workflow must be set, and its Merge too if Tree is a merge commit.
+	Work  *link.Work
+	Build fsm.BuildID
+	Tree  pipeline.Tree
+	// Reserved lists the names that other pipelines of the build use.
+	Reserved []string
+
+	// Changed returns the paths that the commit has changed. If it is nil, they are unknown.
+	Changed func() (paths []string, known bool, err error)
+	// Open returns the repository of a remote reusable workflow. file is the workflow that the event started. A
+	// pipeline.RepoError fails only the calling job. If Open is nil, such a call fails.
+	Open func(file, uses string) (pipeline.Tree, error)
+	// Prepare, if set, completes a job or a placeholder that can run. It may set the job's Failure.
+	Prepare func(job *pipeline.Job, steps Steps) error
+}
+
+// Steps holds the unevaluated steps of a job.
+type Steps struct {
+	Repo     string // the argument of Open for the repository that has File; empty for the build's own
+	File     string
+	List     []workflow.Step
+	Contexts expr.Value // those that are known before the job starts
+}
+
+// Result is the workflow part of a first plan.
+type Result struct {
+	pipeline.Pipeline
+	// Found is the number of workflow files. Skipped says for each one without jobs why it does not start.
+	Found   int
+	Skipped []string
+}
+
+// Workflows plans the workflows that a build starts.
+func Workflows(in Input) (r Result, err error) {
+	paths, err := workflow.Find(in.Tree, in.Work.Workflow.Run.Forge)
+	if err != nil {
+		return r, err
+	}
+	if file := in.Work.Commit.Workflow; file != "" && !slices.Contains(paths, file) {
+		r.Skipped = append(r.Skipped, file+": the commit has no such workflow")
+	}
+	r.Found = len(paths)
+	names := slices.Clone(in.Reserved)
+	for _, file := range paths {
+		name := pipelineName(file, names)
+		names = append(names, name)
+		if err := r.add(newPlanner(&in, name, file)); err != nil {
+			return Result{}, err
+		}
+	}
+	if warning := event.Warning(in.Work.Commit); warning != "" && len(r.Jobs) > 0 {
+		r.Warnings = append(r.Warnings, pipeline.Error{Message: warning})
+	}
+	return r, nil
+}
+
+// add plans one file.
+func (r *Result) add(p *planner) error {
+	data, err := p.input.Tree.ReadFile(p.base.File)
+	if err != nil {
+		return err
+	}
+	w, errs := workflow.Read(p.base.File, data)
+	if len(errs) == 0 {
+		r.Schedules = append(r.Schedules, event.Schedules(w, p.input.Work)...)
+	} else {
+		w = &workflow.Workflow{Path: p.base.File, On: workflow.ReadEvents(data)}
+	}
+	match, err := p.match(w)
+	switch {
+	case err != nil:
+		return err
+	case match.Skip != "":
+		r.Skipped = append(r.Skipped, p.base.File+": "+match.Skip)
+		return nil
+	case len(errs) > 0:
+		match.Failure = errs.Error()
+	}
+	jobs, name := p.start(w, match, maxJobs-len(r.Jobs))
+	if r.Name = ""; len(r.Jobs) == 0 { // a build of several workflows has no name
+		r.Name = name
+	}
+	for i := range jobs {
+		jobs[i].Changes = match.Changes
+	}
+	r.Jobs, r.Warnings = append(r.Jobs, jobs...), append(r.Warnings, p.warnings...)
+	return p.fatal
+}
+
+// match reports whether the build starts a workflow. If the events of an invalid file are unknown, those of pushes and
+// pull requests are assumed.
+func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
+	switch c := p.input.Work.Commit; {
+	case len(w.On) > 0:
+	case c.Workflow == p.base.File:
+		return event.Result{}, nil
+	default:
+		w = &workflow.Workflow{Path: p.base.File, On: []workflow.Event{{Name: "push"}, {Name: "pull_request"}}}
+	}
+	return event.Match(w, p.input.Work, p.changedPaths)
+}
+
+// changedPaths returns the commit's changes, after those for which a job of the workflow has not passed yet.
+func (p *planner) changedPaths() (paths []string, known bool, err error) {
+	if p.input.Changed == nil {
+		return nil, false, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.input.Work.Pending)) {
+		if pending := p.input.Work.Pending[name]; strings.HasPrefix(name, p.pipeline+"/") {
+			if pending.All {
+				return nil, false, nil
+			}
+			paths = append(paths, pending.Paths...)
+		}
+	}
+	changed, known, err := p.input.Changed()
+	return append(slices.Compact(paths), changed...), known, err
+}
+
+// start returns the jobs of a workflow that the build starts, and the name of its run.
+func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jobs []pipeline.Job, name string) {
+	p.setBase(jobspec.Spec{File: w.Path, Workflow: display.Line(cmp.Or(w.Name, w.Path), maxLine), EventInputs: match.EventInputs})
+	if match.Failure != "" {
+		return p.failedWorkflow(errors.New(match.Failure)), ""
+	}
+	top := level{Path: w.Path, Name: p.pipeline + "/", Inputs: match.Inputs}
+	jobs, _, err := p.expandWorkflow(top, w, w.Path, nil)
+	if err == nil {
+		name, err = p.runName(w, top)
+	}
+	if err = cmp.Or(p.tooLarge, err); err == nil && len(jobs) > limit {
+		err = fmt.Errorf("%s: the build would have more than %d jobs; make the matrices smaller", w.Path, maxJobs)
+	}
+	if err != nil {
+		return p.failedWorkflow(err), ""
+	}
+	return jobs, name
+}
+
+func (p *planner) runName(w *workflow.Workflow, top level) (string, error) {
+	name, err := expr.Scope{Contexts: p.contextsOf(top)}.Text(w.RunName)
+	if err != nil {
+		return "", fmt.Errorf("%s: run-name: %w", w.Path, err)
+	}
+	return display.Line(cmp.Or(strings.TrimSpace(name), w.Name), maxTitle), nil
+}
+
+// failedWorkflow returns the one job of a workflow that cannot start.
+func (p *planner) failedWorkflow(err error) []pipeline.Job {
+	const id = "workflow"
+	job := p.newJob(level{Name: p.pipeline + "/"}, id, p.base.File)
+	job.Workflow.RunsIf = jobspec.Succeeded
+	fail(&job, err)
+	return []pipeline.Job{job}
+}
+
+// pipelineName returns a name for a workflow that is safe in a job's name and differs from the taken ones.
+func pipelineName(file string, taken []string) string {
+	base := path.Base(file)
+	name := cmp.Or(identifier(strings.TrimSuffix(base, path.Ext(base))), "workflow")
+	for n := 1; slices.ContainsFunc(taken, func(other string) bool { return strings.EqualFold(other, name) }); n++ {
+		if name = identifier(base); n > 1 {
+			name = fmt.Sprintf("%s-%d", name, n)
+		}
+	}
+	return name
+}
+
+// Check returns the mistakes of a valid workflow that do not depend on a build: those in matrices, containers, runs-on
+// and calls of local workflows. If tree is nil, calls are not checked.
+func Check(w *workflow.Workflow, tree pipeline.Tree, runners jobspec.Runners) (errs, warnings pipeline.Errors) {
+	in := Input{Work: &link.Work{Workflow: &jobspec.Assignment{Runners: runners}}, Tree: tree}
+	p := newPlanner(&in, pipelineName(w.Path, nil), w.Path)
+	p.trial = true
+	_, _, _ = p.expandWorkflow(level{Path: w.Path, Name: p.pipeline + "/"}, w, w.Path, nil) // p.mistakes has the errors
+	if err := cmp.Or(p.fatal, p.tooLarge); err != nil {
+		p.mistakes = append(p.mistakes, pipeline.Error{File: w.Path, Line: 1, Column: 1, Message: err.Error()})
+	}
+	return p.mistakes, p.warnings
+}

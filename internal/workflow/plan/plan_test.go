@@ -1,0 +1,284 @@
+package plan
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+const (
+	dir = ".github/workflows"
+	// runs completes a job in flow style.
+	runs = "runs-on: ubuntu-latest, steps: [{run: make}]"
+)
+
+// files holds the files of the workflow directory by their base names.
+type files map[string]string
+
+func (f files) ReadFile(name string) ([]byte, error) {
+	if text, ok := f[path.Base(name)]; ok && path.Dir(name) == dir {
+		return []byte(strings.ReplaceAll(text, "RUNS", runs)), nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+func (f files) ReadDir(name string) (map[string]fs.FileMode, error) {
+	switch name {
+	case ".":
+		return map[string]fs.FileMode{".github": fs.ModeDir}, nil
+	case ".github":
+		return map[string]fs.FileMode{"workflows": fs.ModeDir}, nil
+	case dir:
+		entries := make(map[string]fs.FileMode)
+		for name := range f {
+			entries[name] = 0
+		}
+		return entries, nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+func push(f files) Input {
+	commit := fsm.Commit{Repo: "acme/api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush}
+	return Input{Tree: f, Build: 7, Work: &link.Work{Commit: commit, Workflow: &jobspec.Assignment{}}}
+}
+
+// ci returns a push of a workflow with the given entries of "jobs".
+func ci(jobs ...string) Input { return push(files{"ci.yml": file("push", jobs...)}) }
+
+func file(on string, jobs ...string) string {
+	return "on: " + on + "\njobs:\n  " + strings.Join(jobs, "\n  ") + "\n"
+}
+
+func mustPlan(t *testing.T, in Input) Result {
+	t.Helper()
+	r, err := Workflows(in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// runnable returns the jobs of a plan, none of which may have a failure.
+func runnable(t *testing.T, in Input) []pipeline.Job {
+	t.Helper()
+	jobs := mustPlan(t, in).Jobs
+	for _, j := range jobs {
+		if j.Workflow.Failure != "" {
+			t.Fatalf("%s: %s", j.Name, j.Workflow.Failure)
+		}
+	}
+	return jobs
+}
+
+func each(jobs []pipeline.Job, describe func(pipeline.Job) string) string {
+	var all []string
+	for _, j := range jobs {
+		all = append(all, describe(j))
+	}
+	return strings.Join(all, "; ")
+}
+
+func name(j pipeline.Job) string  { return j.Name }
+func title(j pipeline.Job) string { return j.Workflow.Title }
+func edges(j pipeline.Job) string { return fmt.Sprint(j.Name, j.Needs) }
+
+func equal[T any](t *testing.T, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func programOf(t *testing.T, j pipeline.Job) (p workflow.Program) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(j.Workflow.Program), &p); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func TestJob(t *testing.T) {
+	in := push(files{"ci.yml": `
+name: CI
+run-name: CI on ${{ github.ref_name }}
+on: push
+concurrency: {group: "${{ github.workflow }}-${{ github.ref_name }}", cancel-in-progress: true}
+env: {A: "${{ secrets.a }}"}
+jobs:
+  deploy:
+    name: Deploy it
+    needs: test
+    runs-on: ubuntu-22.04
+    timeout-minutes: 5
+    continue-on-error: true
+    concurrency: prod
+    environment: {name: Test PyPI, url: "https://example.com/${{ github.ref_name }}"}
+    steps:
+      - uses: actions/checkout@v4
+      - run: "make ${{ secrets.B }}\nmake more"
+      - {name: "On ${{ github.ref_name }}", run: make}
+  test: {RUNS}
+`})
+	equal(t, mustPlan(t, in).Name, "CI on main")
+	jobs := runnable(t, in)
+	equal(t, each(jobs, edges), "ci/deploy[ci/test]; ci/test[]")
+	equal(t, each(jobs, title), "Deploy it; test")
+	equal(t, each(jobs, func(j pipeline.Job) string {
+		return fmt.Sprint(j.Image[len(j.Image)-5:], " ", j.Timeout, j.AllowFailure, j.Workflow.Secrets)
+	}), "22.04 5m0s true [A B GITHUB_TOKEN]; 24.04 6h0m0s false [A GITHUB_TOKEN]")
+	j := jobs[0]
+	equal(t, j.Environment+" "+j.EnvironmentURL, "Test-PyPI https://example.com/main")
+	equal(t, j.Workflow.Groups, []jobspec.Group{
+		{Name: "ci-main", CancelInProgress: true, Holder: dir + "/ci.yml"}, {Name: "prod", Holder: "ci/deploy"},
+	})
+	equal(t, j.Steps, []pipeline.Step{{Name: "Run actions/checkout@v4"}, {Name: "Run make ${{ secrets.B }}"}, {Name: "On main"}})
+	equal(t, programOf(t, j).Needs, []workflow.Need{{ID: "test", Key: "test"}})
+}
+
+func TestConditions(t *testing.T) {
+	const canceled = jobspec.Canceled | jobspec.CanceledAndFailed
+	for condition, want := range map[string]jobspec.States{
+		"github.ref_name == 'main'": jobspec.Succeeded,
+		"github.ref_name == 'dev'":  0,
+		"always()":                  jobspec.AllStates,
+		"failure()":                 jobspec.Failed | jobspec.CanceledAndFailed,
+		"cancelled()":               canceled,
+		"${{ !cancelled() }}":       jobspec.AllStates &^ canceled,
+	} {
+		j := runnable(t, ci(`a: {if: "`+condition+`", RUNS}`))[0]
+		if j.Workflow.RunsIf != want || (j.Skip != "") != (want == 0) {
+			t.Errorf("%s: runs if %05b, want %05b; skip %q", condition, j.Workflow.RunsIf, want, j.Skip)
+		}
+	}
+	jobs := runnable(t, ci(`a: {if: false, strategy: {matrix: "${{ fromJSON(vars.UNSET) }}"}, RUNS}`))
+	equal(t, each(jobs, name), "ci/a") // the matrix is not evaluated
+}
+
+func TestMistakeFailsOnlyItsJob(t *testing.T) {
+	for job, want := range map[string]string{
+		`{if: "fromJSON(vars.X)", RUNS}`:                                                                 "ci.yml:3:7: if:",
+		`{runs-on: windows-latest, steps: [{run: a}]}`:                                                   `"windows-latest skip"`,
+		`{runs-on: "${{ vars.X }}", steps: [{run: a}]}`:                                                  "has 0 labels",
+		`{timeout-minutes: "${{ github.ref }}", RUNS}`:                                                   "expected a number",
+		`{concurrency: "${{ vars.X }}", RUNS}`:                                                           "is empty",
+		`{permissions: {id-token: write}, RUNS}`:                                                         "OIDC",
+		`{strategy: {matrix: {a: "${{ fromJSON('[]') }}"}}, RUNS}`:                                       "has no values",
+		`{strategy: {matrix: "${{ github.ref }}"}, RUNS}`:                                                "expected a mapping",
+		`{container: {image: a, options: --network host}, RUNS}`:                                         `option "--network"`,
+		`{container: {image: a, options: --user=a:b:c}, RUNS}`:                                           "user:",
+		`{container: {image: a, volumes: ["/x:/narwhal/bin"]}, RUNS}`:                                    "cannot mount",
+		`{container: "not an image", RUNS}`:                                                              "container:",
+		`{services: {a: {image: a, ports: ["80:80", "80:81"]}}, RUNS}`:                                   "published twice",
+		`{services: {a: {image: a, env: {A: "x${{ secrets.A }}"}}}, RUNS}`:                               "whole value",
+		`{services: {a: {image: a, env: {A: "${{ secrets.A || 1 }}"}}}, RUNS}`:                           "whole value",
+		`{services: {a: {image: a, volumes: ["${{ github.workspace }}/a:/a"]}}, RUNS}`:                   "github.workspace",
+		`{container: {image: a, volumes: ["v:/a"]}, services: {a: {image: a, volumes: ["v:/b"]}}, RUNS}`: "named volume",
+		`{uses: ./.github/workflows/missing.yml}`:                                                        "does not exist",
+		`{uses: ./.github/workflows/ci.yml}`:                                                             "cannot call itself",
+	} {
+		jobs := mustPlan(t, ci("a: "+job, "b: {RUNS}")).Jobs
+		if got := jobs[0].Workflow.Failure; len(jobs) != 2 || !strings.Contains(got, want) || jobs[1].Workflow.Failure != "" {
+			t.Errorf("%s: %d jobs and the failure %q, want %q", job, len(jobs), got, want)
+		}
+	}
+}
+
+func TestInvalidFileFailsOnlyWhereItCouldStart(t *testing.T) {
+	in := push(files{
+		"ci.yml": file("push", "a: {RUNS}"), "broken.yml": "on: [", "typo.yml": file("push", "a: {RUNS, step: 1}"),
+		"nightly.yml": file(`{schedule: [{cron: "0 0 * * *"}]}`, "a: {RUNS, step: 1}"),
+	})
+	jobs := mustPlan(t, in).Jobs
+	equal(t, each(jobs, name), "broken/workflow; ci/a; typo/workflow")
+	if failure := jobs[2].Workflow.Failure; !strings.HasPrefix(failure, dir+"/typo.yml:3:") || jobs[1].Workflow.Failure != "" {
+		t.Errorf("failures %q and %q", jobs[1].Workflow.Failure, failure)
+	}
+	in.Work.Commit.Event, in.Work.Commit.Workflow = fsm.EventSchedule, dir+"/nightly.yml"
+	equal(t, each(mustPlan(t, in).Jobs, name), "nightly/workflow")
+}
+
+func TestNamesAreDistinct(t *testing.T) {
+	text := file("push", "a: {RUNS}")
+	in := push(files{"ci.yaml": text, "ci.yml": text, "my tests.yml": text, "lint.yml": text})
+	in.Reserved = []string{"lint"}
+	equal(t, each(runnable(t, in), name), "ci/a; ci.yml/a; lint.yml/a; my-tests/a")
+}
+
+func TestPathFilterSeesPendingChanges(t *testing.T) {
+	text := file("{push: {paths: [src/**]}}", "a: {RUNS}")
+	in := push(files{"ci.yml": text, "other.yml": text})
+	in.Changed = func() ([]string, bool, error) { return []string{"README.md"}, true, nil }
+	if r := mustPlan(t, in); len(r.Jobs) != 0 || len(r.Skipped) != 2 {
+		t.Fatalf("jobs %s, skipped %q", each(r.Jobs, name), r.Skipped)
+	}
+	pending := pipeline.Changes{Paths: []string{"src/a.go"}}
+	in.Work.Pending = map[string]pipeline.Changes{"ci/renamed (1)": pending}
+	jobs := runnable(t, in)
+	equal(t, each(jobs, name), "ci/a")
+	equal(t, jobs[0].Changes, pending)
+}
+
+func TestPrepareErrorEndsThePlan(t *testing.T) {
+	in, want := ci("a: {RUNS}"), errors.New("the host is down")
+	in.Prepare = func(*pipeline.Job, Steps) error { return want }
+	if _, err := Workflows(in); !errors.Is(err, want) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestCheckReportsOnlyCertainMistakes(t *testing.T) {
+	f := files{"lib.yml": file("{workflow_call: {inputs: {n: {type: number, required: true}}}}", "x: {RUNS}"), "ci.yml": file("push",
+		`a: {runs-on: "${{ vars.RUNNER }}", strategy: {matrix: "${{ fromJSON(vars.M) }}"}, steps: [{run: a}]}`,
+		`b: {if: false, strategy: {matrix: {o: [--pid host]}}, container: {image: a, options: "${{ matrix.o }}"}, RUNS}`,
+		`c: {uses: ./.github/workflows/lib.yml}`,
+		`d: {uses: acme/lib/.github/workflows/lib.yml@v1}`,
+	)}
+	data, _ := f.ReadFile(dir + "/ci.yml")
+	w, _ := workflow.Read(dir+"/ci.yml", data)
+	errs, _ := Check(w, f, jobspec.Runners{})
+	if len(errs) != 2 || !slices.Equal([]int{errs[0].Line, errs[1].Line}, []int{4, 5}) {
+		t.Errorf("got %v", errs)
+	}
+}
+
+func FuzzWorkflows(f *testing.F) {
+	f.Add(`a: {strategy: {matrix: {n: [1, {a: [2]}], include: [{n: 1, m: 2}], exclude: [{n: 3}]}}, RUNS}`)
+	f.Add(`a: {container: {image: a, options: "-u 1 -v /a:/b"}, services: {s: {image: b, ports: [80], env: {A: "${{ secrets.A }}"}}}, RUNS}`)
+	f.Add("a: {RUNS}\n  b: {needs: a, uses: ./.github/workflows/lib.yml, with: {n: '${{ needs.a.outputs.n }}'}}")
+	f.Fuzz(func(t *testing.T, jobs string) {
+		lib := file("{workflow_call: {inputs: {n: {type: string}}}}", "x: {RUNS}")
+		r := mustPlan(t, push(files{"ci.yml": file("push", jobs), "lib.yml": lib}))
+		names := make(map[string]bool)
+		for _, j := range r.Jobs {
+			if names[j.Name] || len(j.Steps) == 0 {
+				t.Fatalf("job %q is repeated or has no steps", j.Name)
+			}
+			names[j.Name] = true
+		}
+		for _, j := range r.Jobs {
+			if slices.ContainsFunc(j.Needs, func(need string) bool { return !names[need] }) {
+				t.Fatalf("job %q needs an unknown job: %q", j.Name, j.Needs)
+			}
+		}
+		packed, err := r.Pack()
+		if err == nil {
+			_, err = pipeline.Unpack(packed)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -1,0 +1,113 @@
+// Package runson maps the labels of a job's runs-on to an image, resources and node labels. It defines the syntax of
+// the setting runs-on, and the labels that work without it.
+//
+// Invariant: a job for Windows or macOS runs on Linux only if a rule names that system.
+//
+// Start reading at Rules.Resolve.
+package runson
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow"
+)
+
+const (
+	defaultLabel   = "ubuntu-latest" // provides the image if no label of a job does
+	imagePrefix    = "ghcr.io/catthehacker/ubuntu:act-"
+	defaultRelease = "24.04"
+)
+
+// Machine describes where a job runs. A zero field means the default.
+type Machine struct {
+	Image             string
+	CPU, Memory, Disk int64 // in the units of pipeline.Resources
+	Labels            map[string]string
+	// Skip is the label for which a rule skips the job.
+	Skip string
+	// Foreign is the reason why the job cannot run, if it needs another operating system.
+	Foreign string
+}
+
+// Resolve returns the machine for a job's labels. For each label, the first rule that matches overrides the label's
+// default. If amd64 is set, the labels of GitHub's x64 runners select that architecture. unknown lists the labels that
+// have neither a rule nor a default: a node must have each of them with the value "true".
+func (rules Rules) Resolve(labels []string, amd64 bool) (m Machine, unknown []string) {
+	var defaults Machine
+	for _, label := range labels {
+		label = strings.ToLower(label)
+		r, pattern := rules.find(label)
+		if r.skip {
+			return Machine{Skip: label}, nil
+		}
+		if workflow.ForeignRunner(strings.ReplaceAll(pattern, "*", "-")) == "" {
+			m.Foreign = cmp.Or(m.Foreign, workflow.ForeignRunner(label))
+		}
+		builtIn, known := defaultOf(label, amd64)
+		if !known && pattern == "" {
+			builtIn.Labels, unknown = map[string]string{label: "true"}, append(unknown, label)
+		}
+		m, defaults = m.or(r.machine), defaults.or(builtIn)
+	}
+	if m = m.or(defaults); m.Image == "" {
+		r, _ := rules.find(defaultLabel)
+		m.Image = cmp.Or(r.machine.Image, imagePrefix+defaultRelease)
+	}
+	maps.DeleteFunc(m.Labels, func(_, value string) bool { return value == "" })
+	return m, unknown
+}
+
+// find returns the first rule for a label, and the pattern that matches. The pattern is empty if there is none.
+func (rules Rules) find(label string) (rule, string) {
+	for _, r := range rules {
+		for _, pattern := range r.patterns {
+			if ok, _ := path.Match(pattern, label); ok { // Parse has checked the pattern
+				return r, pattern
+			}
+		}
+	}
+	return rule{}, ""
+}
+
+// or fills the unset fields of m from other.
+func (m Machine) or(other Machine) Machine {
+	labels := maps.Clone(other.Labels)
+	if labels == nil {
+		labels = m.Labels
+	}
+	maps.Copy(labels, m.Labels)
+	return Machine{
+		Image: cmp.Or(m.Image, other.Image), Labels: labels, Foreign: m.Foreign,
+		CPU: cmp.Or(m.CPU, other.CPU), Memory: cmp.Or(m.Memory, other.Memory), Disk: cmp.Or(m.Disk, other.Disk),
+	}
+}
+
+// defaultOf returns the meaning of a label that GitHub or Forgejo defines.
+func defaultOf(label string, amd64 bool) (m Machine, known bool) {
+	arch := func(name string) map[string]string { return map[string]string{"arch": name} }
+	switch label {
+	case "self-hosted", "linux", "docker":
+		return m, true
+	case "x64":
+		return Machine{Labels: arch("amd64")}, true
+	case "arm64", "arm":
+		return Machine{Labels: arch(label)}, true
+	}
+	parts := strings.Split(label, "-")
+	if parts[0] != "ubuntu" || len(parts) < 2 {
+		return m, false
+	}
+	if slices.Contains([]string{"20.04", "22.04", defaultRelease}, parts[1]) {
+		m.Image = imagePrefix + parts[1]
+	}
+	if slices.Contains(parts, "arm") || slices.Contains(parts, "arm64") {
+		m.Labels = arch("arm64")
+	} else if amd64 {
+		m.Labels = arch("amd64")
+	}
+	return m, true
+}

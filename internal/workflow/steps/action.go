@@ -26,7 +26,8 @@ func (r *runner) runAction(ctx context.Context, c *call) Result {
 	}
 	if err := r.load(c.step); err != nil {
 		res := r.fail(c, err)
-		if errors.Is(err, errDocker) { // continue-on-error must not hide that the step cannot run here
+		// continue-on-error must not hide that the step can never run here.
+		if _, unsupported := errors.AsType[unsupportedError](err); unsupported {
 			res.Status, res.Cause = fsm.Errored, fsm.CauseConfig
 		}
 		return res

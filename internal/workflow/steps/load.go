@@ -14,8 +14,11 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// errDocker is returned for an action that runs in its own container.
-var errDocker = errors.New(`narwhal does not run Docker actions; run its command in a "run" step`)
+// unsupportedError is returned for an action that GitHub can run, but narwhal cannot.
+type unsupportedError struct{ error }
+
+var errDocker = unsupportedError{errors.New(
+	`Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`)}
 
 // action is an action with the place of its files.
 type action struct {
@@ -55,9 +58,6 @@ func (r *runner) load(s *step) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = missingAction(a.dir, local)
 	}
-	if err == nil && a.Using == "docker" {
-		err = errDocker
-	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Uses, err)
 	}
@@ -89,6 +89,12 @@ func (r *runner) read(a *action, name string, local bool) (file string, err erro
 	var errs pipeline.Errors
 	if a.Action, errs = workflow.ReadAction(file, data); len(errs) > 0 {
 		return "", errs[0]
+	}
+	if a.Using == "docker" {
+		return "", errDocker
+	}
+	if errs, _ = a.Unsupported(); len(errs) > 0 {
+		return "", unsupportedError{errs[0]}
 	}
 	if local {
 		return file, nil

@@ -88,10 +88,11 @@ func (r *runner) execute(ctx context.Context, c *call) (res Result) {
 	if c.err != nil {
 		res = r.fail(c, c.err)
 	} else {
-		ctx, cancel := r.Host.WithTimeout(ctx, r.timeout(c))
+		stepCtx, cancel := r.Host.WithTimeout(ctx, r.timeout(c))
 		defer cancel()
-		res = r.dispatch(ctx, c)
-		res.Allowed = res.Status == fsm.Failed && !res.canceled && r.continuesOnError(c)
+		res = r.dispatch(stepCtx, c)
+		// A step cannot excuse the end of the job, or the timeout of the composite action that contains it.
+		res.Allowed = res.Status == fsm.Failed && !res.canceled && ctx.Err() == nil && r.continuesOnError(c)
 	}
 	// An unnamed step's title would only repeat the command in the message.
 	if res.Status != fsm.Passed && (c.Name != "" || c.stage != mainStage || c.inner != nil || c.err != nil) {

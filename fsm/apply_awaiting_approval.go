@@ -18,6 +18,7 @@ func (tx *txn) updateAwaitingApproval() {
 		tx.dirtyBuilds = nil
 		slices.Sort(dirty)
 		for _, id := range slices.Compact(dirty) {
+			tx.settleGates(id)
 			if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
 				tx.updateBuildAwaitingApproval(b)
 			}
@@ -90,7 +91,7 @@ func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint)
 	ran := false
 	for seq := range b.Jobs {
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())
-		j = j.lastRun()
+		j = j.lastRun().withRunCancel()
 		downstream := downstreamVerdict(get, builds, j, version)
 		ran = ran || downstream != Skipped && j.doesWork()
 		switch {

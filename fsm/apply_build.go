@@ -193,6 +193,9 @@ func (tx *txn) cancelBuild(c *CancelBuild) error {
 		tx.audit(AuditEvent{Did: AuditBuildCanceled, By: c.By, Repo: b.Commit.Repo, Build: b.ID})
 	}
 	tx.stopBuild(b, c.By, 0)
+	if c.Force {
+		tx.stopSurvivors(b, c.By)
+	}
 	return nil
 }
 
@@ -203,6 +206,7 @@ func (tx *txn) endBuild(b *Build) {
 	next.Status = Passed
 	for seq := range b.Jobs {
 		j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
+		j = j.withRunCancel()
 		if !j.CountsAsPassed() && severity(j.Status) > severity(next.Status) {
 			next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
 			if j.Cause == CauseSkipped || b.RefState == RefSuperseded || b.unapproved() {

@@ -3,9 +3,9 @@ package fsm
 // failFastCanceler is the Job.CanceledBy of a job that fail_fast has canceled.
 const failFastCanceler = "fail_fast"
 
-// failsFast reports whether j has ended with a result that cancels the other jobs of its matrix or parallel job.
-func (j *Job) failsFast() bool {
-	return j.Spec != nil && j.Spec.FailFast && j.hasFailed()
+// failsFast reports whether j has ended with a result that cancels other, because of their matrix or parallel job.
+func (j *Job) failsFast(other *Job) bool {
+	return j.siblingOf(other) && j.Spec.FailFast && j.hasFailed() && !j.isInvalid() || j.failsCallOf(other)
 }
 
 // siblingOf reports whether both jobs come from the same matrix or parallel job of the pipeline file.
@@ -15,11 +15,11 @@ func (j *Job) siblingOf(other *Job) bool {
 
 // cancelSiblings applies fail_fast after a job has ended.
 func (tx *txn) cancelSiblings(ended *Job) {
-	if !ended.failsFast() {
+	if !ended.hasFailed() {
 		return
 	}
 	for seq := range tx.buildOf(ended).Jobs {
-		if j, ok := tx.jobs.Get(JobID{Build: ended.ID.Build, Seq: seq}.key()); ok && j.siblingOf(ended) {
+		if j, ok := tx.jobs.Get(JobID{Build: ended.ID.Build, Seq: seq}.key()); ok && ended.failsFast(j) {
 			tx.cancelSibling(j, ended)
 		}
 	}
@@ -28,9 +28,10 @@ func (tx *txn) cancelSiblings(ended *Job) {
 // cancelIfSiblingFailed applies fail_fast to a job that is being added, and reports whether it canceled the job. An
 // earlier sibling can already have failed, because it was denied.
 func (tx *txn) cancelIfSiblingFailed(j *Job) bool {
-	for seq := uint32(1); j.Spec.FailFast && seq < j.ID.Seq; seq++ {
+	hasSiblings := j.Spec.FailFast || j.workflow() != nil && len(j.workflow().Calls) > 0
+	for seq := uint32(1); hasSiblings && seq < j.ID.Seq; seq++ {
 		other, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
-		if ok && other.TakenFrom == nil && other.failsFast() && other.siblingOf(j) {
+		if ok && other.TakenFrom == nil && other.failsFast(j) {
 			tx.cancelSibling(j, other)
 			return true
 		}

@@ -41,6 +41,7 @@ func followUpSpec(spec *pipeline.Job) *pipeline.Job {
 	plan := &pipeline.Job{
 		Name: spec.Name, Pipeline: spec.Pipeline, When: pipeline.When{On: spec.When.On}, NeedOptions: spec.NeedOptions,
 		GeneratedBy: spec.GeneratedBy, AllowFailure: spec.AllowFailure, AllowErrors: spec.AllowErrors,
+		Workflow: followUpWorkflow(spec.Workflow, spec.Name),
 	}
 	if !plansGeneratedFile(spec) {
 		plan.Name = followUpName(spec.Name)
@@ -156,7 +157,7 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 		spec := &specs[i]
 		j := &Job{
 			ID: JobID{Build: b.ID, Seq: added[i]}, Name: spec.Name, Kind: KindRun, Repo: parent.Repo, Spec: spec,
-			Priority: priority(&b, spec), Parent: parent.ID.Seq, Needs: slices.Clip(inherited),
+			Priority: priority(&b, spec), Parent: parent.ID.Seq, Needs: slices.Clip(inherited), RunCanceled: parent.RunCanceled,
 		}
 		if old := retried[spec.Name]; old != nil && spec.Deferred == nil {
 			j.EarlierRuns = tx.inheritedFailure(old)

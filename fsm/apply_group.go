@@ -158,7 +158,7 @@ func (tx *txn) replace(id JobID, by BuildID) {
 	case !grouped: // a placeholder has become a plan job; the job that it adds enters the group again
 	case !c.PerBuild:
 		tx.replaceJob(j, by)
-	case j.pipeline() != "":
+	case j.pipeline() != "" || tx.hasWorkflows(tx.buildOf(j)):
 		tx.replacePipeline(j, by)
 	default:
 		tx.stopBuild(tx.buildOf(j), buildName(by), by)
@@ -184,8 +184,9 @@ func (tx *txn) stopBuild(b *Build, by string, replacedBy BuildID) {
 	next.CanceledBy, next.ReplacedBy = by, replacedBy
 	tx.putBuild(&next)
 	tx.recordCancel(b.ID, wholeBuild, replacedBy)
+	continues := tx.cancelRun(collect(tx.jobs, b.ID.key()), &runCancel{By: by, ReplacedBy: replacedBy})
 	for seq := range b.Jobs {
-		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok {
+		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok && !continues.has(seq) {
 			tx.stopJob(j, by, replacedBy)
 		}
 	}

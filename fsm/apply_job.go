@@ -33,6 +33,9 @@ func (tx *txn) assignJob(c *AssignJob) error {
 			return ErrGroupFull
 		}
 	}
+	if _, waits := tx.buildOf(j).nextGate(j); waits {
+		return ErrGroupFull
+	}
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}

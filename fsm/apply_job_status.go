@@ -58,30 +58,33 @@ func (tx *txn) notifyJobs(id BuildID) {
 	if !ok || b.Unreported || b.StatusWithheld || b.Jobs < 2 || tx.version < sinceTrust {
 		return
 	}
-	sent := ""
+	sent, workflowSent := "", ""
 	forge, ok := tx.forgeOf(&b.Commit)
-	if ok && (b.JobStatuses != "" || tx.startsJobStatuses(forge, b)) {
+	if ok && (b.JobStatuses != "" || (forge.JobStatuses || tx.hasPipelines(b)) && tx.startsJobStatuses(forge, b)) {
 		sent = tx.enqueueJobStatuses(forge, b)
 	}
-	if b.Status.Terminal() {
-		sent = ""
+	if ok && (b.WorkflowStatuses != "" || tx.hasWorkflows(b) && tx.startsJobStatuses(forge, b)) {
+		workflowSent = tx.enqueueWorkflowStatuses(forge, b)
 	}
-	if sent != b.JobStatuses {
+	if b.Status.Terminal() {
+		sent, workflowSent = "", ""
+	}
+	if sent != b.JobStatuses || workflowSent != b.WorkflowStatuses {
 		next := *b
-		next.JobStatuses = sent
+		next.JobStatuses, next.WorkflowStatuses = sent, workflowSent
 		tx.putBuild(&next)
 	}
 }
 
-// startsJobStatuses reports whether a build that has sent no job statuses yet sends them.
+// startsJobStatuses reports whether a build that has sent no job statuses yet may send them.
 func (tx *txn) startsJobStatuses(forge *NotificationTarget, b *Build) bool {
-	return (forge.JobStatuses || tx.hasPipelines(b)) && tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b)
+	return tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b)
 }
 
-// jobStatusGroups returns the groups that a forge gets statuses for. unapproved reports whether a job keeps its group
-// from getting a first status.
-func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
-	jobs := collect(tx.jobs, b.ID.key())
+// reportedJobs returns the jobs of b with the results that a forge gets. unapproved reports whether a job keeps its
+// group from getting a first status.
+func (tx *txn) reportedJobs(b *Build) (jobs []*Job, unapproved func(*Job) bool) {
+	jobs = collect(tx.jobs, b.ID.key())
 	behind := tx.behindApproval(jobs)
 	jobs = slices.Clone(jobs)
 	for i, j := range jobs {
@@ -89,7 +92,12 @@ func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []st
 			jobs[i] = j.lastRun()
 		}
 	}
-	unapproved = func(j *Job) bool { return behind(j) && (len(j.EarlierRuns) == 0 || j.unreleased()) }
+	return jobs, func(j *Job) bool { return behind(j) && (len(j.EarlierRuns) == 0 || j.unreleased()) }
+}
+
+// jobStatusGroups returns the groups that a forge gets statuses for. unapproved is that of reportedJobs.
+func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
+	jobs, unapproved := tx.reportedJobs(b)
 	groups = pipelineGroups(jobs, unapproved)
 	if tx.version >= sinceOutcomes {
 		for i, whole := range pipelineGroups(jobs, func(*Job) bool { return false }) {
@@ -124,8 +132,25 @@ func (tx *txn) yieldedJobStatuses(forge *NotificationTarget, b *Build) map[strin
 func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	groups, unapproved := tx.jobStatusGroups(forge, b)
 	var yielded map[string]bool // computed only if a status has changed
+	return tx.enqueueStatuses(forge, b, groups, unapproved, b.JobStatuses, func(i int) *JobStatus {
+		if yielded == nil {
+			yielded = tx.yieldedJobStatuses(forge, b)
+		}
+		if s := groups[i].status(groups[:i]); !yielded[strings.ToLower(s.Name)] {
+			return s
+		}
+		return nil
+	})
+}
+
+// enqueueStatuses enqueues the status of each group whose state differs from that in previous, and returns the new
+// states. status returns nil for a group whose status b must yield.
+func (tx *txn) enqueueStatuses(
+	forge *NotificationTarget, b *Build, groups []statusGroup, unapproved func(*Job) bool, previous string,
+	status func(i int) *JobStatus,
+) string {
 	sent := bytes.Repeat([]byte{statusUnsent}, len(groups))
-	copy(sent, b.JobStatuses)
+	copy(sent, previous)
 	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
 	for i, g := range groups {
 		state := g.state(tx.version)
@@ -133,11 +158,8 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 		if state == sent[i] || len(g.jobs) == 0 || opens && slices.ContainsFunc(g.jobs, unapproved) {
 			continue
 		}
-		n := &Notification{Seq: tx.nextNotification, To: forge.Name, At: tx.now, Build: build, Job: g.status(groups[:i])}
-		if yielded == nil {
-			yielded = tx.yieldedJobStatuses(forge, b)
-		}
-		if yielded[strings.ToLower(n.Job.Name)] {
+		n := &Notification{Seq: tx.nextNotification, To: forge.Name, At: tx.now, Build: build, Job: status(i)}
+		if n.Job == nil {
 			continue
 		}
 		sent[i] = state

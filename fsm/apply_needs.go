@@ -17,7 +17,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
 	case r == unrunnable:
 		tx.endJob(j, o)
-	case r == runnable && tx.endIfDeadlocked(j):
+	case r == runnable && (tx.endIfDeadlocked(j) || tx.endIfInvalid(j)):
 	case r == runnable && j.Spec.Deferred != nil:
 		tx.queueFollowUp(j)
 	case r == runnable && tx.refuseJob(j):
@@ -58,6 +58,9 @@ type buildLookup func(key []byte) (*Build, bool)
 // checkNeeds evaluates a job's When.On against the statuses of its dependencies. If the job is unrunnable, it also
 // returns the job's outcome.
 func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
+	if j.workflow() != nil {
+		return checkWorkflowNeeds(get, j, version)
+	}
 	open := false
 	for need := range dependencies(get, j, version) {
 		switch {

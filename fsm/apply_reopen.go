@@ -133,7 +133,7 @@ func (tx *txn) jobsToReopen(b *Build, seq uint32) (reopen []*Job, err error) {
 				ErrUnfinished, jobs[j.Parent].ID, jobs[j.Parent].Name)
 		}
 		switch {
-		case !rerun[j.ID.Seq] && !tx.awaitsAny(j, rerun), j.Status == Blocked, j.Spec.Skip != "":
+		case !rerun[j.ID.Seq] && !tx.awaitsAny(j, rerun), j.Status == Blocked && j.RunCanceled == nil, j.Spec.Skip != "":
 		case j.Status.Placed():
 			return nil, fmt.Errorf("%w, and job %s (%s), which would have to run again, is still running",
 				ErrUnfinished, j.ID, j.Name)
@@ -149,6 +149,7 @@ func (tx *txn) jobsToReopen(b *Build, seq uint32) (reopen []*Job, err error) {
 // failedJobs returns the Seq of each job that has ended and keeps its build from passing.
 func (tx *txn) failedJobs(jobs []*Job) (seqs []uint32) {
 	for _, j := range jobs {
+		j = j.withRunCancel()
 		if j.Status.Terminal() && j.Status != Skipped && !j.CountsAsPassed() || tx.generatedInvalidFile(j) {
 			seqs = append(seqs, j.ID.Seq)
 		}

@@ -123,7 +123,8 @@ func (tx *txn) reusable(j *Job, memo map[uint32]bool) bool {
 	if reuse, ok := memo[j.ID.Seq]; ok {
 		return reuse
 	}
-	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !tx.artifactsExpired(j) && !tx.generatedInvalidFile(j)
+	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !tx.artifactsExpired(j) && !tx.generatedInvalidFile(j) &&
+		j.RunCanceled == nil
 	for _, seq := range j.Needs {
 		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
 		reuse = reuse && ok && tx.reusable(need, memo)

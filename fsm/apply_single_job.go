@@ -57,7 +57,7 @@ func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 	case j.Status == Skipped:
 		return fmt.Errorf("%w: %s", ErrNotRunnable, j.Message)
 	}
-	if r, o := checkNeeds(tx.jobs.Get, j, tx.version); r == unrunnable {
+	if r, o := checkNeeds(tx.jobs.Get, j.withoutRunCancel(), tx.version); r == unrunnable {
 		return fmt.Errorf("%w: %s", ErrNotRunnable, o.Message)
 	}
 	return nil
@@ -82,7 +82,7 @@ func (tx *txn) jobsToRerun(old *Build, retried ...uint32) map[uint32]bool {
 		add(seq)
 		for _, j := range jobs {
 			canceled := j.Cause == CauseFailFast || j.FailedSibling != "" && !j.Status.Terminal()
-			if canceled && j.siblingOf(jobs[seq]) && jobs[seq].failsFast() {
+			if canceled && jobs[seq].failsFast(j) {
 				add(j.ID.Seq)
 			}
 		}

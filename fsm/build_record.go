@@ -5,6 +5,7 @@ import (
 	"hash/crc64"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -30,8 +31,13 @@ func (s *State) Record(b *Build) *BuildRecord {
 
 // Encode returns the deterministic encoding of the record.
 func (r *BuildRecord) Encode() []byte {
+	var programs jobspec.Programs
+	jobs := slices.Clone(r.Jobs)
+	for i, j := range jobs {
+		jobs[i] = j.sharingProgram(&programs)
+	}
 	// Neither can fail: snapshots contain the same values.
-	return append(must(encMode.Marshal(r.Build)), must(encMode.Marshal(recordDetails{r.Jobs, r.timeline}))...)
+	return append(must(encMode.Marshal(r.Build)), must(encMode.Marshal(recordDetails{jobs, r.timeline}))...)
 }
 
 var recordCRC = crc64.MakeTable(crc64.ECMA)
@@ -63,8 +69,10 @@ func DecodeRecord(encoded []byte) (*BuildRecord, error) {
 		return nil, fmt.Errorf("decode archived build %d: it is unfinished or lacks jobs", b.ID)
 	}
 	var prev *pipeline.Job
+	var programs jobspec.Programs
 	for seq, j := range details.Jobs {
-		if j == nil || j.ID != (JobID{Build: b.ID, Seq: uint32(seq)}) || !j.Status.Terminal() {
+		if j == nil || j.ID != (JobID{Build: b.ID, Seq: uint32(seq)}) || !j.Status.Terminal() ||
+			programs.Restore(j.workflow()) != nil {
 			return nil, fmt.Errorf("decode archived build %d: job %d is invalid", b.ID, seq)
 		}
 		internJob(j.Spec, prev)

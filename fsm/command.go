@@ -242,6 +242,8 @@ type LoseAttempt struct {
 type CancelBuild struct {
 	Build BuildID `json:"build"`
 	By    string  `json:"by"`
+	// Force also stops the jobs of workflows that run after a cancellation, such as those with "if: always()".
+	Force bool `json:"force,omitempty" since:"11" optional:"true"`
 }
 
 // UpsertNode registers a node or updates its description. A new incarnation or capacity does not affect the jobs

@@ -169,6 +169,8 @@ type Build struct {
 	Unscheduled bool `json:"unscheduled,omitempty"`
 	// Entered lists the build-level concurrency groups in which the build holds a slot.
 	Entered []string `json:"entered,omitempty"`
+	// Claims lists the places of the build's workflows in their concurrency groups; see workflow_gates.go.
+	Claims []groupClaim `json:"claims,omitempty"`
 	// Verdict, if set, is sent to the forge as the commit status instead of Status. It is the combined status of all
 	// jobs except those that await approval or were rejected. It is Skipped if nothing ran, also in a build that passed.
 	Verdict Status `json:"verdict,omitempty"`
@@ -211,6 +213,8 @@ type Build struct {
 	// JobStatuses records which job statuses have been enqueued for the forge, with one byte for each; see
 	// statusUnsent. It is empty once the build has ended.
 	JobStatuses string `json:"job_statuses,omitempty"`
+	// WorkflowStatuses is JobStatuses for the jobs of workflows.
+	WorkflowStatuses string `json:"workflow_statuses,omitempty"`
 
 	CreatedAt time.Time `json:"created_at"`
 	StartedAt time.Time `json:"started_at,omitzero"` // when its plan job was placed

@@ -36,9 +36,10 @@ func dependencies(get jobLookup, j *Job, version uint) iter.Seq[*Job] {
 }
 
 // passesOnNeeds reports whether the dependents of j also depend on the jobs that j needs. A skipped or canceled job can
-// end before those jobs do, and its status says nothing about their results.
+// end before those jobs do, and its status says nothing about their results. In a workflow, the status functions
+// describe all indirect dependencies.
 func (j *Job) passesOnNeeds(version uint) bool {
-	return version >= sinceOutcomes && (j.Status == Skipped || j.Status == Canceled)
+	return version >= sinceOutcomes && (j.Status == Skipped || j.Status == Canceled || j.workflow() != nil)
 }
 
 // dependents returns the jobs that have j among their dependencies, in order. jobs are the stored jobs of its build.

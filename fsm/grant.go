@@ -49,7 +49,11 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		p.withholdFromFork(&g, j)
 		return g
 	}
-	p.grantSecrets(&g, b, j)
+	if j.workflow() != nil {
+		p.grantWorkflowSecrets(&g, b, j)
+	} else {
+		p.grantSecrets(&g, b, j)
+	}
 	p.grantRegistries(&g, j)
 	return g
 }
@@ -119,6 +123,9 @@ func (s *State) grantScopes(g *grant.Grant, b *Build, j *Job) {
 func (p policy) withholdFromFork(g *grant.Grant, j *Job) {
 	for _, name := range j.Spec.SecretNames() {
 		withhold(g, "secret "+name, forkRule)
+	}
+	if j.workflow() != nil {
+		withholdWorkflowSecrets(g, j)
 	}
 	if len(p.registryHosts(j.Repo)) > 0 {
 		withhold(g, "registry logins", forkRule)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"reflect"
 
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -29,6 +30,11 @@ func internJob(spec, prev *pipeline.Job) {
 	intern(&spec.Services, prev.Services)
 	intern(&spec.Cache, prev.Cache)
 	intern(&spec.Artifacts, prev.Artifacts)
+	if w := spec.Workflow; w != nil && prev.Workflow != nil {
+		intern(&w.Program, prev.Workflow.Program)
+		intern(&w.Actions, prev.Workflow.Actions)
+		intern(&w.Secrets, prev.Workflow.Secrets)
+	}
 	intern(&spec.Env, prev.Env)
 	for name, value := range spec.Env { // if the maps differ, most values are still equal
 		if prevValue := prev.Env[name]; prevValue == value {
@@ -53,4 +59,15 @@ func intern[T any](dst *T, prev T) bool {
 	}
 	*dst = prev
 	return true
+}
+
+// sharingProgram returns j as a snapshot or a record stores it: each program is stored only with its first job.
+func (j *Job) sharingProgram(programs *jobspec.Programs) *Job {
+	shared := programs.Share(j.workflow())
+	if shared == j.workflow() {
+		return j
+	}
+	next, spec := *j, *j.Spec
+	next.Spec, spec.Workflow = &spec, shared
+	return &next
 }

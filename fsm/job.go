@@ -44,6 +44,8 @@ type Job struct {
 	FailedSibling string `json:"failed_sibling,omitempty"`
 	// ReplacedBy is the newer build in the same concurrency group that canceled the job, if any.
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
+	// RunCanceled is set if the run of the job's workflow was canceled before the job ended. The job may still run.
+	RunCanceled *runCancel `json:"run_canceled,omitempty"`
 	// ApprovedBy is the user who approved the held job.
 	ApprovedBy string `json:"approved_by,omitempty"`
 	// NeedsApprover is true if the job's environment requires an approval by one of its approvers.

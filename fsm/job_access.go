@@ -44,12 +44,12 @@ func (p policy) secretRefusal(b *Build, secret *Secret) string {
 
 // Refusal returns the rule that forbids a job of b to run, or "". A job may not run if its environment refuses the
 // build, if a step that is not skipped uses a secret that does, or if it needs a capability that the build lacks. A
-// fork's job runs without any secrets.
+// fork's job runs without any secrets, and a workflow's job without those that refuse the build.
 func (s *State) Refusal(b *Build, j *Job) string { return s.policy().refusal(b, j) }
 
 func (p policy) refusal(b *Build, j *Job) string {
 	reason := cmp.Or(p.environmentRefusal(b, j), p.capabilityRefusal(b, j), p.pushRefusal(b, j))
-	if reason != "" || j.Spec == nil || p.isFork(b) {
+	if reason != "" || j.Spec == nil || p.isFork(b) || j.workflow() != nil {
 		return reason
 	}
 	names := j.Spec.SharedSecretNames()
@@ -74,18 +74,22 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 		return ""
 	}
 	env, ok := p.environment(j.Repo, name)
+	key := "when"
+	if j.workflow() != nil {
+		key = "if"
+	}
 	switch {
 	case !ok:
 		return fmt.Sprintf("%s has no environment %s; an admin can create it with `narwhal environment set %s --repo %s`",
 			j.Repo, name, name, j.Repo)
 	case p.isFork(b):
 		return p.withFix("environment "+name+" is not available to pull requests from forks",
-			"skip the job in pull requests with when")
+			"skip the job in pull requests with "+key)
 	}
 	if reason := p.whyRefused(limit{env.Restriction, j.Repo}, b); reason != "" {
 		return p.withFix("environment "+name+" "+reason, fmt.Sprintf(
-			"skip the job in such builds with when, or ask an admin to allow them with `narwhal environment set %s --repo %s`",
-			name, j.Repo))
+			"skip the job in such builds with %s, or ask an admin to allow them with `narwhal environment set %s --repo %s`",
+			key, name, j.Repo))
 	}
 	admitted := j.Status == Queued || j.Status.Placed()
 	if admitted && len(env.Approvers) > 0 && (!j.NeedsApprover || j.ApprovedBy == "") {
@@ -118,6 +122,10 @@ func (p policy) privileges(b *Build, j *Job) (all []limit, privileged bool) {
 		if secret, ok := p.jobSecret(j, name); ok && secret.Restriction.Restricts() && p.secretRefusal(b, secret) == "" {
 			all = append(all, secret.limit())
 		}
+	}
+	if j.workflow() != nil {
+		limits, protected := p.workflowPrivileges(b, j)
+		all, privileged = append(all, limits...), privileged || protected
 	}
 	all = append(all, p.pushLimits(b, j)...)
 	if p.usesRestrictedCapability(j) && p.whyRefused(capabilityLimit, b) == "" {

@@ -23,6 +23,8 @@ type JobStatus struct {
 	Failed int `json:"failed,omitempty"`
 	// Pipeline is true if Name is a pipeline of a directory. Matrix and Failed then count its jobs.
 	Pipeline bool `json:"pipeline,omitempty"`
+	// Workflow names the workflow of the job. Name is then the whole name of the commit status; see workflow_status.go.
+	Workflow string `json:"workflow,omitempty"`
 }
 
 const (
@@ -45,6 +47,10 @@ type statusGroup struct {
 func statusGroups(jobs []*Job) (groups []statusGroup) {
 	for rest := jobs[1:]; len(rest) > 0; {
 		first, size := rest[0].declared(), 1
+		if first.workflow() != nil {
+			rest = rest[1:]
+			continue
+		}
 		matrix := first.Spec.Of
 		for matrix != "" && size < len(rest) && rest[size].declared().Spec.Of == matrix && rest[size].Parent == first.Parent {
 			size++
@@ -143,7 +149,7 @@ func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
 	check = func(j *Job) bool {
 		if seq := j.ID.Seq; !known[seq] {
 			known[seq] = true
-			waited := j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored
+			waited := j.QueuedAt.IsZero() && (j.Status != Skipped || j.Cause == CauseNeeds) && j.Status != Errored
 			behind[seq] = tx.plansHeldJob(j) || refused(j) ||
 				waited && (j.RequiresApproval() || slices.ContainsFunc(slices.Collect(dependencies(tx.jobs.Get, j, tx.version)), check))
 		}

@@ -135,6 +135,9 @@ type Notification struct {
 // status in each slot.
 func (n *Notification) StatusSlot() string {
 	c := &n.Build.Commit
+	if n.Job != nil && n.Job.Workflow != "" { // the name includes the event if the forge tells them apart
+		return string(nameKey(c.Address(), c.SHA, "", n.Ref, strings.ToLower(n.Job.Name)))
+	}
 	slot := string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
 	if n.Job != nil {
 		slot += "\x00" + n.Job.Name

@@ -25,7 +25,7 @@ func pipelineGroups(jobs []*Job, unapproved func(*Job) bool) (groups []statusGro
 	}
 	for _, j := range jobs {
 		name := j.pipeline()
-		if name == "" {
+		if name == "" || j.workflow() != nil {
 			continue
 		}
 		if _, ok := index[name]; !ok {

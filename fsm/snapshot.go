@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -131,7 +133,7 @@ func (s *State) sections() []func(*cbor.Encoder) error {
 	return []func(*cbor.Encoder) error{
 		section(s.nodes),
 		section(s.builds),
-		section(s.jobs),
+		s.writeJobs,
 		section(s.outbox),
 		section(s.secrets),
 		section(s.caches),
@@ -158,6 +160,29 @@ func section[T any](tree *iradix.Tree[T]) func(*cbor.Encoder) error {
 		}
 		return nil
 	}
+}
+
+func (s *State) writeJobs(enc *cbor.Encoder) error {
+	var programs jobspec.Programs
+	for j := range values(s.jobs) {
+		if err := enc.Encode(j.sharingProgram(&programs)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (tx *txn) readJobs(decode func(any) error, n int) error {
+	var programs jobspec.Programs
+	var prev *pipeline.Job
+	var invalid error
+	err := readItems(decode, n, func(j *Job) { // jobs are stored in plan order
+		invalid = cmp.Or(invalid, programs.Restore(j.workflow()))
+		internJob(j.Spec, prev)
+		prev = j.Spec
+		tx.putJob(j)
+	})
+	return cmp.Or(err, invalid)
 }
 
 type countingWriter struct {
@@ -213,12 +238,7 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 		})
 	}
 	if err == nil {
-		var prev *pipeline.Job
-		err = readItems(decode, h.Jobs, func(j *Job) { // jobs are stored in plan order
-			internJob(j.Spec, prev)
-			prev = j.Spec
-			tx.putJob(j)
-		})
+		err = tx.readJobs(decode, h.Jobs)
 	}
 	if err == nil {
 		err = readItems(decode, h.Outbox, tx.putTransition)

@@ -49,6 +49,7 @@ func (tx *txn) putJob(j *Job) {
 	if a, ok := j.Current(); ok && j.Status.Placed() {
 		tx.placed.Insert(placedKey(a.Node, j.ID), j)
 	}
+	tx.indexGates(j)
 	if c, ok := j.Group(); ok {
 		if j.Status.Terminal() {
 			tx.groups.Delete(groupKey(c.Group, j.ID))

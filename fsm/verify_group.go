@@ -8,7 +8,10 @@ import (
 
 // verifyGroups checks the index of concurrency groups against the jobs, and the occupied slots against the limits.
 func (s *State) verifyGroups() error {
-	open := 0
+	open, err := s.verifyGates()
+	if err != nil {
+		return err
+	}
 	limits := make(map[string]int)
 	it := s.jobs.Root().Iterator()
 	for _, j, ok := it.Next(); ok; _, j, ok = it.Next() {
@@ -41,7 +44,10 @@ func (s *State) verifyReplaced() error {
 	newest := make(map[string]*Job) // with cancel_in_progress, by group, repository and event
 	it := s.groups.Root().ReverseIterator()
 	for _, j, ok := it.Previous(); ok; _, j, ok = it.Previous() {
-		c, _ := j.Group()
+		c, grouped := j.Group()
+		if !grouped { // a job of a workflow
+			continue
+		}
 		b, _ := s.Build(j.ID.Build)
 		key := c.Group + "\x00" + j.Repo
 		if s.version >= 5 {

@@ -51,6 +51,7 @@ func (nt *Notifier) statusOf(n *fsm.Notification) forge.Status {
 		status.State = fsm.Passed
 	}
 	if n.Job != nil {
+		status.URL = nt.link(&fsm.Build{ID: n.Job.Job.Build, Commit: b.Commit}) // builds can share a workflow's status
 		return jobStatus(status, n.Job)
 	}
 	return status

@@ -19,6 +19,9 @@ const maxStatusName = 255
 // GitHub has no other state that satisfies a required check, and older versions of GitLab reject "skipped".
 func jobStatus(s forge.Status, j *fsm.JobStatus) forge.Status {
 	s.Name, s.State = statusName(s.Name+"/"+j.Name), j.Status
+	if j.Workflow != "" {
+		s.Name = statusName(j.Name)
+	}
 	if j.Status == fsm.Skipped || j.Allowed {
 		s.State = fsm.Passed
 	}
@@ -46,6 +49,8 @@ func describeJob(j *fsm.JobStatus) string {
 		text = "waiting or running"
 	case j.Status == fsm.Passed && j.Pipeline:
 		text = "the pipeline passed"
+	case j.Status == fsm.Passed && j.Matrix > 0 && j.Workflow != "":
+		text = fmt.Sprintf("%d jobs passed", j.Matrix)
 	case j.Status == fsm.Passed && j.Matrix > 0:
 		text = fmt.Sprintf("the matrix of %d passed", j.Matrix)
 	case j.Status == fsm.Passed:
@@ -58,6 +63,9 @@ func describeJob(j *fsm.JobStatus) string {
 		text = reason
 	default:
 		text = fmt.Sprintf("%s: %s", j.Status, reason)
+	}
+	if j.Workflow != "" { // on GitHub, the name lacks the workflow
+		return fmt.Sprintf("build %d, %s: %s", j.Job.Build, j.Workflow, strings.TrimSuffix(text, ": "))
 	}
 	return fmt.Sprintf("build %d: %s", j.Job.Build, strings.TrimSuffix(text, ": "))
 }

@@ -2,9 +2,12 @@ package pipeline
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 const (
@@ -22,7 +25,11 @@ func withHeadroom(limit int) int { return limit - limit/8 }
 // Encode encodes a plan deterministically. It omits Warnings: they must not count towards the size limits, and an
 // older node stops at a packed plan with an unknown field.
 func (p Pipeline) Encode() ([]byte, error) {
-	p.Warnings = nil
+	p.Warnings, p.Jobs = nil, slices.Clone(p.Jobs)
+	var programs jobspec.Programs
+	for i := range p.Jobs {
+		p.Jobs[i].Workflow = programs.Share(p.Jobs[i].Workflow)
+	}
 	mode, err := cbor.CoreDetEncOptions().EncMode()
 	if err != nil {
 		return nil, fmt.Errorf("set up cbor: %w", err)
@@ -115,6 +122,12 @@ func Unpack(packed []byte) (*Pipeline, error) {
 	p := new(Pipeline)
 	if err := mode.Unmarshal(data, p); err != nil {
 		return nil, fmt.Errorf("decode plan: %w", err)
+	}
+	var programs jobspec.Programs
+	for i := range p.Jobs {
+		if err := programs.Restore(p.Jobs[i].Workflow); err != nil {
+			return nil, fmt.Errorf("decode plan: %w", err)
+		}
 	}
 	return p, nil
 }

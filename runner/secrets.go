@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/executor"
@@ -25,13 +27,18 @@ func (r *Runner) decryptCredentials(t *executor.Task) (err error) {
 
 // decryptSecrets decrypts the secrets that the job lists. A pull request from a fork gets none, and the variables
 // stay unset. For any other job a missing secret is an error, so that a deployment never runs with an empty token.
+// A workflow's job gets those that the leader has granted, by their names in upper case.
 func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 	if w.FromFork() {
 		return nil, nil
 	}
 	secrets := make(map[string]string)
 	var missing []string
-	for _, name := range w.Spec.SecretNames() {
+	names, key := w.Spec.SecretNames(), func(name string) string { return name }
+	if w.Spec.Workflow != nil {
+		names, key = slices.Sorted(maps.Keys(w.Secrets)), strings.ToUpper
+	}
+	for _, name := range names {
 		sealed, ok := w.Secrets[name]
 		if !ok {
 			missing = append(missing, name)
@@ -44,7 +51,7 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("secret %s: %w", name, err)
 		}
-		secrets[name] = value
+		secrets[key(name)] = value
 	}
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("secret %s %w; %s", strings.Join(missing, ", "), errNoSecret,

@@ -20,7 +20,7 @@ type groupSlots map[string]*fsm.Slots
 func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	c, ok := j.Group()
 	if !ok {
-		return true
+		return s.WorkflowWait(j) == ""
 	}
 	slots := g[c.Group]
 	if slots == nil {
@@ -52,6 +52,9 @@ func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
 // groupReason returns the reason for a queued job that is waiting for a slot in its concurrency group. It returns
 // false if the job is not waiting for one.
 func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
+	if message := s.WorkflowWait(j); message != "" {
+		return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
+	}
 	c, ok := j.Group()
 	if !ok || !fitsSomeNode(s, j) {
 		return fsm.Reason{}, false

@@ -38,6 +38,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		addRunInputs(w, s, b, j)
 	}
 	copyGrant(w, s, &g)
+	addWorkflow(w, s, b, j)
 	return w
 }
 

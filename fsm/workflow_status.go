@@ -1,0 +1,144 @@
+package fsm
+
+// This file gives each job of a workflow a commit status, under the name that the forge's own CI would use, so that
+// existing required checks match it. Jobs can share a name, also across the events of a commit. The status then
+// combines them, so that a success never replaces a failure.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// checkName returns the name that GitHub displays for a job, such as "CI / test (push)".
+func checkName(workflow string, j *Job, c *Commit) string {
+	event := "push"
+	switch {
+	case c.Event == EventPullRequest && strings.HasPrefix(c.Ref, mergeQueuePrefix):
+		event = "merge_group"
+	case c.Event == EventManual:
+		event = "workflow_dispatch"
+	case c.Event != EventTag:
+		event = string(c.Event)
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s / %s (%s)", workflow, cmp.Or(j.workflow().Title, j.Name), event))
+}
+
+// workflowStatusName returns the name of a job's commit status. A required check on GitHub matches the job's title
+// alone, and ignores manual and scheduled runs. On Gitea and Forgejo it matches the whole name, in which a workflow
+// without a name is empty.
+func workflowStatusName(forge TargetKind, j *Job, c *Commit) string {
+	switch w := j.workflow(); {
+	case forge == KindGitHub && c.Event != EventManual && c.Event != EventSchedule:
+		return cmp.Or(w.Title, j.Name)
+	case forge == KindGitea && w.Workflow == w.File:
+		return checkName("", j, c)
+	}
+	return checkName(j.workflow().Workflow, j, c)
+}
+
+// workflowStatusGroups is jobStatusGroups for the jobs of workflows, with a group for each name. The position of a
+// group never changes: a placeholder's group describes the jobs that replace it, and their own groups follow at the end.
+func (tx *txn) workflowStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
+	jobs, unapproved := tx.reportedJobs(b)
+	index, position := make(map[string]int), make([]int, len(jobs))
+	for _, j := range jobs {
+		if j.workflow() == nil {
+			continue
+		}
+		name := workflowStatusName(forge.Kind, j, &b.Commit)
+		if _, ok := index[strings.ToLower(name)]; !ok {
+			index[strings.ToLower(name)], groups = len(groups), append(groups, statusGroup{name: name})
+		}
+		position[j.ID.Seq] = index[strings.ToLower(name)]
+		if j.needsResult() == "" {
+			continue
+		}
+		if j.Status == Skipped && j.Cause == CauseNeeds { // a success would satisfy a required check
+			j = new(*j)
+			j.Status = Canceled
+		}
+		for seq := j.ID.Seq; seq != 0; seq = jobs[seq].Parent {
+			if g := &groups[position[seq]]; !slices.Contains(g.jobs, j) {
+				g.jobs = append(g.jobs, j)
+			}
+		}
+	}
+	return groups, unapproved
+}
+
+// enqueueWorkflowStatuses returns the new value of b.WorkflowStatuses.
+func (tx *txn) enqueueWorkflowStatuses(forge *NotificationTarget, b *Build) string {
+	groups, unapproved := tx.workflowStatusGroups(forge, b)
+	var others map[string][]statusShare // computed only if a status has changed
+	return tx.enqueueStatuses(forge, b, groups, unapproved, b.WorkflowStatuses, func(i int) *JobStatus {
+		if others == nil {
+			others = tx.statusShares(forge, b)
+		}
+		g := groups[i]
+		jobs := decidingJobs(statusShare{tx.policy().statusLevel(b), g.jobs}, others[strings.ToLower(g.name)])
+		if len(jobs) == 0 {
+			return nil
+		}
+		s := statusGroup{name: g.name, jobs: jobs, matrix: len(jobs) > 1}.status(nil)
+		s.Workflow = jobs[0].workflow().Workflow
+		return s
+	})
+}
+
+// statusShare is the part of one build in a commit status.
+type statusShare struct {
+	level TrustLevel
+	jobs  []*Job
+}
+
+// hasVerdict reports whether a job of the share gives a result, and is not skipped or replaced.
+func (s statusShare) hasVerdict() bool {
+	return slices.ContainsFunc(s.jobs, func(j *Job) bool { return j.Status != Skipped && j.Cause != CauseReplaced })
+}
+
+// statusShares returns the shares of the other builds of b's commit, by the lower-case name of the status. Of the
+// builds with the same event and trust level, only the newest that has the name counts.
+func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]statusShare {
+	type source struct {
+		name  string
+		event Event
+		level TrustLevel
+	}
+	shares, seen, own := make(map[string][]statusShare), make(map[source]bool), tx.policy().statusLevel(b)
+	for _, id := range slices.Backward(collect(tx.commits, nameKey(b.Commit.SHA, ""))) {
+		other, _ := tx.builds.Get(id.key())
+		c, o, level := &b.Commit, &other.Commit, tx.policy().statusLevel(other)
+		if c.Repo != o.Repo || c.host() != o.host() || tx.statusRef(forge, c) != tx.statusRef(forge, o) ||
+			c.Event == o.Event && !level.outranks(own) || other.Unreported || other.StatusWithheld || o.Bundle != "" {
+			continue
+		}
+		groups, unapproved := tx.workflowStatusGroups(forge, other)
+		for _, g := range groups {
+			from := source{strings.ToLower(g.name), o.Event, level}
+			if !seen[from] && !slices.ContainsFunc(g.jobs, unapproved) {
+				seen[from], shares[from.name] = true, append(shares[from.name], statusShare{level, g.jobs})
+			}
+		}
+	}
+	return shares
+}
+
+// decidingJobs returns the jobs that a status describes: those of the highest trust level that has a verdict. It returns
+// none if own has a verdict and a lower level.
+func decidingJobs(own statusShare, others []statusShare) []*Job {
+	best := own
+	for _, other := range others {
+		switch {
+		case !other.hasVerdict():
+		case own.hasVerdict() && other.level.outranks(own.level):
+			return nil
+		case !best.hasVerdict() || other.level.outranks(best.level):
+			best = other
+		case other.level == best.level:
+			best.jobs = slices.Concat(best.jobs, other.jobs)
+		}
+	}
+	return best.jobs
+}

@@ -66,7 +66,7 @@ var mayImport = map[string]string{
 	"fsm":                    "internal/job/grant pipeline",
 	"internal/job/grant":     "",
 	"replica":                "fsm",
-	"internal/settings":      "fsm internal/lib/textfile pipeline",
+	"internal/settings":      "fsm internal/lib/textfile internal/workflow/jobspec pipeline",
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
 	"link":                   "fsm internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
@@ -122,6 +122,13 @@ var mayImport = map[string]string{
 	"internal/workflow/results/channel": "internal/lib/backoff",
 	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
 
+	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
+		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline`,
+	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig internal/workflow
+		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
+	"internal/lib/filetree":  "",
+	"internal/lib/gitconfig": "",
+
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github
 		cmd/narwhal/internal/importer/gitlab cmd/narwhal/internal/importer/source
@@ -172,7 +179,7 @@ var mayImport = map[string]string{
 	"internal/job/testlist":      "",
 	"internal/job/testresult":    "fsm",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
-		internal/lib/gitversion internal/lib/tlstrust pipeline`,
+		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
 
 	// Reading logs

@@ -25,6 +25,9 @@ type Access struct {
 	Forge LoginSource
 	// Err is set if the credentials cannot be read. Every connection to the server then fails with it.
 	Err error
+	// Anonymous sends no HTTP credentials, not even those of the node, and uses mirrors that hold only what was fetched
+	// in this way. The other fields must be empty.
+	Anonymous bool
 }
 
 // LoginSource supplies credentials that can expire. It is asked before each git command.
@@ -38,6 +41,11 @@ type accessKey struct{}
 // WithAccess returns a context with which the methods of Mirrors use a repository's credentials.
 func WithAccess(ctx context.Context, access Access) context.Context {
 	return context.WithValue(ctx, accessKey{}, access)
+}
+
+func isAnonymous(ctx context.Context) bool {
+	access, _ := ctx.Value(accessKey{}).(Access)
+	return access.Anonymous
 }
 
 // accessFor returns the credentials in ctx if r may receive them, and otherwise the zero Access.
@@ -65,6 +73,10 @@ const (
 
 // withAccess adds a repository's credentials to inv. The caller must call cleanup after git has exited.
 func (g git) withAccess(ctx context.Context, inv invocation) (_ invocation, cleanup func(), err error) {
+	if inv.remote != nil && isAnonymous(ctx) {
+		inv.remote = new(*inv.remote)
+		inv.remote.anonymous = true
+	}
 	access := accessFor(ctx, inv.remote)
 	if access.Err != nil {
 		return inv, nil, fmt.Errorf("%w: %w", ErrAuth, access.Err)

@@ -234,7 +234,7 @@ func (s *Mirrors) ObjectsDir(c fsm.Commit) string { return s.RepoObjectsDir(0, c
 
 // RepoObjectsDir is ObjectsDir for a commit that is fetched with the given Scope.Repo.
 func (s *Mirrors) RepoObjectsDir(repo fsm.RepoID, c fsm.Commit) string {
-	m, err := s.findMirror(c, repo, allProtocols) // nothing is fetched
+	m, err := s.findMirror(c, repo, false, allProtocols) // nothing is fetched
 	if err != nil {
 		return ""
 	}

@@ -90,6 +90,8 @@ func (e *gitError) hint() string {
 // accessHint explains how a node gets access to the remote.
 func (r remote) accessHint() string {
 	switch {
+	case r.anonymous && r.superproject == "":
+		return "it was fetched without credentials"
 	case r.anonymous:
 		return "a submodule on another host or protocol is fetched without credentials, so it must be public"
 	case r.superproject != "" && r.isHTTP():

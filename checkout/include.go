@@ -38,11 +38,18 @@ func (s *Mirrors) ReadDir(ctx context.Context, c fsm.Commit, path string) (map[s
 }
 
 // FetchPinned fetches a tag or a full commit SHA of the repository at c.CloneURL, and returns c with its SHA. A tag is
-// looked up on the remote each time. FetchPinned returns fs.ErrNotExist if the remote has no such tag.
+// looked up on the remote each time. FetchPinned returns fs.ErrNotExist if the remote has no such tag. The SHA of an
+// annotated tag stands for its commit.
 func (s *Mirrors) FetchPinned(ctx context.Context, c fsm.Commit, ref string) (fsm.Commit, error) {
 	if sha := strings.ToLower(ref); checkSHA(sha) == nil {
 		c.SHA = sha
-		return c, s.Ensure(ctx, c)
+		err := s.Ensure(ctx, c)
+		if errors.Is(err, ErrInvalid) {
+			if c.SHA = s.taggedCommit(ctx, c); c.SHA != sha {
+				err = s.Ensure(ctx, c)
+			}
+		}
+		return c, err
 	}
 	c.Ref = "refs/tags/" + strings.TrimPrefix(ref, "refs/tags/")
 	if err := checkRef(c.Ref); err != nil {
@@ -56,4 +63,15 @@ func (s *Mirrors) FetchPinned(ctx context.Context, c fsm.Commit, ref string) (fs
 		return c, fmt.Errorf("tag %s: %w", ref, fs.ErrNotExist)
 	}
 	return c, s.Ensure(ctx, c)
+}
+
+// taggedCommit returns the commit of the remote's annotated tag whose ID is c.SHA, or else c.SHA.
+func (s *Mirrors) taggedCommit(ctx context.Context, c fsm.Commit) string {
+	text, _ := s.git.listRemote(ctx, c.CloneURL, maxHeadsBytes, []string{"--tags"}) // the caller has a better error
+	for _, tag := range parseRefs(text) {
+		if tag.oid == c.SHA {
+			return tag.target
+		}
+	}
+	return c.SHA
 }

@@ -71,7 +71,7 @@ type mirror struct {
 // with the right name and label is complete.
 type label struct {
 	Repo   string `json:"repo"`   // Commit.Repo
-	Source string `json:"source"` // the clone URL, push:REPO or push/ID:REPO
+	Source string `json:"source"` // the clone URL, "anonymous URL", push:REPO or push/ID:REPO
 	Hash   string `json:"hash"`   // sha1 or sha256
 }
 
@@ -79,11 +79,11 @@ const labelFile = "narwhal.json"
 
 // mirrorFor validates a commit and returns its mirror.
 func (s *Mirrors) mirrorFor(ctx context.Context, c fsm.Commit) (*mirror, error) {
-	return s.findMirror(c, scopeOf(ctx).Repo, s.git.protocols(ctx))
+	return s.findMirror(c, scopeOf(ctx).Repo, isAnonymous(ctx), s.git.protocols(ctx))
 }
 
-// findMirror is mirrorFor with Scope.Repo and the allowed protocols given directly.
-func (s *Mirrors) findMirror(c fsm.Commit, repo fsm.RepoID, protocols []string) (*mirror, error) {
+// findMirror is mirrorFor with Scope.Repo, Access.Anonymous and the allowed protocols given directly.
+func (s *Mirrors) findMirror(c fsm.Commit, repo fsm.RepoID, anonymous bool, protocols []string) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -104,6 +104,9 @@ func (s *Mirrors) findMirror(c fsm.Commit, repo fsm.RepoID, protocols []string) 
 			return nil, err
 		}
 		host, path = r.host, r.path
+		if anonymous { // a URL has no spaces
+			l.Source = "anonymous " + l.Source
+		}
 	} else {
 		if !digestPattern.MatchString(c.Bundle) {
 			return nil, fmt.Errorf("bundle digest %q is %w: want a SHA-256 hash", c.Bundle, ErrInvalid)

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/gitconfig"
 )
 
 // maxNesting is the maximum depth of nested submodules.
@@ -124,7 +125,7 @@ func (w *workspace) linkGitDir() error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(config, "[core]\n\tworktree = %s\n", configValue(toFiles))
+	_, err = fmt.Fprintf(config, "[core]\n\tworktree = %s\n", gitconfig.Quote(toFiles))
 	return errors.Join(err, config.Close(), os.WriteFile(filepath.Join(w.dir, ".git"), []byte("gitdir: "+toGitDir+"\n"), 0o644))
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/gitconfig"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -161,14 +162,9 @@ func (w *workspace) config() string {
 	}
 	if w.commit.CloneURL != "" {
 		fmt.Fprintf(&b, "[remote \"origin\"]\n\turl = %s\n\tfetch = +refs/heads/*:refs/remotes/origin/*\n",
-			configValue(w.commit.CloneURL))
+			gitconfig.Quote(w.commit.CloneURL))
 	}
 	return b.String()
-}
-
-// configValue quotes text for a git configuration file.
-func configValue(text string) string {
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace(text) + `"`
 }
 
 // packedRefs returns the branches and tags as git clone would leave them. The commit's own branch

@@ -72,7 +72,7 @@ const (
 
 // Catalog returns the definitions of all settings except variables, in the order in which they are shown.
 func Catalog() []Definition {
-	return slices.Concat(intakeSettings(), jobSettings(), backupSettings(), repoSettings())
+	return slices.Concat(intakeSettings(), jobSettings(), actionSettings(), backupSettings(), repoSettings())
 }
 
 func intakeSettings() []Definition {
@@ -230,7 +230,7 @@ func repoSettings() []Definition {
 		{
 			Name: AllowInclude, Kind: KindList, Scope: RepoOnly, check: checkRepoPatterns,
 			Label: "Includes by other repositories", Example: "acme/*",
-			Summary: "Repositories whose pipelines may include this one's YAML files: names, OWNER/* or *",
+			Summary: "Repositories whose pipelines may include this one's YAML files, or use its actions: names, OWNER/* or *",
 		},
 		{
 			Name: AllowIncludeForks, Kind: KindBool, Scope: RepoOnly, Default: "false",

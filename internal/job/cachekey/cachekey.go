@@ -20,3 +20,7 @@ func Files(os, arch string, paths []string, key string) string {
 // Layers returns the index key for the layer cache of an image build. No result of Files has its prefix, so "cache" in
 // a pipeline, such as a fork's, cannot read or write layers.
 func Layers(arch, id string) string { return "layers/" + arch + "/" + id }
+
+// Action returns the index key for the files of an action, whose ref pointed to a commit. Without sha, it is the prefix of
+// the keys for that ref. Neither a URL nor a ref has spaces, and no result of Files has its prefix.
+func Action(url, ref, sha string) string { return "actions/" + url + " " + ref + " " + sha }

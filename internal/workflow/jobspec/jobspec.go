@@ -41,8 +41,9 @@ type Spec struct {
 	// EventInputs is github.event.inputs: the inputs of a workflow_dispatch as text, with their defaults.
 	EventInputs map[string]string `json:"event_inputs,omitempty"`
 
-	Actions []Action `json:"actions,omitempty"`
-	Ports   []Port   `json:"ports,omitempty"`
+	Actions   []Action   `json:"actions,omitempty"`
+	Checkouts []Checkout `json:"checkouts,omitempty"`
+	Ports     []Port     `json:"ports,omitempty"`
 }
 
 // Group is a concurrency group with GitHub's rules. Its name is unique in the repository.
@@ -52,13 +53,6 @@ type Group struct {
 	// Holder identifies the jobs of one build that hold the group together: File for a workflow's group, and a job's
 	// name for that job or for the jobs that it calls.
 	Holder string `json:"holder,omitempty"`
-}
-
-// Action is an action of another repository, pinned to a commit.
-type Action struct {
-	Uses string `json:"uses"` // as a step names it
-	SHA  string `json:"sha"`
-	Blob string `json:"blob,omitempty"` // the SHA-256 of the archive with the repository's files
 }
 
 // Port is a port of a service that the job reaches on localhost.

@@ -1,0 +1,117 @@
+package settings
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+// The settings for the actions of workflows.
+const (
+	ActionHost    = "action-host"
+	ActionMirrors = "action-mirrors"
+	AllowActions  = "allow-actions"
+	ActionPins    = "action-pins"
+)
+
+const (
+	actionSection = "Actions"
+
+	autoHost     = "auto"
+	noEntries    = "none"
+	pinsRequired = "required"
+)
+
+// actionSettings are all Restricted: another host or a mirror changes which files an entry of allow-actions admits. Each
+// has a default, so that CheckScopedUnset sees what an unset would change.
+func actionSettings() []Definition {
+	return []Definition{
+		{
+			Name: ActionHost, Kind: KindText, Scope: Anywhere, Default: autoHost, Restricted: true, check: checkActionHost,
+			Label: "Host of actions", Section: actionSection, Example: "git.example.com",
+			Summary: "Host of the actions that name none; auto is data.forgejo.org for .forgejo/workflows, and otherwise github.com",
+		},
+		{
+			Name: ActionMirrors, Kind: KindList, Scope: Anywhere, Default: noEntries, None: noEntries, Restricted: true,
+			Label: "Mirrors of actions", Section: actionSection, Example: "github.com=https://git.example.com",
+			Summary: "Other URLs to fetch actions from, as HOST[/OWNER[/NAME]]=URL", check: listOf(checkActionMirror),
+		},
+		{
+			Name: AllowActions, Kind: KindList, Scope: Anywhere, Default: "*", None: noEntries, Restricted: true,
+			Label: "Allowed actions", Section: actionSection, Example: "actions/*", check: listOf(checkActionPattern),
+			Summary: "Actions and reusable workflows of other repositories that workflows may use, as [HOST/]OWNER/NAME[@REF]",
+		},
+		{
+			Name: ActionPins, Kind: KindChoice, Scope: Anywhere, Default: "optional", Restricted: true,
+			Label: "Commit SHAs of actions", Section: actionSection,
+			Options: []Option{{pinsRequired, "Required"}, {"optional", "Optional"}},
+			Summary: "Whether workflows must name each action and reusable workflow by a full commit SHA",
+		},
+	}
+}
+
+// Actions returns the rules for actions. It sets only the fields that the settings in this file define.
+func (v Values) Actions() (s jobspec.ActionSettings) {
+	if host, _ := v.Text(ActionHost); host != autoHost {
+		s.Host = host
+	}
+	if mirrors, _ := v.List(ActionMirrors); !slices.Contains(mirrors, noEntries) {
+		s.Mirrors = mirrors
+	}
+	if allowed, _ := v.List(AllowActions); !slices.Contains(allowed, "*") {
+		s.Allow = allowed // the entry "none" matches nothing
+	}
+	pins, _ := v.Text(ActionPins)
+	s.RequirePins = pins == pinsRequired
+	return s
+}
+
+// listOf returns the check of a list that is "none", or has entries that pass check.
+func listOf(check func(entry string) error) func(string) error {
+	return func(value string) error {
+		for _, entry := range splitList(value) {
+			if err := check(entry); err != nil && value != noEntries {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func checkActionHost(value string) error {
+	host := strings.TrimPrefix(strings.TrimPrefix(value, "https://"), "http://")
+	if !forgeHost.MatchString(host) || strings.Contains(host, "/") {
+		return fmt.Errorf("invalid host %.80q: use auto, or a host such as git.example.com or http://git.example.com:3000; "+
+			"for a URL with a path, set %s", value, ActionMirrors)
+	}
+	return nil
+}
+
+// mirrorURL matches an absolute path, or a URL without credentials. ssh is excluded, because it would use the node's keys.
+var mirrorURL = regexp.MustCompile(`^((https?|git)://[^/@?#]+|file://|/)(/?[\w.~+-]+)*/?$`)
+
+func checkActionMirror(entry string) error {
+	prefix, url, _ := strings.Cut(entry, "=")
+	if !forgeHost.MatchString(prefix) || strings.Count(prefix, "/") > 2 {
+		return fmt.Errorf("invalid mirror of %.80q: use HOST[/OWNER[/NAME]]=URL, such as github.com=https://git.example.com", prefix)
+	}
+	if !mirrorURL.MatchString(url) { // the message omits the URL, which may have a password
+		return fmt.Errorf("invalid mirror of %.80q: after \"=\", give a path or an https, http or git URL without credentials", prefix)
+	}
+	return nil
+}
+
+func checkActionPattern(entry string) error {
+	name, _, _ := strings.Cut(entry, "@")
+	parts := strings.Split(name, "/")
+	_, err := path.Match(entry, "")
+	if entry != "*" && (err != nil || len(parts) < 2 || len(parts) > 3 || slices.Contains(parts, "") ||
+		strings.HasSuffix(entry, "@") || strings.Contains(name, "**")) {
+		return fmt.Errorf("invalid pattern %.80q: use [HOST/]OWNER/NAME[@REF], in which * matches any text without a slash", entry)
+	}
+	return nil
+}

@@ -1,0 +1,292 @@
+package actions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// Limits for one job.
+const (
+	maxUses      = 2000 // steps with "uses", counting those of a composite action each time that it is used
+	maxCheckouts = 16   // further checkouts run the real action
+)
+
+// maxLookups is the number of repositories that are resolved at the same time.
+const maxLookups = 8
+
+// Steps describes the steps of a job.
+type Steps struct {
+	File string // the file that has them, for messages
+	List []workflow.Step
+	// Tree has the files of the build's own commit.
+	Tree pipeline.Tree
+	// Contexts has the contexts that are known before the job runs. It must have github.
+	Contexts expr.Value
+	// Origin is the result of OpenWorkflow if the steps are in another repository.
+	Origin *jobspec.Action
+}
+
+// Pin resolves the actions that a job's steps use, directly or through composite actions, and chooses its checkouts. If
+// an action cannot be used, it sets the job's Failure. The error is transient.
+//
+// A placeholder never gets a Failure, because its follow-up plan may skip the job.
+func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) error {
+	spec := job.Workflow
+	spec.Actions, spec.Checkouts = nil, nil
+	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: defaultServer(r.settings(), spec.File),
+		placeholder: job.Deferred != nil}
+	top := frame{file: steps.File, origin: steps.Origin, values: values{
+		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
+	}}
+	if err := p.walk(ctx, top, steps.List); err != nil {
+		return err
+	}
+	if p.placeholder {
+		spec.Actions, spec.Checkouts = slices.Concat(r.workflows, spec.Actions), nil
+	} else if len(p.failures) > 0 {
+		spec.Failure, spec.Actions, spec.Checkouts = p.failures[0].Error(), nil, nil
+	}
+	job.Clone = cloneFor(spec.Checkouts, job.Clone.Merge)
+	job.Clone.Skip = job.Clone.Skip && !slices.ContainsFunc(spec.Actions, jobspec.Action.IsOwn)
+	return nil
+}
+
+// cloneFor returns what the node must fetch for the given checkouts.
+func cloneFor(checkouts []jobspec.Checkout, merge bool) pipeline.Clone {
+	clone := pipeline.Clone{Depth: 1, Skip: len(checkouts) == 0, Merge: merge}
+	for _, c := range checkouts {
+		clone.Submodules, clone.LFS = clone.Submodules || c.Submodules, clone.LFS || c.LFS
+		if c.Depth == 0 || clone.Depth != 0 && c.Depth > clone.Depth {
+			clone.Depth = c.Depth
+		}
+	}
+	return clone
+}
+
+// pinner holds the state of one call of Pin.
+type pinner struct {
+	*Resolver
+	spec        *jobspec.Spec
+	own         pipeline.Tree
+	server      string // the default one
+	placeholder bool
+
+	visited  int
+	paths    []string // of the native checkouts in subdirectories of the workspace
+	failures []error
+}
+
+// frame describes a list of steps: those of the job, or those of a composite action.
+type frame struct {
+	values
+	file    string
+	origin  *jobspec.Action // the repository that has the file; nil for the build's own
+	callers []string        // the files of the enclosing composite actions
+	via     string          // the position of the job's step that leads here
+}
+
+// fail records why a step cannot run.
+func (p *pinner) fail(f frame, step *workflow.Step, err error) {
+	p.failures = append(p.failures, fmt.Errorf("%s%s: %w", f.via, f.position(step), err))
+}
+
+func (f frame) position(step *workflow.Step) string {
+	return fmt.Sprintf("%s:%d:%d: uses %s", f.file, step.Pos.Line, step.Pos.Column, step.Uses)
+}
+
+func (p *pinner) reference(uses workflow.Uses, text string) reference {
+	uses.Server = cmp.Or(uses.Server, p.server)
+	return reference{uses, text}
+}
+
+// walk pins the actions of a list of steps.
+func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error {
+	var lookups errgroup.Group
+	lookups.SetLimit(maxLookups)
+	for _, step := range steps {
+		if uses, _ := workflow.ParseUses(step.Uses); uses.Repo != "" && !nativecheckout.Matches(step.Uses) {
+			lookups.Go(func() error {
+				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
+				return nil
+			})
+		}
+	}
+	_ = lookups.Wait() // always nil
+	for i := range steps {
+		step := &steps[i]
+		if step.Uses == "" || p.visited > maxUses {
+			continue
+		}
+		if p.visited++; p.visited > maxUses {
+			p.fail(f, step, fmt.Errorf("the job uses actions more than %d times; split it into several jobs", maxUses))
+		} else if err := p.pinStep(ctx, f, step); IsTransient(err) {
+			return fmt.Errorf("%s: %w", f.position(step), err)
+		} else if err != nil {
+			p.fail(f, step, err)
+		}
+	}
+	return nil
+}
+
+func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) error {
+	uses, err := workflow.ParseUses(step.Uses)
+	switch {
+	case err != nil:
+		return err
+	case uses.Docker != "": // the step fails if it is reached
+		return nil
+	case uses.Local:
+		return p.walkLocal(ctx, f, step, uses.Path)
+	case uses.Self:
+		return p.pinSelf(ctx, f, step, uses.Path)
+	case nativecheckout.Matches(step.Uses) && p.planCheckout(ctx, f, step, uses):
+		return nil
+	}
+	ref := p.reference(uses, step.Uses)
+	v, err := p.resolve(ctx, ref, p.server)
+	if err != nil {
+		return err
+	}
+	pin := v.pin(ref)
+	p.add(pin)
+	return p.walkRemote(ctx, f, step, pin, v.dir, uses.Path)
+}
+
+func (p *pinner) add(a jobspec.Action) {
+	if !slices.Contains(p.spec.Actions, a) {
+		p.spec.Actions = append(p.spec.Actions, a)
+	}
+}
+
+// planCheckout stages a checkout for a step that uses actions/checkout. It returns false if the step needs the action.
+func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step, uses workflow.Uses) bool {
+	known, unknown := f.evaluate(step.With)
+	planned := nativecheckout.Plan(step.Uses, known, unknown, f.contexts.Get("github"))
+	if planned.Stage == nil || len(p.spec.Checkouts) == maxCheckouts {
+		return false
+	}
+	p.spec.Checkouts = append(p.spec.Checkouts, *planned.Stage)
+	if dir := path.Join(".", known.Get("path").String()); dir != "." {
+		p.paths = append(p.paths, dir)
+	}
+	if planned.MayNeedAction && !p.placeholder {
+		ref := p.reference(uses, step.Uses)
+		if v, err := p.resolve(ctx, ref, p.server); err != nil {
+			p.Logf("warning: %s: the step fails unless it checks out the build's own commit: %v", f.position(step), err)
+		} else {
+			p.add(v.pin(ref))
+		}
+	}
+	return true
+}
+
+// walkLocal pins the actions that an action in the workspace uses, as it is in the commit. The job may still create or
+// change the action, so a missing or invalid one is no failure.
+func (p *pinner) walkLocal(ctx context.Context, f frame, step *workflow.Step, dir string) error {
+	for _, checkout := range p.paths {
+		if rest, ok := strings.CutPrefix(dir+"/", checkout+"/"); ok {
+			dir = strings.TrimSuffix(rest, "/")
+			break
+		}
+	}
+	file := p.readAction(p.own, "", dir)
+	if file.readErr != nil && !isPermanent(file.readErr) {
+		return transientError{file.readErr}
+	}
+	if file.action == nil {
+		return nil
+	}
+	return p.descend(ctx, f, step, frame{file: file.path}, file.action)
+}
+
+// pinSelf pins an action in the repository of the file that has the step.
+func (p *pinner) pinSelf(ctx context.Context, f frame, step *workflow.Step, dir string) error {
+	pin := *cmp.Or(f.origin, &jobspec.Action{SHA: f.contexts.Get("github", "sha").String()})
+	pin.Uses = step.Uses
+	if len(f.callers) == 0 { // the supervisor knows the repository of an enclosing action
+		p.add(pin)
+	}
+	if pin.IsOwn() {
+		return p.walkLocal(ctx, f, step, dir)
+	}
+	root, err := p.pinnedFiles(ctx, pin)
+	if err != nil {
+		return transientError{err}
+	}
+	return p.walkRemote(ctx, f, step, *f.origin, root, dir)
+}
+
+// walkRemote pins the actions that an action of another repository uses. root has the repository's files.
+func (p *pinner) walkRemote(ctx context.Context, f frame, step *workflow.Step, pin jobspec.Action, root, dir string) error {
+	file := p.readAction(dirTree(root), pin.Name+"@"+pin.SHA, dir)
+	switch {
+	case file.readErr != nil:
+		return file.readErr
+	case len(file.invalid) > 0:
+		return file.invalid[0]
+	case file.action != nil:
+		return p.descend(ctx, f, step, frame{file: file.path, origin: &pin}, file.action)
+	}
+	entries, _ := dirTree(root).ReadDir(cmp.Or(dir, ".")) // a missing directory has no entries
+	if _, ok := entries["Dockerfile"]; ok {               // the step fails if it is reached
+		return nil
+	}
+	return fmt.Errorf("commit %s has no %s; check the path", pin.SHA, path.Join(dir, "action.yml"))
+}
+
+// descend pins the steps of an action that step uses. inner has the action's file and origin.
+func (p *pinner) descend(ctx context.Context, f frame, step *workflow.Step, inner frame, action *workflow.Action) error {
+	if slices.Contains(f.callers, inner.file) { // the supervisor limits the depth of the recursion
+		return nil
+	}
+	inner.values = f.valuesFor(action, step.With)
+	inner.callers = append(slices.Clip(f.callers), inner.file)
+	inner.via = cmp.Or(f.via, f.position(step)+": ")
+	return p.walk(ctx, inner, action.Steps)
+}
+
+// actionFile is the result of reading an action. If the directory has none, it is the zero value.
+type actionFile struct {
+	path    string // for messages
+	action  *workflow.Action
+	invalid pipeline.Errors
+	readErr error
+}
+
+// readAction reads the action in a directory. repo identifies the tree, and is empty for the build's own commit.
+func (r *Resolver) readAction(tree pipeline.Tree, repo, dir string) actionFile {
+	key := repo + "\x00" + dir
+	if file, ok := r.actions[key]; ok {
+		return file
+	}
+	var file actionFile
+	for _, name := range []string{"action.yml", "action.yaml"} {
+		data, err := tree.ReadFile(path.Join(dir, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if file.path, file.readErr = path.Join(repo, dir, name), err; err == nil {
+			file.action, file.invalid = workflow.ReadAction(file.path, data)
+		}
+		break
+	}
+	if r.actions == nil {
+		r.actions = map[string]actionFile{}
+	}
+	r.actions[key] = file
+	return file
+}

@@ -1,0 +1,171 @@
+package actions
+
+// This file decides whether a build may use a repository, and where it is fetched from.
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+)
+
+// reference is a "uses" of another repository, with its server filled in.
+type reference struct {
+	workflow.Uses
+	text string // as the file has it
+}
+
+// defaultServer returns the server of a "uses" without one, in the workflow at the given path.
+func defaultServer(s *jobspec.ActionSettings, file string) string {
+	switch {
+	case strings.Contains(s.Host, "://"):
+		return s.Host
+	case s.Host != "":
+		return "https://" + s.Host
+	case strings.HasPrefix(file, ".forgejo/"):
+		return "https://data.forgejo.org"
+	}
+	return "https://github.com"
+}
+
+func withoutScheme(server string) string {
+	_, host, _ := strings.Cut(server, "://")
+	return strings.ToLower(host)
+}
+
+// name returns the host and the repository in lower case.
+func (r reference) name() string { return withoutScheme(r.Server) + "/" + strings.ToLower(r.Repo) }
+
+var fullSHA = regexp.MustCompile(`^(?i:[0-9a-f]{40}|[0-9a-f]{64})$`)
+
+// checkRules returns an error if the settings forbid a reference. server is the default one.
+func checkRules(s *jobspec.ActionSettings, r reference, server string) error {
+	matches := func(pattern string) bool { return allows(pattern, r, server) }
+	if len(s.Allow) > 0 && !slices.ContainsFunc(s.Allow, matches) {
+		return fmt.Errorf("the setting allow-actions does not include it; an admin of the cluster can add %s", r.name())
+	}
+	if s.RequirePins && !fullSHA.MatchString(r.Ref) {
+		return fmt.Errorf("the setting action-pins requires a full commit SHA; replace %q with one", r.Ref)
+	}
+	return nil
+}
+
+// allows reports whether an entry of allow-actions matches a reference. It is "*", or [HOST/]OWNER/NAME[@REF].
+func allows(pattern string, r reference, server string) bool {
+	if pattern == "*" {
+		return true
+	}
+	name, ref, hasRef := strings.Cut(pattern, "@")
+	if strings.Count(name, "/") == 1 {
+		name = withoutScheme(server) + "/" + name
+	}
+	nameOK, _ := path.Match(strings.ToLower(name), r.name()) // a malformed pattern matches nothing
+	refOK, _ := path.Match(ref, r.Ref)
+	return nameOK && (!hasRef || ref == "*" || refOK)
+}
+
+// mirrored returns the URL of a reference's repository, on the mirror with the longest matching prefix if there is one.
+func mirrored(s *jobspec.ActionSettings, r reference) string {
+	full := withoutScheme(r.Server) + "/" + r.Repo
+	best, longest := r.Server+"/"+r.Repo, 0
+	for _, entry := range s.Mirrors {
+		prefix, base, _ := strings.Cut(entry, "=")
+		if len(prefix) > longest && strings.HasPrefix(strings.ToLower(full)+"/", strings.ToLower(prefix)+"/") {
+			best, longest = strings.TrimSuffix(base, "/")+full[len(prefix):], len(prefix)
+		}
+	}
+	return best
+}
+
+// source is a place from which a repository is fetched.
+type source struct {
+	url string
+	// repo is the repository of the cluster whose credentials are used. If it is empty, none are, not even the node's.
+	repo     string
+	access   *fsm.CloneAccess
+	caBundle string
+}
+
+// sources returns the places to try for a reference, in order. The first needs no credentials, so the settings of
+// another repository cannot affect a public action.
+func (c *Client) sources(r reference) []source {
+	public := mirrored(c.settings(), r)
+	all := []source{{url: public}}
+	for _, repo := range c.readableRepos() {
+		isAt := func(target string) bool { return sameRepo(repo.CloneURL, target, r.Repo) }
+		if strings.EqualFold(repo.Name, r.Repo) && (isAt(public) || isAt(r.Server+"/"+r.Repo)) {
+			return append(all, privateSource(repo))
+		}
+	}
+	return all
+}
+
+// readableRepos returns the build's own repository, and those whose setting allow-include admits the build.
+func (c *Client) readableRepos() []link.IncludeRepo {
+	w := c.Work
+	own := link.IncludeRepo{Name: w.Commit.Repo, CloneURL: w.Commit.CloneURL, Access: w.Access, CABundle: w.CABundle}
+	others := slices.DeleteFunc(slices.Clone(w.Includes), func(in link.IncludeRepo) bool { return c.Fork && !in.Forks })
+	return append(others, own)
+}
+
+func privateSource(repo link.IncludeRepo) source {
+	access := cmp.Or(repo.Access, &fsm.CloneAccess{Repo: repo.Name}) // it must replace that of the build's repository
+	return source{url: repo.CloneURL, repo: repo.Name, access: access, caBundle: repo.CABundle}
+}
+
+// pinnedSource returns the source of an action that a plan has pinned, if the build may still read it.
+func (c *Client) pinnedSource(a jobspec.Action) (source, error) {
+	if a.Repo == "" {
+		return source{url: a.URL}, nil
+	}
+	for _, repo := range c.readableRepos() {
+		if repo.Name == a.Repo && repo.CloneURL == a.URL {
+			return privateSource(repo), nil
+		}
+	}
+	return source{}, fmt.Errorf("the repository %s has another clone URL now, or no longer allows this build to use it; %s, "+
+		"and then retry the whole build", a.Repo, c.includeHint(a.Repo))
+}
+
+// includeHint tells the user how a repository gives the build access.
+func (c *Client) includeHint(repo string) string {
+	fix := "--set allow-include=" + c.Work.Commit.Repo
+	if c.Fork {
+		fix += " --set allow-include-forks=true"
+	}
+	return fmt.Sprintf("its admin can run `narwhal repo set %s %s`", repo, fix)
+}
+
+// sameRepo reports whether a clone URL leads to the repository at target, which has the given name. A forge's SSH URLs
+// have another port than its HTTP URLs, and no prefix before the name.
+func sameRepo(cloneURL, target, name string) bool {
+	clone, errClone := parseURL(cloneURL)
+	want, errWant := parseURL(target)
+	switch {
+	case cloneURL == "" || errClone != nil || errWant != nil:
+		return false
+	case clone.Scheme == "ssh":
+		return clone.Hostname() == want.Hostname() && clone.Path == strings.ToLower(name)
+	}
+	return clone.Host == want.Host && clone.Path == want.Path
+}
+
+// parseURL parses a clone URL in lower case. Its path has no slash at either end, and no ".git".
+func parseURL(raw string) (*url.URL, error) {
+	if host, repo, ok := strings.Cut(raw, ":"); ok && !strings.HasPrefix(repo, "//") && !strings.Contains(host, "/") {
+		raw = "ssh://" + host + "/" + repo
+	}
+	u, err := url.Parse(strings.ToLower(raw))
+	if err == nil {
+		u.Path = strings.TrimSuffix(strings.Trim(u.Path, "/"), ".git")
+	}
+	return u, err
+}

@@ -1,0 +1,58 @@
+package nativecheckout
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+// Staged describes a checkout that the node has staged.
+type Staged struct {
+	jobspec.Checkout
+	Dir string `json:"dir"` // its name in the directory of the checkouts
+	SHA string `json:"sha"`
+	URL string `json:"url,omitempty"` // of its remote
+	// Error, if set, is the reason why the node could not create it.
+	Error string `json:"error,omitempty"`
+}
+
+const listFile = "staged.json"
+
+// WriteList records the checkouts that have been staged in dir.
+func WriteList(dir string, list []Staged) error {
+	data, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, listFile), data, 0o644)
+}
+
+func readList(dir string) (list []Staged, err error) {
+	data, err := os.ReadFile(filepath.Join(dir, listFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &list)
+	}
+	return list, err
+}
+
+// bestFit returns the index of the checkout for a request, or -1. One with all history serves any depth.
+func bestFit(list []Staged, r request) int {
+	want, best := r.staging(), -1
+	for i, s := range list {
+		switch {
+		case s.SHA != r.sha || s.Submodules != want.Submodules || s.LFS != want.LFS:
+		case s.Depth == want.Depth:
+			return i
+		case s.Depth == 0:
+			best = i
+		}
+	}
+	return best
+}

@@ -151,14 +151,15 @@ var mayImport = map[string]string{
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure
-		runner/internal/planner runner/internal/reuse internal/workflow/results/channel`,
+		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
+		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy internal/job/imagebuild
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/remoteexec joblog
 		joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/imagebuild internal/job/script internal/job/testlist internal/lib/backoff
 		internal/job/coverage internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline
-		internal/workflow/steps
+		internal/workflow/steps internal/workflow/nativecheckout
 		internal/workflow/results internal/workflow/results/channel internal/workflow/toolcache`,
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
@@ -166,18 +167,19 @@ var mayImport = map[string]string{
 		internal/lib/display internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
 	"runner/internal/failure":    "fsm",
-	"runner/internal/planner":    `fsm internal/lib/display link pipeline runner/internal/failure`,
-	"runner/internal/reuse":      "archive link pipeline",
-	"internal/remoteexec":        "",
-	"internal/node/trigger":      "fsm internal/lib/backoff",
-	"internal/job/imagebuild":    "internal/lib/tlstrust pipeline",
-	"internal/imageshare":        "fsm internal/lib/backoff",
-	"internal/job/checkpoint":    "",
-	"internal/job/coverage":      "fsm internal/lib/textfile internal/lib/xmlfile",
-	"internal/job/statustext":    "fsm",
-	"internal/job/script":        "",
-	"internal/job/testlist":      "",
-	"internal/job/testresult":    "fsm",
+	"runner/internal/planner": `fsm internal/lib/display link pipeline runner/internal/failure
+		internal/workflow/actions internal/workflow/event internal/workflow/plan`,
+	"runner/internal/reuse":   "archive link pipeline",
+	"internal/remoteexec":     "",
+	"internal/node/trigger":   "fsm internal/lib/backoff",
+	"internal/job/imagebuild": "internal/lib/tlstrust pipeline",
+	"internal/imageshare":     "fsm internal/lib/backoff",
+	"internal/job/checkpoint": "",
+	"internal/job/coverage":   "fsm internal/lib/textfile internal/lib/xmlfile",
+	"internal/job/statustext": "fsm",
+	"internal/job/script":     "",
+	"internal/job/testlist":   "",
+	"internal/job/testresult": "fsm",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
 		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",

@@ -250,6 +250,9 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // readable by the container user; the parent is private
 		return fmt.Errorf("create workspace: %w", err)
 	}
+	if a.work.Spec.Workflow != nil {
+		return r.stageSources(a, t, sysLog)
+	}
 	if a.work.Spec.Clone.Skip {
 		return nil
 	}

@@ -70,7 +70,8 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 // filesystems returns the file system of the data directory, and those of the executor's directories that differ.
 func (r *Runner) filesystems(ctx context.Context) []filesystem {
 	all := []filesystem{{path: r.cfg.Dir,
-		sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource())}}
+		sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource(),
+			r.actionEvictionSource())}}
 	if r.images.store == nil {
 		return all
 	}

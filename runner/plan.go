@@ -31,7 +31,8 @@ func (r *Runner) fetchAndPlan(a *attempt, sysLog *systemLog) fsm.Outcome {
 	p := planner.New(planner.Config{
 		Checkout: r.cfg.Checkout, DefaultImage: r.cfg.DefaultImage, OpenRepo: r.cfg.OpenRepo,
 		WithPolicy: r.cfg.WithPolicy, WithAccess: r.cfg.WithAccess, Adjust: r.cfg.Adjust,
-	}, planner.Job{Work: &a.work, Build: a.ref.Job.Build, Logf: sysLog.logf})
+		Actions: r.actionClient(a, sysLog),
+	}, planner.Job{Work: &a.work, Build: a.ref.Job.Build, Logf: sysLog.logf, Attempt: a.ref.N})
 	return p.Run(a.prepCtx, func() error { return r.fetch(a, sysLog) })
 }
 

@@ -32,6 +32,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/diskusage"
+	"github.com/codepr/narwhal/internal/workflow/actions"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -44,6 +45,7 @@ type Runner struct {
 	lease     *lease
 	planSlots chan struct{} // semaphore for plan jobs
 	archives  *archiveTransfer
+	actions   *actions.Store
 	disk      *diskMonitor
 	hang      *hangDetector
 	images    *imageInventory
@@ -120,6 +122,7 @@ func New(cfg Config) (*Runner, error) {
 		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), diskFullChanged: make(chan struct{}, 1),
 		images:    newImageInventory(cfg.Executor, cfg.Log.Warn),
 		retained:  loadRetained(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
+		actions:   actions.NewStore(filepath.Join(cfg.Dir, "actions")),
 		releasing: map[fsm.AttemptRef]bool{},
 		saved:     map[fsm.AttemptRef]fsm.Outcome{},
 		attempts:  map[fsm.AttemptRef]*attempt{}, tombstones: map[fsm.JobID][]tombstone{}, works: map[fsm.AttemptRef]*link.Work{},

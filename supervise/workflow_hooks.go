@@ -15,5 +15,6 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 			fn()
 		}
 	}
+	hooks.Native = r.newCheckoutMover().Run
 	return hooks, stop, ctx.Err()
 }

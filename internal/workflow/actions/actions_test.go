@@ -75,6 +75,7 @@ func TestPinsOutliveTagsAndArchives(t *testing.T) {
 	_, _, err := r.OpenWorkflow(t.Context(), workflowFile, "tools/a/ci.yml@main")
 	must(t, err)
 	must(t, n.pinWith(r, &placeholder, "tools/none@v1", "tools/b@v1"))
+	r.Finish(&pipeline.Pipeline{Jobs: []pipeline.Job{placeholder}})
 	if placeholder.Workflow.Failure != "" {
 		t.Errorf("the placeholder has the failure %q", placeholder.Workflow.Failure)
 	}
@@ -111,7 +112,9 @@ func TestHostDown(t *testing.T) {
 	r, job := n.resolver(), pipeline.Job{}
 	must(t, n.pinWith(r, &job, "tools/a@v1"))
 	n.wantVersion(job.Workflow, "2")
-	if got := r.Warnings(); len(got) != 1 || !strings.Contains(got[0], job.Workflow.Actions[0].SHA) {
+	var plan pipeline.Pipeline
+	r.Finish(&plan)
+	if got := plan.Warnings; len(got) != 1 || !strings.Contains(got[0].Message, job.Workflow.Actions[0].SHA) {
 		t.Errorf("got the warnings %q", got)
 	}
 	if err := n.pinWith(r, &job, "tools/a@main"); !IsTransient(err) {

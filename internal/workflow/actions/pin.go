@@ -55,9 +55,7 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	if err := p.walk(ctx, top, steps.List); err != nil {
 		return err
 	}
-	if p.placeholder {
-		spec.Actions, spec.Checkouts = slices.Concat(r.workflows, spec.Actions), nil
-	} else if len(p.failures) > 0 {
+	if len(p.failures) > 0 && !p.placeholder {
 		spec.Failure, spec.Actions, spec.Checkouts = p.failures[0].Error(), nil, nil
 	}
 	job.Clone = cloneFor(spec.Checkouts, job.Clone.Merge)
@@ -189,6 +187,7 @@ func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step,
 			p.Logf("warning: %s: the step fails unless it checks out the build's own commit: %v", f.position(step), err)
 		} else {
 			p.add(v.pin(ref))
+			p.spec.NodeJS = true
 		}
 	}
 	return true
@@ -208,6 +207,7 @@ func (p *pinner) walkLocal(ctx context.Context, f frame, step *workflow.Step, di
 		return transientError{file.readErr}
 	}
 	if file.action == nil {
+		p.spec.NodeJS = true
 		return nil
 	}
 	return p.descend(ctx, f, step, frame{file: file.path}, file.action)
@@ -250,6 +250,7 @@ func (p *pinner) walkRemote(ctx context.Context, f frame, step *workflow.Step, p
 
 // descend pins the steps of an action that step uses. inner has the action's file and origin.
 func (p *pinner) descend(ctx context.Context, f frame, step *workflow.Step, inner frame, action *workflow.Action) error {
+	p.spec.NodeJS = p.spec.NodeJS || action.Main != ""
 	if slices.Contains(f.callers, inner.file) { // the supervisor limits the depth of the recursion
 		return nil
 	}

@@ -65,8 +65,18 @@ func isPermanent(err error) bool {
 	return ok && p.Permanent()
 }
 
-// Warnings returns the messages that the build should show.
-func (r *Resolver) Warnings() []string { return slices.Sorted(slices.Values(r.warnings)) }
+// Finish adds the warnings to a plan, and pins the reusable workflows in its placeholders.
+func (r *Resolver) Finish(plan *pipeline.Pipeline) {
+	slices.Sort(r.warnings)
+	for i, message := range r.warnings {
+		plan.Warnings = slices.Insert(plan.Warnings, i, pipeline.Error{Message: message})
+	}
+	for i := range plan.Jobs {
+		if job := &plan.Jobs[i]; job.Deferred != nil {
+			job.Workflow.Actions = slices.Concat(job.Workflow.Actions, r.workflows)
+		}
+	}
+}
 
 // once returns the function in m for a key, which calls compute only the first time. The caller holds Resolver.mu.
 func once[K comparable, V any](m *map[K]func() (V, error), key K, compute func() (V, error)) func() (V, error) {
@@ -96,10 +106,13 @@ func (r *Resolver) resolve(ctx context.Context, ref reference, server string) (v
 	get := once(&r.versions, key, func() (version, error) { return r.findVersion(ctx, ref) })
 	r.mu.Unlock()
 	v, err := get()
-	if err != nil && !isPermanent(err) && (!r.LastAttempt || ctx.Err() != nil) {
-		err = transientError{err}
+	switch {
+	case err == nil || isPermanent(err):
+		return v, err
+	case r.LastAttempt && ctx.Err() == nil:
+		return v, fmt.Errorf("%w; when the host responds again, retry the whole build", err)
 	}
-	return v, err
+	return v, transientError{err}
 }
 
 // findVersion returns the commit that the build has pinned, or else the one that the first working source has.

@@ -44,6 +44,8 @@ type Spec struct {
 	Actions   []Action   `json:"actions,omitempty"`
 	Checkouts []Checkout `json:"checkouts,omitempty"`
 	Ports     []Port     `json:"ports,omitempty"`
+	// NodeJS is true if the job may run a JavaScript action.
+	NodeJS bool `json:"node_js,omitempty"`
 }
 
 // Group is a concurrency group with GitHub's rules. Its name is unique in the repository.

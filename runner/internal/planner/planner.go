@@ -1,8 +1,8 @@
 // Package planner runs plan jobs. It verifies a commit's ref, reads its pipeline and the included files, and computes the
 // build's jobs. A follow-up plan adds jobs to a running build.
 //
-// Invariant: planning changes nothing except the git mirrors, so it can be repeated after a restart. The plan of a pull
-// request whose commit is on no branch is already that of a fork.
+// Invariant: planning changes nothing except the git mirrors and the stored actions, so it can be repeated after a
+// restart. The plan of a pull request whose commit is on no branch is already that of a fork.
 //
 // Start reading at Planner.Run.
 package planner
@@ -18,6 +18,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/actions"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner/internal/failure"
@@ -47,6 +48,7 @@ type Config struct {
 	WithPolicy   func(ctx context.Context, protocols []string, caBundle string) context.Context
 	WithAccess   func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
 	Adjust       func(context.Context, *pipeline.Pipeline) error
+	Actions      actions.Client
 }
 
 // Logf writes a line to a job's log.
@@ -54,24 +56,27 @@ type Logf func(format string, args ...any)
 
 // Job is a plan job.
 type Job struct {
-	Work  *link.Work
-	Build fsm.BuildID
-	Logf  Logf
+	Work    *link.Work
+	Build   fsm.BuildID
+	Logf    Logf
+	Attempt int // starts at 1
 }
 
 // Planner runs one plan job.
 type Planner struct {
-	cfg   Config
-	work  *link.Work
-	build fsm.BuildID
-	logf  Logf
+	cfg     Config
+	work    *link.Work
+	build   fsm.BuildID
+	logf    Logf
+	attempt int
 
-	onNoBranch bool // the job is for a pull request whose commit is on no branch
+	actions    *actions.Resolver // set once the job reads workflows
+	onNoBranch bool              // the job is for a pull request whose commit is on no branch
 }
 
 // New returns the Planner of a job.
 func New(cfg Config, job Job) *Planner {
-	return &Planner{cfg: cfg, work: job.Work, build: job.Build, logf: job.Logf}
+	return &Planner{cfg: cfg, work: job.Work, build: job.Build, logf: job.Logf, attempt: job.Attempt}
 }
 
 // Run calls fetch, which fetches the job's commit, and returns the job's outcome.

@@ -54,6 +54,7 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 	if len(own.Jobs)+len(found.Jobs) == 0 {
 		return p.nothingToRun(ctx, own, found)
 	}
+	p.actions.Finish(&found.Pipeline)
 	plan, err := combine(own, found.Pipeline)
 	if err == nil {
 		plan, err = p.finishPlan(ctx, plan)
@@ -163,13 +164,13 @@ func (p *Planner) workflowInput(ctx context.Context, merge fsm.Merge, reserved [
 		}
 		return paths, nil
 	})
-	return workflows.Input{
+	return p.withActions(ctx, workflows.Input{
 		Work: &work, Build: p.build, Tree: CommitTree(ctx, p.cfg.Checkout, from), Reserved: reserved,
 		Changed: func() ([]string, bool, error) {
 			paths, err := changed()
 			return paths, known, err
 		},
-	}
+	})
 }
 
 // planWorkflowFollowUp is like planFollowUp, for the placeholder of a workflow's job.
@@ -179,6 +180,7 @@ func (p *Planner) planWorkflowFollowUp(ctx context.Context) fsm.Outcome {
 	}
 	plan, err := workflows.FollowUp(p.workflowInput(ctx, p.work.Merge, nil))
 	if err == nil {
+		p.actions.Finish(&plan)
 		plan.Warnings = firstWarnings(plan.Warnings)
 		plan, err = p.finishPlan(ctx, plan)
 	}

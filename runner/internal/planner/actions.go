@@ -1,0 +1,38 @@
+package planner
+
+import (
+	"context"
+
+	"github.com/codepr/narwhal/internal/workflow/actions"
+	workflows "github.com/codepr/narwhal/internal/workflow/plan"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// lastAttempt is the attempt after which the leader no longer retries a failed checkout.
+const lastAttempt = 3
+
+// withActions lets the plan of in resolve actions and the reusable workflows of other repositories.
+func (p *Planner) withActions(ctx context.Context, in workflows.Input) workflows.Input {
+	r := &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity, LastAttempt: p.attempt >= lastAttempt}
+	r.Work, r.Fork = p.work, p.plansFork()
+	p.actions = r
+	in.Open = func(file, uses string) (pipeline.Tree, error) {
+		tree, _, err := r.OpenWorkflow(ctx, file, uses)
+		if err != nil && !actions.IsTransient(err) {
+			err = pipeline.RepoError(uses + ": " + err.Error())
+		}
+		return tree, err
+	}
+	in.Prepare = func(job *pipeline.Job, steps workflows.Steps) error {
+		all := actions.Steps{File: steps.File, List: steps.List, Tree: in.Tree, Contexts: steps.Contexts}
+		if steps.Repo != "" {
+			_, origin, err := r.OpenWorkflow(ctx, job.Workflow.File, steps.Repo)
+			if err != nil {
+				return err
+			}
+			all.Origin = &origin
+		}
+		return r.Pin(ctx, job, all)
+	}
+	return in
+}

@@ -1,0 +1,101 @@
+package runner
+
+// This file gives a workflow's job its actions and its checkouts. The workspace stays empty.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/actions"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// actionClient returns the source of an attempt's actions. Its Git is nil if the runner lacks a dependency for them.
+func (r *Runner) actionClient(a *attempt, sysLog *systemLog) actions.Client {
+	c := actions.Client{
+		Node: r.cfg.Node.ID, Store: r.actions, Blobs: r.cfg.Blobs, Index: r.cfg.Caches, WithAccess: r.cfg.WithAccess,
+		Work: &a.work, Fork: a.work.FromFork(), Logf: sysLog.logf,
+	}
+	if r.cfg.Blobs != nil && r.cfg.Caches != nil && r.cfg.WithAccess != nil {
+		c.Git, _ = r.cfg.Checkout.(actions.Git)
+	}
+	return c
+}
+
+// stageSources stages the actions and the checkouts of a workflow's job.
+func (r *Runner) stageSources(a *attempt, t executor.Task, sysLog *systemLog) error {
+	spec, client := a.work.Spec.Workflow, r.actionClient(a, sysLog)
+	actionsDir, checkoutDir := filepath.Join(t.Workspace, jobspec.ActionsDir), filepath.Join(t.Workspace, jobspec.CheckoutDir)
+	if err := client.Stage(a.prepCtx, spec, actionsDir); err != nil || a.work.Spec.Clone.Skip {
+		return err
+	}
+	if err := r.fetch(a, sysLog); err != nil {
+		return err
+	}
+	c, err := r.workspaceCommit(a, sysLog)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(spec.Actions, jobspec.Action.IsOwn); i >= 0 { // they share one directory
+		if err := r.checkOutInto(a, c, jobspec.Checkout{Depth: 1}, filepath.Join(actionsDir, spec.Actions[i].Dir())); err != nil {
+			return err
+		}
+	}
+	return r.stageCheckouts(a, c, checkoutDir)
+}
+
+// stageCheckouts creates one checkout in dir for each checkout step. own is the commit that github.sha names. A failure
+// that a retry would repeat is left to the step, which may be skipped or may run the real action.
+func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string) error {
+	var list []nativecheckout.Staged
+	for i, want := range a.work.Spec.Workflow.Checkouts {
+		c := own
+		if want.Head {
+			c = a.work.Commit
+		}
+		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), SHA: c.SHA, URL: c.CloneURL}
+		if err := r.checkOutInto(a, c, want, filepath.Join(dir, staged.Dir)); err != nil {
+			if !erroredOutcome(err, fsm.CauseCheckout).Permanent {
+				return err
+			}
+			staged.Error = err.Error()
+		}
+		list = append(list, staged)
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	return nativecheckout.WriteList(dir, list)
+}
+
+func (r *Runner) checkOutInto(a *attempt, c fsm.Commit, want jobspec.Checkout, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return fmt.Errorf("stage a checkout: %w", err)
+	}
+	clone := pipeline.Clone{Depth: want.Depth, Submodules: want.Submodules, LFS: want.LFS}
+	return r.cfg.Checkout.Checkout(a.prepCtx, c, clone, dir)
+}
+
+// actionEvictionSource offers the unpacked actions that no job has used recently.
+func (r *Runner) actionEvictionSource() EvictionSource {
+	return EvictionSource{
+		Name: "actions",
+		List: func(context.Context) (list []Evictable, err error) {
+			idle, err := r.actions.List()
+			for _, e := range idle {
+				list = append(list, Evictable{Bytes: cmp.Or(e.Size, 1), Used: e.UsedAt})
+			}
+			return list, err
+		},
+		Free: func(_ context.Context, bytes int64) (int64, error) { return r.actions.Free(bytes) },
+	}
+}

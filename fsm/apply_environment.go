@@ -134,7 +134,7 @@ func (tx *txn) recordDeployment(j *Job) {
 	d := &Deployment{
 		Job: j.ID, JobName: j.Name, SHA: b.Commit.SHA, Ref: b.Commit.Ref, Verified: b.Verification == Verified,
 		Event: b.TrustedEvent(), Message: b.Commit.Message, Author: b.Commit.Author, StartedBy: b.By,
-		ApprovedBy: j.ApprovedBy, URL: j.Spec.EnvironmentURL, Status: j.Status,
+		ApprovedBy: j.ApprovedBy, URL: cmp.Or(a.EnvironmentURL, j.Spec.EnvironmentURL), Status: j.Status,
 		StartedAt: cmp.Or(j.StartedAt, a.AssignedAt), EndedAt: j.EndedAt,
 	}
 	env := *old

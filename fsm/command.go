@@ -181,6 +181,8 @@ type Outcome struct {
 	// LiteralOutputs names the outputs in which a step has written "***" itself. In any other output, including those
 	// from older nodes, "***" replaces a secret.
 	LiteralOutputs []string `json:"literal_outputs,omitempty" since:"11" optional:"true"`
+	// EnvironmentURL is the evaluated environment.url of a workflow's job.
+	EnvironmentURL string `json:"environment_url,omitempty" since:"11" optional:"true"`
 	// TestList is a digest of the names that `narwhal split` has divided, or empty.
 	TestList string `json:"test_list,omitempty" since:"11" optional:"true"`
 	// Generated is the pipeline file that a job with "generate" wrote; see pipeline.PackGenerated.

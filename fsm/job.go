@@ -166,6 +166,8 @@ type Attempt struct {
 	Resources *pipeline.Resources `json:"resources,omitempty"` // the job's Sized when the attempt was placed
 	Throttled time.Duration       `json:"throttled,omitempty"` // see Outcome.Throttled
 
+	EnvironmentURL string `json:"environment_url,omitempty"` // see Outcome.EnvironmentURL
+
 	Moved string `json:"moved,omitempty"` // why its node must stop it so that the job can run elsewhere
 
 	Waiting   []string       `json:"waiting,omitempty"`   // steps that await approval; empty once the attempt has ended

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // RecordKind is the type of a journal record.
@@ -238,6 +239,9 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	o.Plan, o.Packed, o.Artifacts, o.Tests, o.Durations = nil, nil, nil, nil, nil
 	o.Checkpoints, o.Coverage = nil, nil
 	o.Message = truncateText(o.Message)
+	if !pipeline.IsEnvironmentURL(o.EnvironmentURL) { // pages link to it
+		o.EnvironmentURL = ""
+	}
 	o.LogUnwritten = min(max(o.LogUnwritten, 0), math.MaxInt64/4) // other counts are added to it
 	o.PeakMemory, o.CPUTime, o.Throttled = max(o.PeakMemory, 0), max(o.CPUTime, 0), max(o.Throttled, 0)
 	if len(o.Steps) > maxSteps || !validValues(o) {

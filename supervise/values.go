@@ -33,6 +33,8 @@ type jobValues struct {
 	steps   []stepValues // by step
 	packed  []byte       // Task.Generate, after pipeline.PackGenerated
 	summary int          // total size of the steps' summaries
+
+	environmentURL string // of a workflow's job
 }
 
 // stepValues are the values of one step. Secrets in outputs and summary are masked.
@@ -252,7 +254,7 @@ func (v *jobValues) addTo(o *fsm.Outcome) {
 			}
 		}
 	}
-	o.TestList = testlist.Digest(testLists)
+	o.TestList, o.EnvironmentURL = testlist.Digest(testLists), v.environmentURL
 	o.Outputs, o.Summary, o.Generated = v.outputs(), strings.TrimRight(summary.String(), "\n"), v.packed
 }
 

@@ -64,8 +64,7 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	if host.results != nil {
 		r.results = host.results
 	}
-	r.values.setWorkflowOutputs(o.Outputs)
-	r.environmentURL = o.EnvironmentURL
+	r.values.setWorkflowOutputs(o.Outputs, o.EnvironmentURL)
 	return exitResult{status: o.Status, cause: o.Cause, exitCode: o.ExitCode, message: o.Message}
 }
 
@@ -149,13 +148,14 @@ func (v *jobValues) addSummary(files valueFiles) {
 }
 
 // setWorkflowOutputs sets the outputs of a workflow's job. They contain no secret, so any "***" in them is literal.
-func (v *jobValues) setWorkflowOutputs(outputs map[string]string) {
+func (v *jobValues) setWorkflowOutputs(outputs map[string]string, environmentURL string) {
 	literal := slices.DeleteFunc(slices.Collect(maps.Keys(outputs)), func(name string) bool {
 		return !strings.Contains(outputs[name], mask.Stars)
 	})
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.steps = append(v.steps, stepValues{outputs: outputs, literal: literal})
+	v.environmentURL = environmentURL
 }
 
 func (h *workflowHost) files() valueFiles {

@@ -329,3 +329,21 @@ steps:
 		j.expectPrinted()
 	})
 }
+
+func TestWorkflowEnvironmentURL(t *testing.T) {
+	for url, want := range map[string]string{"https://example.com/7": "https://example.com/7", "javascript:void": ""} {
+		j := newWorkflowJob(t, `
+environment: {name: live, url: "${{ steps.a.outputs.url }}"}
+steps: [{id: a, run: "echo url=`+url+` > $GITHUB_OUTPUT"}]`)
+		if o := j.run(t.Context()); o.Status != fsm.Passed || o.EnvironmentURL != want || (o.Warnings == nil) != (want != "") {
+			t.Errorf("%s: outcome = %+v", url, o)
+		}
+		forged := supervise.Record{Kind: supervise.RecordEnd, Outcome: &fsm.Outcome{Status: fsm.Passed, EnvironmentURL: url}}
+		if err := supervise.AppendRecord(j.journal(), forged); err != nil {
+			t.Fatal(err)
+		}
+		if o, _ := supervise.Outcome(j.records()); o.EnvironmentURL != want {
+			t.Errorf("%s: the journal gives the URL %q", url, o.EnvironmentURL)
+		}
+	}
+}

@@ -115,6 +115,10 @@ func (r *report) unsupportedJob(w *Workflow, job *Job) {
 	if uses := n.get("uses"); uses != nil {
 		r.calledWorkflow(uses.pos, job.Uses)
 	}
+	if limit := n.get("cancel-timeout-minutes"); limit != nil {
+		r.warnf(limit.keyPos, "%s: the key has no effect; after a cancellation, steps may run for %.0f minutes",
+			limit.key, pipeline.CleanupTimeout.Minutes())
+	}
 	if snapshot := n.get("snapshot"); snapshot != nil {
 		r.errorf(snapshot.keyPos, `snapshot: images of runners are not supported; build a container image, and use it as "container"`)
 	}

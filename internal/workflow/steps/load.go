@@ -31,11 +31,11 @@ type action struct {
 // is the workspace, whose files can change.
 func (r *runner) place(s *step) (root string, local bool) {
 	switch owner := s.list.owner; {
-	case s.source.Self && owner != nil:
-		return owner.action.root, owner.action.root == r.Workspace
+	case s.source.Self && owner != nil && owner.action.root != r.Workspace:
+		return owner.action.root, false
 	case r.job.Actions[s.Uses] != "":
 		return r.job.Actions[s.Uses], false
-	case s.source.Local, s.source.Self:
+	case s.source.Local:
 		return r.Workspace, true
 	}
 	return "", false

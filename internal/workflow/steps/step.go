@@ -43,10 +43,6 @@ func (r *runner) prepare(s *step, at stage) *call {
 	if env.Len() > 0 {
 		c.scope.Contexts = c.scope.Contexts.With("env", r.env.Merge(c.ownEnv))
 	}
-	if at != postStage {
-		s.title = r.title(s, c.scope)
-	}
-	c.title = [...]string{mainStage: "", preStage: "Pre ", postStage: "Post "}[at] + s.title
 	if err == nil {
 		c.runs, err = c.scope.Condition(s.condition(at))
 		err = inKey("if", err)
@@ -54,20 +50,27 @@ func (r *runner) prepare(s *step, at stage) *call {
 	if err != nil {
 		c.runs, c.err = true, err
 	}
+	if at != postStage {
+		s.title = r.evaluateTitle(c)
+	}
+	c.title = [...]string{mainStage: "", preStage: "Pre ", postStage: "Post "}[at] + s.title
 	return c
 }
 
-// title returns a step's name, or else "Run" and its action or first command.
-func (r *runner) title(s *step, scope expr.Scope) string {
-	text := cmp.Or(s.Name, s.Uses, s.Run)
-	if value, err := scope.Text(text); err == nil && strings.TrimSpace(value) != "" { // a title fails no step
-		text = value
+// evaluateTitle returns a step's name, or else "Run" and its action or first command.
+func (r *runner) evaluateTitle(c *call) string {
+	text := cmp.Or(c.Name, c.Uses, c.Run)
+	// A script's expressions can be slow, and those of a skipped one often read values that do not exist.
+	if c.Name != "" || c.runs && expr.HasExpression(expr.Str(script.Summary(text))) {
+		if value, err := c.scope.Text(text); err == nil && strings.TrimSpace(value) != "" { // a title fails no step
+			text = value
+		}
 	}
 	text = r.Mask.String(text) // before it is shortened
-	if s.Name == "" && s.Uses == "" {
+	if c.Name == "" && c.Uses == "" {
 		return strings.TrimSpace("Run " + script.Summary(text))
 	}
-	if s.Name == "" {
+	if c.Name == "" {
 		text = "Run " + text
 	}
 	text = strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -45,6 +46,7 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		return g
 	}
 	s.grantScopes(&g, b, j)
+	g.Includes = p.actionRepos(b, j)
 	if level == TrustFork { // anyone can write a fork's pipeline file
 		p.withholdFromFork(&g, j)
 		return g
@@ -102,6 +104,17 @@ func (p policy) includes(b *Build) (all []grant.Include) {
 		}
 	})
 	return all
+}
+
+// actionRepos returns the repositories of a job's private actions that still allow b to use them.
+func (p policy) actionRepos(b *Build, j *Job) (used []grant.Include) {
+	spec := j.workflow()
+	if spec == nil || !slices.ContainsFunc(spec.Actions, func(a jobspec.Action) bool { return a.Repo != "" }) {
+		return nil
+	}
+	return slices.DeleteFunc(p.includes(b), func(in grant.Include) bool {
+		return !slices.ContainsFunc(spec.Actions, func(a jobspec.Action) bool { return a.Repo == in.Repo })
+	})
 }
 
 // grantScopes adds the scopes of caches, results and package images.

@@ -12,7 +12,7 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	if !ofWorkflow && (j.ID.Seq != 0 || !s.RunsWorkflows(j.Repo)) {
 		return
 	}
-	a := &jobspec.Assignment{Run: workflowRun(s, b)}
+	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}
 	if ofWorkflow {
 		a.State, a.Needs = s.WorkflowNeeds(j)
 	}

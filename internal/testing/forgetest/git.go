@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,13 +15,17 @@ import (
 )
 
 func isGitRequest(r *http.Request) bool {
-	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.URL.Path, ".git/")
+	return !strings.HasPrefix(r.URL.Path, "/api/") && gitPath.MatchString(r.URL.Path)
 }
+
+// gitPath splits the path of a git request into the project and the rest. As on a real forge, ".git" is optional.
+var gitPath = regexp.MustCompile(`^/(.*?)(?:\.git/(.*)|/(info/refs|git-upload-pack))$`)
 
 // serveGit serves fetches over git's smart HTTP protocol, and LFS downloads. A private project needs a token as the
 // password. Only Gitea redirects a project's old path.
 func (f *Forge) serveGit(w http.ResponseWriter, r *http.Request) {
-	name, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), ".git/")
+	parts := gitPath.FindStringSubmatch(r.URL.Path)
+	name, rest := parts[1], parts[2]+parts[3]
 	f.mu.Lock()
 	project, moved := f.resolve(name)
 	f.mu.Unlock()

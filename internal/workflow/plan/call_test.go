@@ -48,6 +48,7 @@ func TestCall(t *testing.T) {
 	equal(t, publish.RunsIf, jobspec.Succeeded)
 	equal(t, publish.Groups, []jobspec.Group{{Name: "g", Holder: "ci/c"}})
 	equal(t, publish.Secrets, []string{"DEPLOY", "GITHUB_TOKEN"})
+	equal(t, programOf(t, jobs[2]).Secrets[0].Values.Len(), 1)
 	equal(t, jobs[1].Services[0].SecretEnv, map[string]string{"K": "DEPLOY"})
 	if !strings.HasSuffix(publish.Contexts, `"inputs":{"target":"main","count":3,"dry":false}}`) {
 		t.Errorf("contexts %s", publish.Contexts)
@@ -60,7 +61,7 @@ func TestCall(t *testing.T) {
 func TestCalledWorkflowGetsOnlyPassedSecrets(t *testing.T) {
 	secrets := func(j pipeline.Job) string { return fmt.Sprint(j.SecretNames(), j.Workflow.Secrets) }
 	equal(t, each(runnable(t, withLib("c: {"+usesLib+"}")), secrets), "[] [GITHUB_TOKEN]; [] [GITHUB_TOKEN]")
-	equal(t, each(runnable(t, withLib("c: {"+usesLib+", secrets: inherit}")), secrets), "[KEY] [GITHUB_TOKEN]; [] [GITHUB_TOKEN KEY]")
+	equal(t, each(runnable(t, withLib("c: {"+usesLib+", secrets: inherit}")), secrets), "[KEY] [GITHUB_TOKEN KEY]; [] [GITHUB_TOKEN KEY]")
 	if j := runnable(t, ci(`a: {env: {A: "${{ toJSON(secrets) }}"}, RUNS}`))[0]; !j.Workflow.AllSecrets {
 		t.Error("a job that reads all secrets does not ask for them")
 	}

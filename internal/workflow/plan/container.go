@@ -65,6 +65,9 @@ func (in *instance) evaluatedContainer(key string, v expr.Value) (*container, er
 	}
 	image, err := toText(v.Get("image"))
 	image = strings.TrimPrefix(strings.TrimSpace(image), "docker://")
+	if in.unreliable(key) && pipeline.CheckImage(image) != nil {
+		image = "unknown" // the other settings decide the access of a placeholder
+	}
 	if err = cmp.Or(err, checkKeys(v, keys...)); err != nil || image == "" {
 		return nil, err
 	}

@@ -81,6 +81,9 @@ func (in *instance) plan() pipeline.Job {
 	fail(&job, in.setProgram(&job, lateEnv))
 	job.Steps = in.stepNames()
 	steps := Steps{Repo: in.level.Repo, File: in.file.Path, List: in.job.Steps, Contexts: in.scope.Contexts}
+	if !in.ended {
+		steps.Contexts = steps.Contexts.With("needs", expr.Value{})
+	}
 	switch {
 	case in.trial && in.index == 0: // the jobs of a matrix use the same actions
 		in.trialSteps = append(in.trialSteps, steps)
@@ -228,14 +231,14 @@ func withGroup(groups []jobspec.Group, scope expr.Scope, value expr.Value, holde
 		v = v.Get("group")
 	}
 	name, nameErr := toText(v)
-	name = strings.ToLower(strings.TrimSpace(name))
+	name = display.Line(strings.ToLower(strings.Join(strings.Fields(name), " ")), 2*maxGroupName)
 	switch err = cmp.Or(err, cancelErr, nameErr); {
 	case err != nil:
 		return groups, err
 	case name == "":
 		return groups, errors.New("the name of the group is empty")
-	case name != display.Line(name, maxGroupName):
-		return groups, fmt.Errorf("the name of the group must be one line of up to %d characters", maxGroupName)
+	case len(name) > maxGroupName:
+		return groups, fmt.Errorf("the name of the group has more than %d bytes", maxGroupName)
 	case slices.ContainsFunc(groups, func(g jobspec.Group) bool { return g.Name == name }):
 		return groups, fmt.Errorf("the workflow or its caller already holds the group %q, so this would wait forever; "+
 			"use another name", name)
@@ -253,12 +256,13 @@ func (in *instance) setProgram(job *pipeline.Job, containerEnv expr.Value) error
 		Secrets: in.level.Secrets, Needs: in.needs, Steps: in.job.Steps,
 	}
 	if in.shared == nil { // the program is the same for all jobs of a matrix
+		use := storedSecrets(append(programReferences(&program), in.serviceReferences()...), program.Secrets)
+		program.Secrets = use.calls
 		data, err := json.Marshal(program)
 		if err != nil {
 			return fmt.Errorf("encode the steps: %w", err)
 		}
-		in.shared = &jobspec.Spec{Program: string(data)}
-		in.shared.Secrets, in.shared.AllSecrets = secretsOf(&program)
+		in.shared = &jobspec.Spec{Program: string(data), Secrets: use.names, AllSecrets: use.all}
 		in.bytes += len(data)
 	}
 	contexts, err := json.Marshal(in.own)

@@ -85,8 +85,10 @@ func (d *decl) preparePlaceholder(job *pipeline.Job) {
 
 // addAccess extends a placeholder to cover a job. It returns access with the job's permissions on the host.
 func addAccess(placeholder, job *pipeline.Job, access []string) []string {
-	addSecrets(placeholder, job)
-	if spec := placeholder.Workflow; job.Environment != "" {
+	spec := placeholder.Workflow
+	spec.Secrets = sortedSet(slices.Concat(spec.Secrets, job.Workflow.Secrets))
+	spec.AllSecrets = spec.AllSecrets || job.Workflow.AllSecrets
+	if job.Environment != "" {
 		spec.Environments = sortedSet(append(spec.Environments, job.Environment))
 	}
 	for _, host := range hostAccess(job) {
@@ -147,7 +149,8 @@ func (d *decl) replace(needs []workflow.Need, a *jobspec.Assignment) []pipeline.
 	return d.expand(d).jobs
 }
 
-// checkAccess fails a job that asks for more than its placeholder did, and removes its access.
+// checkAccess fails a job that asks for more than its placeholder did, and removes its access. Its secrets need no check,
+// because they depend only on the text of the files.
 func checkAccess(job *pipeline.Job, placeholder *jobspec.Spec, access []string) {
 	var problem string
 	spec := job.Workflow
@@ -160,8 +163,6 @@ func checkAccess(job *pipeline.Job, placeholder *jobspec.Spec, access []string) 
 			`write a job for each environment, and select one with "if"`
 	case slices.ContainsFunc(hostAccess(job), func(h *pipeline.HostAccess) bool { return unlisted(access)(h.String()) }):
 		problem = "a container's access to the host cannot depend on the outputs of other jobs; write its options and volumes"
-	case !placeholder.AllSecrets && slices.ContainsFunc(job.SecretNames(), unlisted(placeholder.Secrets)):
-		problem = "the secrets of a service cannot depend on the outputs of other jobs; always pass the same ones"
 	default:
 		return
 	}

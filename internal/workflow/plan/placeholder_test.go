@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -88,9 +87,8 @@ func TestPlaceholderInsideACall(t *testing.T) {
 
 func TestOutputCannotWidenAccess(t *testing.T) {
 	for job, output := range map[string]string{
-		`{needs: a, ` + usesLib + `, with: {target: "${{ needs.a.outputs.v }}"}}`:                              "prod",
-		`{needs: a, container: {image: a, options: "${{ needs.a.outputs.v }}"}, RUNS}`:                         "--privileged",
-		`{needs: a, services: {s: {image: a, env: {K: "${{ needs.a.outputs.v && secrets.K || '' }}"}}}, RUNS}`: "1",
+		`{needs: a, ` + usesLib + `, with: {target: "${{ needs.a.outputs.v }}"}}`:      "prod",
+		`{needs: a, container: {image: a, options: "${{ needs.a.outputs.v }}"}, RUNS}`: "--privileged",
 	} {
 		in := withLib("a: {RUNS}", "b: "+job)
 		jobs := followUp(t, in, runnable(t, in)[1], jobspec.Succeeded, passed("a", "v", output))
@@ -99,10 +97,16 @@ func TestOutputCannotWidenAccess(t *testing.T) {
 			t.Errorf("%s: failure %q, environment %q, host %v", job, j.Workflow.Failure, j.Environment, j.Host)
 		}
 	}
-	in := ci("a: {RUNS}", "b: {needs: a, if: needs.a.outputs.v, container: {image: a, options: --privileged}, RUNS}")
+}
+
+func TestImageFromOutputKeepsItsAccess(t *testing.T) {
+	in := ci("a: {RUNS}", `b: {needs: a, container: {image: "${{ needs.a.outputs.v }}", options: --privileged},
+    services: {s: {image: "app:${{ needs.a.outputs.v }}", env: {K: "${{ secrets.K }}"}}}, RUNS}`)
 	placeholder := runnable(t, in)[1]
-	j := followUp(t, in, placeholder, jobspec.Succeeded, passed("a", "v", "1"))[0]
-	if j.Workflow.Failure != "" || !j.Host.Privileged || !slices.Equal(placeholder.Capabilities(), j.Capabilities()) {
-		t.Errorf("failure %q, permissions %v, those of the placeholder %v", j.Workflow.Failure, j.Capabilities(), placeholder.Capabilities())
+	j := followUp(t, in, placeholder, jobspec.Succeeded, passed("a", "v", "built"))[0]
+	equal(t, j.Workflow.Failure+j.Image+" "+j.Services[0].Image, "built app:built")
+	equal(t, placeholder.Workflow.Secrets, []string{"GITHUB_TOKEN", "K"})
+	for _, job := range []pipeline.Job{placeholder, j} {
+		equal(t, job.Capabilities(), []pipeline.Capability{pipeline.CapPrivileged})
 	}
 }

@@ -54,7 +54,7 @@ type Steps struct {
 	Repo     string // the argument of Open for the repository that has File; empty for the build's own
 	File     string
 	List     []workflow.Step
-	Contexts expr.Value // those that are known before the job starts
+	Contexts expr.Value // a context that is not known before the job starts is null
 }
 
 // Result is the workflow part of a first plan.
@@ -71,8 +71,11 @@ func Workflows(in Input) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	if file := in.Work.Commit.Workflow; file != "" && !slices.Contains(paths, file) {
-		r.Skipped = append(r.Skipped, file+": the commit has no such workflow")
+	if c := in.Work.Commit; c.Workflow != "" && !slices.Contains(paths, c.Workflow) {
+		if c.Event != fsm.EventSchedule { // a plan without the schedule deletes it
+			return r, fmt.Errorf("commit %s has no workflow %s", c.SHA, c.Workflow)
+		}
+		r.Skipped = append(r.Skipped, c.Workflow+": the commit has no such workflow")
 	}
 	r.Found = len(paths)
 	names := slices.Clone(in.Reserved)
@@ -87,6 +90,14 @@ func Workflows(in Input) (r Result, err error) {
 		r.Warnings = append(r.Warnings, pipeline.Error{Message: warning})
 	}
 	return r, nil
+}
+
+// Fail prevents all jobs from running.
+func (r *Result) Fail(err error) {
+	for i := range r.Jobs {
+		r.Jobs[i].Deferred = nil
+		fail(&r.Jobs[i], err)
+	}
 }
 
 // add plans one file.
@@ -110,6 +121,9 @@ func (r *Result) add(p *planner) error {
 		return nil
 	case len(errs) > 0:
 		match.Failure = errs.Error()
+	}
+	if match.Failure != "" && p.input.Work.Commit.Event == fsm.EventPush {
+		match.Changes = pipeline.Changes{All: true} // the corrected file may have other path filters
 	}
 	jobs, name := p.start(w, match, maxJobs-len(r.Jobs))
 	if r.Name = ""; len(r.Jobs) == 0 { // a build of several workflows has no name

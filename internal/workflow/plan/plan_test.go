@@ -206,6 +206,7 @@ func TestInvalidFileFailsOnlyWhereItCouldStart(t *testing.T) {
 	if failure := jobs[2].Workflow.Failure; !strings.HasPrefix(failure, dir+"/typo.yml:3:") || jobs[1].Workflow.Failure != "" {
 		t.Errorf("failures %q and %q", jobs[1].Workflow.Failure, failure)
 	}
+	equal(t, jobs[0].Changes, pipeline.Changes{All: true})
 	in.Work.Commit.Event, in.Work.Commit.Workflow = fsm.EventSchedule, dir+"/nightly.yml"
 	equal(t, each(mustPlan(t, in).Jobs, name), "nightly/workflow")
 }

@@ -7,44 +7,62 @@ import (
 
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 const tokenSecret = "GITHUB_TOKEN"
 
-// secretsOf returns the stored secrets that a program reads, in sorted order. all is set if it computes a name.
-func secretsOf(p *workflow.Program) (names []string, all bool) {
+// programReferences returns the references in all values of a program that can read secrets.
+func programReferences(p *workflow.Program) expr.References {
 	values := slices.Concat(p.Env, p.Defaults, []expr.Value{p.Outputs})
 	for _, s := range p.Steps {
 		values = append(values, s.With, s.Env, s.ContinueOnError, s.TimeoutMinutes,
 			expr.Str(s.Name), expr.Str(s.Run), expr.Str(s.Shell), expr.Str(s.WorkingDirectory))
 	}
-	return storedSecrets(expr.ReferencesIn(values...), p.Secrets)
+	return expr.ReferencesIn(values...)
+}
+
+// serviceReferences returns the references in the variables of the job's services.
+func (d *decl) serviceReferences() (refs expr.References) {
+	for _, service := range d.job.Services.Items() {
+		_, env := splitContainer(service)
+		refs = append(refs, expr.ReferencesIn(env)...)
+	}
+	return refs
+}
+
+// secretUse describes the stored secrets that expressions read.
+type secretUse struct {
+	names []string // sorted
+	all   bool     // an expression computes a name
+	// calls has only the passed secrets that are read. The others could not be evaluated from names.
+	calls []workflow.SecretMapping
 }
 
 // storedSecrets follows references to secrets back through the calls that have passed them. The token is always
 // included, because the defaults of actions read it.
-func storedSecrets(refs expr.References, calls []workflow.SecretMapping) (names []string, all bool) {
-	for _, call := range slices.Backward(calls) {
-		var passed []expr.Value
+func storedSecrets(refs expr.References, calls []workflow.SecretMapping) secretUse {
+	use := secretUse{names: []string{tokenSecret}, calls: slices.Clone(calls)}
+	for i, call := range slices.Backward(calls) {
+		var read []expr.Field
 		for name, template := range call.Values.Fields() {
 			if refs.Reads("secrets", name) {
-				passed = append(passed, template)
+				read = append(read, expr.Field{Key: name, Value: template})
 			}
 		}
-		refs = expr.ReferencesIn(passed...)
+		use.calls[i].Values = expr.Map(read...)
+		refs = expr.ReferencesIn(use.calls[i].Values)
 	}
-	names = []string{tokenSecret}
 	for _, r := range refs {
 		switch {
 		case r[0] != "secrets":
 		case len(r) == 1:
-			all = true
+			use.all = true
 		case isSecretName(r[1]): // no other secret can exist
-			names = append(names, strings.ToUpper(r[1]))
+			use.names = append(use.names, strings.ToUpper(r[1]))
 		}
 	}
-	return sortedSet(names), all
+	use.names = sortedSet(use.names)
+	return use
 }
 
 func isSecretName(name string) bool {
@@ -91,18 +109,18 @@ func (in *instance) serviceVariable(template expr.Value) (text, secret string, e
 	if readsRunner(refs) {
 		return "", "", errors.New("a service starts before the job, so it cannot read runner, job or github.workspace")
 	}
-	names, all := storedSecrets(refs, in.level.Secrets)
-	markers := make(map[string]string, len(names))
-	for _, name := range names {
+	use := storedSecrets(refs, in.level.Secrets)
+	markers := make(map[string]string, len(use.names))
+	for _, name := range use.names {
 		markers[name] = "\x00" + name
 	}
-	text, err = in.withSecrets(template, env, expr.Map())
-	marked, markedErr := in.withSecrets(template, env, expr.Strings(markers))
+	text, err = in.withSecrets(template, env, expr.Map(), use.calls)
+	marked, markedErr := in.withSecrets(template, env, expr.Strings(markers), use.calls)
 	name := strings.TrimPrefix(marked, "\x00")
 	switch {
 	case err != nil:
 		return "", "", err
-	case all || markedErr != nil:
+	case use.all || markedErr != nil:
 	case marked == text:
 		return text, "", nil
 	case text == "" && markers[name] == marked:
@@ -113,10 +131,10 @@ func (in *instance) serviceVariable(template expr.Value) (text, secret string, e
 }
 
 // withSecrets evaluates a template with the stored secrets, and with the layers of the env context.
-func (in *instance) withSecrets(template, env, stored expr.Value) (string, error) {
+func (in *instance) withSecrets(template, env, stored expr.Value, calls []workflow.SecretMapping) (string, error) {
 	token := stored.Get(tokenSecret)
 	base := in.scope.Contexts.With("github", in.scope.Contexts.Get("github").With("token", token))
-	for _, call := range in.level.Secrets {
+	for _, call := range calls {
 		passed, err := expr.Scope{Contexts: base.Merge(call.Contexts).With("secrets", stored)}.Expand(call.Values)
 		if err != nil {
 			return "", err
@@ -134,11 +152,4 @@ func (in *instance) withSecrets(template, env, stored expr.Value) (string, error
 	}
 	scope.Contexts = scope.Contexts.With("env", variables)
 	return scope.Text(template.String())
-}
-
-// addSecrets adds the secrets of a job to those of its placeholder.
-func addSecrets(placeholder, job *pipeline.Job) {
-	spec := placeholder.Workflow
-	spec.Secrets = sortedSet(slices.Concat(spec.Secrets, job.Workflow.Secrets, job.SecretNames()))
-	spec.AllSecrets = spec.AllSecrets || job.Workflow.AllSecrets
 }

@@ -22,32 +22,13 @@ const maxWarnings = 10
 // planWithWorkflows is like planCommit, for a repository whose workflows are turned on. The build has the jobs of its
 // pipeline file, if there is one, and those of the workflows that it starts.
 func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
-	c := p.work.Commit
-	name, own, err := p.planOwnFile(ctx, c)
+	parts, err := p.planParts(ctx)
 	if err != nil {
-		return failure.Outcome(err, fsm.CauseConfig)
+		o := failure.Outcome(err, fsm.CauseConfig)
+		o.NoPipeline = errors.Is(err, errNoPipeline)
+		return o
 	}
-	var merge fsm.Merge
-	var mergeErr error // matters only if a job needs the merge result
-	if event.Merges(c) || needsMerge(own.Jobs) {
-		merge, mergeErr = p.createMerge(ctx)
-	}
-	if mergeErr != nil {
-		merge = fsm.Merge{}
-	}
-	found, err := workflows.Workflows(p.workflowInput(ctx, merge, pipelineNames(own.Jobs)))
-	switch {
-	case err != nil:
-		return failure.Outcome(err, fsm.CauseConfig)
-	case len(found.Jobs) == 0 && !needsMerge(own.Jobs):
-		merge = fsm.Merge{}
-	case mergeErr != nil:
-		return failure.Outcome(mergeErr, fsm.CauseCheckout)
-	case merge.SHA != "": // follow-up plans also read the pipeline file from the merge result
-		if name, own, err = p.planOwnFile(ctx, withSHA(c, merge.SHA)); err != nil {
-			return failure.Outcome(err, fsm.CauseConfig)
-		}
-	}
+	own, found := parts.own, parts.found
 	for _, reason := range found.Skipped {
 		p.logf("not started: %s", reason)
 	}
@@ -63,9 +44,49 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
 	if len(found.Jobs) > 0 {
-		name = strings.TrimPrefix(name+" and workflows", " and ")
+		parts.name = strings.TrimPrefix(parts.name+" and workflows", " and ")
 	}
-	return p.firstPlanOutcome(ctx, name, plan, merge)
+	return p.firstPlanOutcome(ctx, parts.name, plan, parts.merge)
+}
+
+// parts holds the plans of a commit's pipeline file and of its workflows.
+type parts struct {
+	name  string // of the pipeline file
+	own   pipeline.Pipeline
+	found workflows.Result
+	merge fsm.Merge // zero unless a job needs it
+}
+
+// planParts plans the pipeline file and the workflows. Those of a pull request are read from its merge result. After a
+// conflict they are read from its head, only to find out whether the conflict affects a job.
+func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
+	c := p.work.Commit
+	if all.name, all.own, err = p.planOwnFile(ctx, c); err != nil {
+		return all, err
+	}
+	var conflict error
+	if event.Merges(c) || needsMerge(all.own.Jobs) {
+		all.merge, conflict = p.createMerge(ctx)
+	}
+	if conflict != nil {
+		all.merge, conflict = fsm.Merge{}, checkoutError{conflict}
+		if needsMerge(all.own.Jobs) || !failure.Outcome(conflict, fsm.CauseCheckout).Permanent {
+			return all, conflict
+		}
+	}
+	all.found, err = workflows.Workflows(p.workflowInput(ctx, all.merge, pipelineNames(all.own.Jobs)))
+	switch {
+	case err != nil:
+	case len(all.found.Jobs) == 0 && !needsMerge(all.own.Jobs):
+		all.merge = fsm.Merge{}
+	case conflict != nil && len(all.own.Jobs) == 0:
+		err = conflict
+	case conflict != nil: // the pipeline file's jobs can still run
+		all.found.Fail(conflict)
+	case all.merge.SHA != "": // follow-up plans also read the pipeline file from the merge result
+		all.name, all.own, err = p.planOwnFile(ctx, withSHA(c, all.merge.SHA))
+	}
+	return all, err
 }
 
 // planOwnFile plans the pipeline file, and returns no jobs if there is none. A build of one workflow gets only the file's

@@ -1,0 +1,136 @@
+package planner
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+)
+
+const (
+	ciPath      = ".github/workflows/ci.yml"
+	mergeSHA    = "cccccccccccccccccccccccccccccccccccccccc"
+	ownPipeline = "jobs: {own: {steps: [{command: make}]}}"
+)
+
+func workflowWith(on, job string) string {
+	return "on: " + on + "\njobs: {" + job + ": {runs-on: ubuntu-latest, steps: [{run: make}]}}"
+}
+
+// mergingCheckout has other files in the merge result of a pull request.
+type mergingCheckout struct {
+	fakeCheckout
+	merged   map[string]string
+	mergeErr error
+}
+
+func (m *mergingCheckout) files(c fsm.Commit) map[string]string {
+	if c.SHA == mergeSHA {
+		return m.merged
+	}
+	return m.content
+}
+
+func (m *mergingCheckout) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error) {
+	return (&fakeCheckout{content: m.files(c)}).ReadFile(ctx, c, path)
+}
+
+func (m *mergingCheckout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {
+	entries := make(map[string]fs.FileMode)
+	for path := range m.files(c) {
+		if rest, ok := strings.CutPrefix("./"+path, strings.TrimSuffix("./"+dir, "/.")+"/"); ok {
+			name, _, isDir := strings.Cut(rest, "/")
+			if entries[name] = 0; isDir {
+				entries[name] = fs.ModeDir
+			}
+		}
+	}
+	if len(entries) == 0 {
+		return nil, fs.ErrNotExist
+	}
+	return entries, nil
+}
+
+func (*mergingCheckout) FetchPinned(_ context.Context, c fsm.Commit, _ string) (fsm.Commit, error) {
+	return c, fs.ErrNotExist
+}
+
+func (m *mergingCheckout) Merge(context.Context, fsm.Commit, fsm.BuildID) (fsm.Merge, error) {
+	return fsm.Merge{SHA: mergeSHA}, m.mergeErr
+}
+
+func (*mergingCheckout) EnsureMerge(context.Context, fsm.Commit, fsm.Merge) error { return nil }
+
+type conflictError struct{}
+
+func (conflictError) Error() string   { return "merge conflict" }
+func (conflictError) Permanent() bool { return true }
+
+// describe summarizes the outcome of a plan job.
+func describe(o fsm.Outcome) string {
+	words := []string{string(o.Status)}
+	add := func(present bool, word string) {
+		if present {
+			words = append(words, word)
+		}
+	}
+	add(o.Cause != "", string(o.Cause))
+	add(o.NoPipeline, "unreported")
+	add(o.Merge.SHA != "", "merged")
+	if o.Plan != nil {
+		add(len(o.Plan.Schedules) > 0, "scheduled")
+		for _, j := range o.Plan.Jobs {
+			add(true, j.Name)
+			add(j.Clone.Merge, "(merge)")
+			add(j.Workflow != nil && j.Workflow.Failure != "", "(fails)")
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+func TestPlanWithWorkflows(t *testing.T) {
+	type files = map[string]string
+	pull := commit()
+	pull.Event, pull.Ref, pull.Base, pull.PullRequest = fsm.EventPullRequest, "refs/pull/1/head", "main", 1
+	dispatch := commit()
+	dispatch.Event, dispatch.Workflow = fsm.EventManual, ciPath
+	onPush, onPull := workflowWith("push", "a"), workflowWith("pull_request", "a")
+	for name, tt := range map[string]struct {
+		commit       fsm.Commit
+		head, merged files
+		mergeErr     error
+		want         string
+	}{
+		"both kinds":   {commit(), files{"narwhal.yml": ownPipeline, ciPath: onPush}, nil, nil, "passed own ci/a"},
+		"same name":    {commit(), files{".narwhal/ci.yml": ownPipeline, ciPath: onPush}, nil, nil, "passed ci/own ci.yml/a"},
+		"invalid file": {commit(), files{"narwhal.yml": ownPipeline, ciPath: "["}, nil, nil, "passed own ci/workflow (fails)"},
+		"no file":      {commit(), nil, nil, nil, "errored config unreported"},
+		"no match": {
+			commit(), files{ciPath: workflowWith(`{schedule: [{cron: "0 0 * * *"}]}`, "a")}, nil, nil, "passed unreported scheduled",
+		},
+		"dispatch": {
+			dispatch, files{"narwhal.yml": ownPipeline, ciPath: workflowWith("workflow_dispatch", "a")}, nil, nil, "passed ci/a",
+		},
+		"dispatch of a missing file":  {dispatch, files{"narwhal.yml": ownPipeline}, nil, nil, "errored config"},
+		"workflow of the base branch": {pull, nil, files{ciPath: onPull}, nil, "passed merged ci/a (merge)"},
+		"no job needs the merge":      {pull, files{"narwhal.yml": ownPipeline}, files{ciPath: onPush}, nil, "passed own"},
+		"conflict":                    {pull, files{ciPath: onPull}, nil, conflictError{}, "errored checkout"},
+		"conflict without a match":    {pull, files{ciPath: onPush}, nil, conflictError{}, "passed unreported"},
+		"conflict beside a pipeline": {
+			pull, files{"narwhal.yml": ownPipeline, ciPath: onPull}, nil, conflictError{}, "passed own ci/a (fails)",
+		},
+		"merge may succeed later": {pull, files{ciPath: onPush}, nil, errors.New("timeout"), "errored checkout"},
+	} {
+		git := &mergingCheckout{fakeCheckout{content: tt.head}, tt.merged, tt.mergeErr}
+		work := &link.Work{Commit: tt.commit, DefaultBranch: "main", StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{}}
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+		if got := describe(o); got != tt.want {
+			t.Errorf("%s: got %q, want %q; %s", name, got, tt.want, o.Message)
+		}
+	}
+}

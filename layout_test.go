@@ -66,7 +66,7 @@ var mayImport = map[string]string{
 	"fsm":                    "internal/job/grant pipeline",
 	"internal/job/grant":     "",
 	"replica":                "fsm",
-	"internal/settings":      "fsm internal/lib/textfile internal/workflow/jobspec pipeline",
+	"internal/settings":      "fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline",
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
 	"link":                   "fsm internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
@@ -112,6 +112,11 @@ var mayImport = map[string]string{
 
 	"internal/workflow/filter": "",
 
+	"internal/workflow/plan": `fsm internal/lib/display internal/workflow internal/workflow/dockerflags
+		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline`,
+	"internal/workflow/dockerflags": "",
+	"internal/workflow/runson":      "internal/workflow pipeline",
+
 	"internal/workflow/payload": "internal/workflow/expr",
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
@@ -137,7 +142,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/condition": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source pipeline`,
 	"cmd/narwhal/internal/importer/github": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft
-		cmd/narwhal/internal/importer/source internal/workflow/filter`,
+		cmd/narwhal/internal/importer/source internal/workflow/dockerflags internal/workflow/filter`,
 	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
 	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed

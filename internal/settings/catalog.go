@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -36,6 +37,7 @@ const (
 	AllowTriggers = fsm.AllowTriggersSetting
 
 	Workflows = "workflows"
+	RunsOn    = "runs-on"
 
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
@@ -122,6 +124,12 @@ func jobSettings() []Definition {
 			Name: Workflows, Kind: KindBool, Scope: Anywhere, Default: "false",
 			Label: "GitHub Actions workflows", Section: jobSection,
 			Summary: "Run the workflows in .github/workflows, .forgejo/workflows or .gitea/workflows",
+		},
+		{
+			Name: RunsOn, Kind: KindFile, Scope: Anywhere,
+			check: func(value string) error { _, err := runson.Parse(value); return err },
+			Label: "Runners of workflows", Section: jobSection, Example: "ubuntu-* image=debian:13 memory=8Gi",
+			Summary: "Rules that map the labels of a workflow's runs-on to an image, resources and node labels, or skip the job",
 		},
 		{
 			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true, Default: "ubuntu", check: pipeline.CheckImage,

@@ -2,7 +2,7 @@ package jobspec
 
 // Runners holds the facts that decide where a job runs.
 type Runners struct {
-	// Labels holds the rules of the setting runs-on, in the order in which they are tried.
+	// Labels holds the values of the setting runs-on, the narrowest scope first.
 	Labels []string `json:"labels,omitempty"`
 	// AMD64 is true if the cluster has an amd64 node. Labels such as ubuntu-latest then select that architecture.
 	AMD64 bool `json:"amd64,omitempty"`

@@ -47,6 +47,9 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	if err != nil {
 		return err
 	}
+	if err := d.prepareWorkflow(s, &spec); err != nil {
+		return err
+	}
 	if spec.Chown, err = prepareOwnership(s); err != nil {
 		return fmt.Errorf("prepare workspace: %w", err)
 	}

@@ -213,7 +213,7 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 		ShmSize:     shmSize(memory),
 		Init:        &noInit,
 		CapDrop:     []string{"ALL"},
-		CapAdd:      capabilities,
+		CapAdd:      capabilitiesOf(spec),
 		SecurityOpt: []string{"no-new-privileges"},
 		OomScoreAdj: 300,
 		Resources: container.Resources{

@@ -207,7 +207,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if err := t.check(); err != nil {
 		return nil, err
 	}
-	if failed := checkSecretsSize(t); failed != nil {
+	if failed := cmp.Or(checkSecretsSize(t), t.loadWorkflow()); failed != nil {
 		return finishedRun{*failed}, nil
 	}
 	t = d.withBuilder(t)

@@ -67,7 +67,9 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 	reserved := builtinEnv(t)
 	maps.Copy(reserved, spec.Shard.Variables())
 	env := commitEnv(t)
-	maps.Copy(env, t.Work.Variables)
+	if spec.Workflow == nil { // a workflow reads them from the vars context
+		maps.Copy(env, t.Work.Variables)
+	}
 	maps.Copy(env, spec.Env)
 	maps.Copy(env, reserved)
 	maps.Copy(env, t.Env)

@@ -99,7 +99,7 @@ func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 	}
 	procCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	cmd := exec.CommandContext(procCtx, program, "supervise", shellFlag, "")
-	cmd.Dir, cmd.Env = r.t.Workspace, supervisorTask(r.t, r.t.Workspace, r.p.baseEnv(r.t), 0, 0).Env
+	cmd.Dir, cmd.Env = r.t.stepsDir(r.t.Workspace), supervisorTask(r.t, r.t.Workspace, r.p.baseEnv(r.t), 0, 0).Env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	c := &processConn{cmd: cmd, kill: kill}
 	if c.WriteCloser, err = cmd.StdinPipe(); err == nil {

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -67,7 +68,8 @@ type Task struct {
 	// expires (see Renew), the attempt is stopped within this time. It is 0 for other attempts.
 	FenceGrace time.Duration
 
-	images *resolvedImages // set by Docker.ResolveImages
+	images   *resolvedImages // set by Docker.ResolveImages
+	workflow *steps.Job      // set by loadWorkflow; it has no paths
 }
 
 // Types that are shared with package supervise.

@@ -109,6 +109,9 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	if message := needsContainers(t); message != "" {
 		return finishedRun{fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: message}}, nil
 	}
+	if failed := t.loadWorkflow(); failed != nil {
+		return finishedRun{*failed}, nil
+	}
 	for name, mode := range map[string]fs.FileMode{InDir: 0o755, OutDir: 0o755, homeDir: 0o700} {
 		if err := t.mkdir(name, mode); err != nil {
 			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)
@@ -143,8 +146,12 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 // needsContainers returns an error message if the job uses a feature that needs containers, and "" otherwise.
 func needsContainers(t Task) string {
 	if n := len(t.Work.Spec.Services); n > 0 {
+		key := "labels"
+		if t.Work.Spec.Workflow != nil {
+			key = "runs-on"
+		}
 		return fmt.Sprintf("service %s: this node runs jobs as plain processes and cannot start services; "+
-			"use labels to select a node that runs containers", t.Work.Spec.Services[0].Name)
+			"use %s to select a node that runs containers", t.Work.Spec.Services[0].Name, key)
 	}
 	for _, step := range t.Work.Spec.Steps {
 		if step.Build != nil && step.Skip == "" {
@@ -177,7 +184,7 @@ func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Out
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	spec := supervisorTask(t, t.Workspace, env, p.cfg.Grace, p.cfg.LogLimit)
-	if err := p.prepareSplit(t, &spec); err != nil {
+	if err := errors.Join(p.prepareSplit(t, &spec), t.addWorkflow(&spec)); err != nil {
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
@@ -230,6 +237,9 @@ func setCgroupPrelude(spec *supervise.Task, dirs []string) {
 		fmt.Fprintf(&script, "echo $$ > '%s/cgroup.procs'; ", dir)
 	}
 	spec.Prelude += script.String()
+	if spec.Workflow != nil {
+		spec.Workflow.Cgroups = dirs
+	}
 }
 
 // Adopt never resumes an attempt, because its supervisor ended with the narwhal process. The steps may still be

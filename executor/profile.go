@@ -29,7 +29,13 @@ func newProfile(image string, c *pipeline.Container, host *pipeline.HostAccess) 
 	return p
 }
 
-func jobProfile(job *pipeline.Job) profile { return newProfile(job.Image, job.Container, job.Host) }
+func jobProfile(job *pipeline.Job) profile {
+	p := newProfile(job.Image, job.Container, job.Host)
+	if replacesRunner(job) {
+		p.User = "0"
+	}
+	return p
+}
 
 func serviceProfile(job *pipeline.Job, s *pipeline.Service) profile {
 	p := newProfile(s.Image, s.Container, s.Host)
@@ -67,7 +73,7 @@ func (p profile) runsAs(images map[string]imageInfo) string {
 func containerProfile(t Task, spec containerSpec) profile {
 	job := t.Work.Spec
 	switch spec.role {
-	case label.RoleJob:
+	case label.RoleJob, label.RoleWarm:
 		return jobProfile(job)
 	case label.RoleService:
 		i := slices.IndexFunc(job.Services, func(s pipeline.Service) bool { return s.Name == spec.name })

@@ -60,7 +60,7 @@ func (d *Docker) addServiceSecrets(s *attemptSetup, c *containerSpec, service pi
 	var start supervise.ServiceStart
 	secrets := s.t.supervisorSecrets()
 	for _, name := range slices.Sorted(maps.Keys(service.SecretEnv)) {
-		if value, ok := secrets[service.SecretEnv[name]]; ok {
+		if value, ok := secrets[service.SecretEnv[name]]; ok || s.t.Work.Spec.Workflow != nil {
 			start.Env = append(start.Env, name+"="+value)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -38,10 +39,11 @@ func warmKeyOf(t Task) (key warmpool.Key, ok bool) {
 	if t.Work.CABundle != "" { // it is installed before the container starts
 		return key, false
 	}
-	if p := jobProfile(t.Work.Spec); p.User != "" || p.host != nil { // these cannot be changed after creation
+	spec := t.Work.Spec
+	if spec.Container != nil && spec.Container.User != "" || spec.Host != nil { // these cannot be changed after creation
 		return key, false
 	}
-	key.Image = t.Work.Spec.Image
+	key = warmpool.KeyOf(spec)
 	if _, err := os.Stat(t.ObjectsDir); err == nil {
 		key.Objects = t.ObjectsDir
 	}
@@ -80,6 +82,12 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	}
 	key.Image = cmp.Or(images[key.Image].withPackages, key.Image)
 	job := &pipeline.Job{Image: key.Image, Resources: t.Work.Spec.Resources, CPUBurst: t.Work.Spec.CPUBurst}
+	if key.Workflow {
+		job.Workflow = new(jobspec.Spec)
+	}
+	if key.Container {
+		job.Container = new(pipeline.Container)
+	}
 	d.warm.RecordUse(ctx, warmpool.Use{Key: key, Job: job, Ref: t.Ref, FromFork: t.Work.FromFork()})
 }
 

@@ -30,11 +30,11 @@ const mixedOwners = -1
 // initOwnership makes the job's user the owner of the checkout. The supervisor must still be root.
 func (r *run) initOwnership(job user) error {
 	o := &ownership{
-		apply: newChowner(r.task.Dir).apply, printf: r.log.Printf,
+		apply: newChowner(r.task.root()).apply, printf: r.log.Printf,
 		job: job, uids: []int{job.UID}, running: make(map[int]int),
 	}
 	if job.UID != 0 && slices.ContainsFunc(r.task.Steps, func(s Step) bool { return s.Satellite != "" }) {
-		helper, err := startChownHelper(r.host.launcher, r.task.Dir)
+		helper, err := startChownHelper(r.host.launcher, r.task.root())
 		if err != nil {
 			return err
 		}

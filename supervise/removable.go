@@ -15,7 +15,7 @@ func makeRemovable(t *Task) error {
 		return nil
 	}
 	uid := os.Geteuid()
-	return filepath.WalkDir(t.Dir, func(path string, entry fs.DirEntry, err error) error {
+	return filepath.WalkDir(t.root(), func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
 			return err
 		}

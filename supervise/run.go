@@ -201,7 +201,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 		}
 	}
 	if r.task.Workflow != nil {
-		return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runWorkflow)
+		return r.task.withDiskLimit(ctx, r.task.root(), "the workspace", r.runWorkflow)
 	}
 	return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runSteps)
 }

@@ -230,6 +230,14 @@ func readSpec(dir string) (Task, error) {
 	return t, nil
 }
 
+// root returns the directory with all files that the job has on the node's disk.
+func (t *Task) root() string {
+	if t.Workflow != nil && t.Workflow.Root != "" {
+		return t.Workflow.Root
+	}
+	return t.Dir
+}
+
 func (t *Task) grace() time.Duration {
 	if t.Grace > 0 {
 		return t.Grace

@@ -23,7 +23,7 @@ const (
 
 // historyEntry is the stored form of a usage.
 type historyEntry struct {
-	Job     *pipeline.Job `json:"job"` // only the image and the limits
+	Job     *pipeline.Job `json:"job"` // only the limits, and the fields that KeyOf reads
 	Objects string        `json:"objects,omitempty"`
 	At      time.Time     `json:"at"`
 	Jobs    int           `json:"jobs"`
@@ -50,7 +50,9 @@ func (p *Pool) Resume(ctx context.Context) {
 	defer p.mu.Unlock()
 	for _, e := range entries {
 		if e.Job != nil {
-			p.uses[Key{Image: e.Job.Image, Objects: e.Objects}] = usage{at: e.At, job: e.Job, jobs: e.Jobs}
+			key := KeyOf(e.Job)
+			key.Objects = e.Objects
+			p.uses[key] = usage{at: e.At, job: e.Job, jobs: e.Jobs}
 		}
 	}
 	p.start(ctx)

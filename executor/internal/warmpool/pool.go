@@ -68,6 +68,14 @@ func (s *Slot) Dir() string { return s.dir }
 type Key struct {
 	Image   string
 	Objects string // the git object directory that the container mounts, if any
+	// Workflow is set for a workflow's job, which has other capabilities. Container is set if it also has "container",
+	// which decides its user.
+	Workflow, Container bool
+}
+
+// KeyOf returns a job's key, without Objects.
+func KeyOf(job *pipeline.Job) Key {
+	return Key{Image: job.Image, Workflow: job.Workflow != nil, Container: job.Workflow != nil && job.Container != nil}
 }
 
 const (

@@ -123,6 +123,7 @@ func (in *instance) setContainer(job *pipeline.Job) (lateEnv expr.Value, err err
 	c.entrypoint = nil // GitHub replaces it too
 	job.Image, job.Env = c.image, nilIfEmpty(c.env)
 	job.Container, job.Host, err = c.access()
+	job.Container = cmp.Or(job.Container, new(pipeline.Container)) // without one, the executor ignores the image's USER
 	return lateEnv, err
 }
 

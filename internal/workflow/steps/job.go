@@ -22,6 +22,8 @@ type Job struct {
 	// Contexts is an object with github, vars, matrix, strategy, inputs and needs.
 	Contexts expr.Value `json:"contexts,omitzero"`
 
+	// Root contains the workspace and the job's other directories. It may be empty.
+	Root string `json:"root,omitempty"`
 	// Temp is RUNNER_TEMP, and ToolCache is RUNNER_TOOL_CACHE. Both must exist, and the job's user must be able to write
 	// to them.
 	Temp      string `json:"temp"`

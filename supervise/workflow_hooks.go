@@ -16,5 +16,7 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 		}
 	}
 	hooks.Native = r.newCheckoutMover().Run
+	services := r.newActionServices()
+	hooks.Action, stops = services.beforeAction, append(stops, services.close)
 	return hooks, stop, ctx.Err()
 }

@@ -90,7 +90,7 @@ var selectingInput = regexp.MustCompile(
 
 // key returns the cache key for an action with the environment env. It is "" if the action has neither "setup" in its
 // name nor an input for a version, so that most actions cause no lookup.
-func key(uses string, env []string) string {
+func (c *Cache) key(uses string, env []string) string {
 	action, _, _ := strings.Cut(strings.ToLower(uses), "@")
 	installs := strings.Contains(action, "setup")
 	var parts []string
@@ -107,6 +107,9 @@ func key(uses string, env []string) string {
 		return ""
 	}
 	slices.Sort(parts)
+	if !c.DirVaries { // a tool can contain its own path
+		parts = append(parts, c.Dir)
+	}
 	sum := sha256.Sum256([]byte(strings.Join(append(parts, action), "\x00")))
 	return hex.EncodeToString(sum[:16])
 }
@@ -114,7 +117,7 @@ func key(uses string, env []string) string {
 // Restore restores the tools that an action has installed in earlier jobs. The caller runs the action, and then calls
 // save. Problems are logged, because the action can download its tools.
 func (c *Cache) Restore(ctx context.Context, uses string, env []string) (save func()) {
-	request := channel.Request{Op: channel.RestoreCache, Tools: true, Key: key(uses, env)}
+	request := channel.Request{Op: channel.RestoreCache, Tools: true, Key: c.key(uses, env)}
 	if request.Key == "" {
 		return func() {}
 	}

@@ -1,0 +1,78 @@
+package supervise
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/results"
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
+	"github.com/codepr/narwhal/internal/workflow/toolcache"
+)
+
+// actionServices provides the caches, the artifacts and the tool cache to the JavaScript actions of a workflow's job.
+type actionServices struct {
+	config results.Config
+	tools  *toolcache.Cache
+
+	mu     sync.Mutex
+	server *results.Server // nil until the first action runs
+}
+
+// newActionServices prepares the tool cache. The caller must call close.
+func (r *run) newActionServices() *actionServices {
+	node := &channel.Client{In: filepath.Join(r.dir, InDir), Out: filepath.Join(r.dir, OutDir)}
+	job, _ := fsm.ParseJobID(r.task.Job) // without an ID, there are no other jobs
+	s := &actionServices{
+		config: results.Config{
+			Node: node, Seq: job.Seq, CacheLimit: r.task.CacheLimit, ArtifactsLimit: r.task.ArtifactsLimit,
+			Mask: r.mask.Add, Warnf: r.warnf,
+		},
+		tools: &toolcache.Cache{
+			Dir: r.task.Workflow.ToolCache, Node: node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
+			Printf: r.log.Printf,
+		},
+	}
+	err := os.MkdirAll(s.tools.Dir, 0o755)
+	if err == nil && s.tools.Dir != toolcache.StandardDir {
+		err = s.tools.Seed(toolcache.StandardDir)
+	}
+	if err != nil {
+		r.log.Printf("cannot prepare the tool cache: %v", err)
+	}
+	return s
+}
+
+// beforeAction is steps.Hooks.Action.
+func (s *actionServices) beforeAction(
+	ctx context.Context, uses string, env []string, main bool,
+) (extra []string, after func(), err error) {
+	server, err := s.start()
+	if err != nil {
+		return nil, nil, err
+	}
+	after = func() {}
+	if main {
+		after = s.tools.Restore(ctx, uses, env)
+	}
+	return server.Env(uses, func(name string) string { return lookupEnv(env, name) }), after, nil
+}
+
+func (s *actionServices) start() (server *results.Server, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.server == nil {
+		s.server, err = results.Start(s.config)
+	}
+	return s.server, err
+}
+
+func (s *actionServices) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.server != nil {
+		s.server.Close()
+	}
+}

@@ -47,11 +47,12 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/repos internal/history
-		internal/history/testhistory internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/hostaddr internal/lib/stage
-		internal/lib/tlstrust internal/node/acme internal/node/connector internal/node/discovery internal/node/https
-		internal/node/latepush internal/node/rotation internal/node/trigger internal/origin internal/peer internal/settings
-		internal/signin internal/storage internal/storage/cacheindex internal/storage/logindex internal/worker link
-		meter notice pipeline replica runner sched secret snapshot trace web`,
+		internal/history/testhistory internal/lib/backoff internal/lib/display internal/lib/errmark
+		internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector
+		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
+		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
+		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
+		replica runner sched secret snapshot trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
 		internal/lib/textfile internal/settings link pipeline runner secret supervise`,
 	"internal/peer":       "fsm internal/lib/errmark",
@@ -82,7 +83,8 @@ var mayImport = map[string]string{
 	"internal/history/testhistory": "fsm internal/history internal/job/testresult",
 
 	// Forges
-	"agent":                  `fsm inbox internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin`,
+	"agent": `fsm inbox internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin
+		internal/workflow/payload`,
 	"inbox":                  "fsm",
 	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
 	"internal/node/latepush": "agent fsm heads",
@@ -212,10 +214,10 @@ var mayImport = map[string]string{
 	// API and UI
 	"api": `access archive blob bundle fsm inbox internal/forge/health internal/forge/repos internal/history
 		internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
-		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff
-		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer
-		internal/settings internal/signin internal/storage/cacheindex internal/storage/logindex
-		internal/storage/replication joblog joblog/ansi joblog/book pipeline`,
+		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff internal/lib/display
+		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
+		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow/event
+		joblog joblog/ansi joblog/book pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext

@@ -59,6 +59,7 @@ type Config struct {
 
 	repoSecret   string // see Overrides.RepoSecret
 	approveForks bool   // see Overrides.ApproveForks
+	omitPayload  bool   // see Overrides.OmitPayload
 }
 
 // Validate returns an error if c is invalid.

@@ -129,6 +129,9 @@ func (h *Hooks) parseForgeEvent(ctx context.Context, forge *provider, d *inbox.D
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
 	}
 	event.commit.NeedsApproval = event.commit.Fork && h.config.approveForks
+	if event.deleted == nil {
+		event.commit.Payload = h.config.packPayload(text)
+	}
 	claim, facts := h.describedRepo(forge, d, body)
 	event.commit.Forge, event.commit.Delivery, event.commit.Facts = forge.name, d.ForgeID, facts
 	return h.toTarget(ctx, forge, d, event, claim)

@@ -24,6 +24,8 @@ type Overrides struct {
 	Forks                                *bool
 	// ApproveForks is true if the commits of forks wait for an approval.
 	ApproveForks bool
+	// OmitPayload is true if the repository runs no workflows, which would read the webhook's body.
+	OmitPayload bool
 	// Stale is true if no leader has confirmed the settings, so that a recent change may be missing.
 	Stale bool
 }
@@ -36,6 +38,7 @@ func (c Config) with(o Overrides) Config {
 	if o.RepoSecret != "" {
 		c.repoSecret = o.RepoSecret
 	}
+	c.omitPayload = o.OmitPayload
 	if o.Forks != nil {
 		c.Forks, c.approveForks = *o.Forks, o.ApproveForks
 	}

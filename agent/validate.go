@@ -49,7 +49,7 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		checkRepo(c.Repo), checkSHA(c.SHA), checkRef("ref", c.Ref), checkSource(c, protocols),
 		checkText("message", c.Message, maxMessage), checkText("author", c.Author, maxAuthor),
 		checkText("forge", c.Forge, maxAuthor), checkText("delivery", c.Delivery, maxDeliveryID), checkFacts(c.Facts),
-		checkText("pusher", c.Pusher, maxAuthor),
+		checkText("pusher", c.Pusher, maxAuthor), checkWorkflowFields(c),
 	}
 	if c.Previous != validSHA(c.Previous) {
 		checks = append(checks, invalidField("previous", c.Previous, "want 40 or 64 hexadecimal digits"))

@@ -41,18 +41,20 @@ func testConfig() Config {
 	}
 }
 
-// recordingQueue is a Queue that records its input, with ReceivedAt cleared.
+// recordingQueue is a Queue that records its input, with ReceivedAt cleared and the payloads set apart.
 type recordingQueue struct {
-	commits []fsm.Commit
-	deleted []Deletion
-	err     error
+	commits  []fsm.Commit
+	payloads [][]byte
+	deleted  []Deletion
+	err      error
 }
 
 func (q *recordingQueue) Publish(_ context.Context, c fsm.Commit, _ string) (Receipt, error) {
 	if q.err != nil {
 		return Receipt{}, q.err
 	}
-	c.ReceivedAt = time.Time{}
+	q.payloads = append(q.payloads, c.Payload)
+	c.ReceivedAt, c.Payload = time.Time{}, nil
 	q.commits = append(q.commits, c)
 	return Receipt{Build: fsm.BuildID(len(q.commits))}, nil
 }

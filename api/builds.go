@@ -135,8 +135,9 @@ type NewBuild struct {
 	Author   string `json:"author,omitempty"`
 	Before   string `json:"before,omitempty" doc:"Base commit for the list of changed files. It is ignored for a ref that is protected or that a restriction lists"`
 
-	Inputs map[string]string `json:"inputs,omitempty" doc:"Values for the inputs that narwhal.yml declares"`
-	Event  fsm.Event         `json:"event,omitempty"`
+	Inputs   map[string]string `json:"inputs,omitempty" doc:"Values for the inputs that narwhal.yml or the workflow declares"`
+	Event    fsm.Event         `json:"event,omitempty"`
+	Workflow string            `json:"workflow,omitempty"`
 
 	Rollback bool `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
 }
@@ -152,6 +153,7 @@ func (NewBuild) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
 		s.Properties[name].Extensions = map[string]any{"x-go-type-skip-optional-pointer": true}
 	}
 	s.Properties["ref"].Default, s.Properties["event"].Description = defaultRef, whenEventDoc
+	s.Properties["workflow"].Description = workflowDoc
 	return s
 }
 
@@ -164,10 +166,10 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 	b.Repo = requestedRepo(ctx, h.state.State(), b.Repo)
 	add := fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Inputs: b.Inputs, Commit: fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
-		WhenEvent: b.Event,
+		WhenEvent: b.Event, Workflow: b.Workflow,
 	}}
 	add.Rollback = b.Rollback
-	if b.SHA == "" || b.CloneURL == "" {
+	if b.SHA == "" || b.CloneURL == "" || b.Workflow != "" {
 		return h.startFromRepo(ctx, add)
 	}
 	add.Commit.Ref = cmp.Or(b.Ref, defaultRef)
@@ -319,7 +321,7 @@ func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	scheduled := b.Commit.Event == fsm.EventSchedule && c.Commit.Event == fsm.EventSchedule // it follows its branch
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA && !scheduled || b.Commit.Ref != c.Commit.Ref ||
 		b.RetryOf != c.RetryOf || b.RetryJob != c.RetryJob || b.FromStep != c.FromStep ||
-		b.Commit.WhenEvent != c.Commit.WhenEvent || !maps.Equal(b.Inputs, c.Inputs) {
+		b.Commit.WhenEvent != c.Commit.WhenEvent || b.Commit.Workflow != c.Commit.Workflow || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
 	if c.RetryJob != 0 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/pipeline"
@@ -20,6 +21,8 @@ var readCommitCall = peer.Call[CommitRequest, CommitInfo]{Path: nodePrefix + "/r
 type CommitRequest struct {
 	Commit fsm.Commit       `json:"commit"`
 	Access *fsm.CloneAccess `json:"access,omitempty"` // the repository's credentials, if it has any
+	// Workflows is true if the repository runs workflows. If Commit names one, the pipeline file is not read.
+	Workflows bool `json:"workflows,omitempty"`
 }
 
 // CommitInfo is the result of a CommitRequest.
@@ -29,6 +32,9 @@ type CommitInfo struct {
 	Inputs  []pipeline.Input `json:"inputs,omitempty"`
 	// FileError says why the pipeline file could not be read. If it is set, the inputs are unknown.
 	FileError string `json:"file_error,omitempty"`
+	// Workflows and OnlyWorkflows are as in ResolvedRef.
+	Workflows     []Workflow `json:"workflows,omitempty"`
+	OnlyWorkflows bool       `json:"only_workflows,omitempty"`
 }
 
 // commitReader reads commits that have no build yet. A node without git asks another node.
@@ -51,6 +57,7 @@ func (cr *commitReader) register(reg *registrar) {
 func (cr *commitReader) read(ctx context.Context, c fsm.Commit) (info CommitInfo) {
 	state := stateOf(ctx)
 	request := CommitRequest{Commit: c, Access: state.CloneAccess(c.Repo, c.CloneURL)}
+	request.Commit.Forge, request.Workflows = string(origin.SiteOf(state, c).Kind), state.RunsWorkflows(c.Repo)
 	if path, ok := state.Setting(c.Repo, settings.PipelinePath); ok {
 		request.Commit.PipelinePath = path.Value
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -124,10 +125,15 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 	if slices.ContainsFunc(h.cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
 		return nil, fmt.Errorf("node %s, which planned the build, is offline", h.peers.nodeName(a.Node))
 	}
+	c := b.Commit
+	c.Payload = nil
+	if c.Workflow != "" {
+		c.Forge = string(origin.SiteOf(h.state.State(), c).Kind) // it selects the directory of the workflows
+	}
 	if a.Node == h.cluster.Self() {
-		entry.inputs, entry.err = h.readInputs(ctx, b.Commit)
+		entry.inputs, entry.err = h.readInputs(ctx, c)
 	} else {
-		entry.inputs, entry.err = h.requestInputs(ctx, a.Node, b.Commit)
+		entry.inputs, entry.err = h.requestInputs(ctx, a.Node, c)
 	}
 	if entry.expires = (time.Time{}); entry.err != nil {
 		entry.expires, entry.err = now.Add(inputsErrorTTL), cachedError{entry.err}

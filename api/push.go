@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,7 +61,7 @@ func (h *pushHandler) register(reg *registrar) {
 		Parameters: []*huma.Param{
 			param("repo", "Repository name", true), param("sha", "Commit SHA", true),
 			param("ref", "Git ref; defaults to the default branch", false), param("message", "", false),
-			param("author", "", false), param("event", whenEventDoc, false),
+			param("author", "", false), param("event", whenEventDoc, false), param("workflow", workflowDoc, false),
 			{
 				Name: "input", In: "query",
 				Description: "Input for narwhal.yml, as name=value; can be repeated",
@@ -110,7 +111,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	repo := requestedRepo(r.Context(), h.state.State(), q.Get("repo"))
 	commit := fsm.Commit{
 		Repo: repo, SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"),
-		Author: q.Get("author"), WhenEvent: fsm.Event(q.Get("event")),
+		Author: q.Get("author"), WhenEvent: fsm.Event(q.Get("event")), Workflow: q.Get("workflow"),
 		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // placeholders, to validate before the upload
 	}
 	if commit.Ref == "" {
@@ -125,7 +126,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	if err := h.checkCommit(withShortText(commit)); err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	if p := applyWhenEvent(h.state.State(), &commit); p != nil {
+	if p := cmp.Or(applyWhenEvent(h.state.State(), &commit), applyWorkflow(h.state.State(), &commit)); p != nil {
 		return nil, 0, p
 	}
 	inputs, err := parseInputs(q["input"])

@@ -18,6 +18,7 @@ type Build struct {
 	Branch      string            `json:"branch,omitempty"`
 	Event       fsm.Event         `json:"event"`
 	WhenEvent   fsm.Event         `json:"when_event,omitempty" doc:"Event that the conditions of a manual build see, if its user chose one"`
+	Workflow    string            `json:"workflow,omitempty" doc:"The only workflow that runs, because a user or its schedule has started it"`
 	PullRequest int               `json:"pull_request,omitempty" doc:"Pull request number"`
 	Message     string            `json:"message,omitempty" doc:"Commit message"`
 	Author      string            `json:"author,omitempty"`
@@ -185,6 +186,7 @@ func buildView(s *fsm.State, b *fsm.Build) Build {
 	c := b.Commit
 	return Build{
 		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, WhenEvent: c.WhenEvent,
+		Workflow:    c.Workflow,
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Merge: b.Merge, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,

@@ -21,6 +21,7 @@ type Schedule struct {
 	Cron     string            `json:"cron"`
 	Timezone string            `json:"timezone"`
 	Inputs   map[string]string `json:"inputs,omitempty"`
+	Workflow string            `json:"workflow,omitempty" doc:"Path of the workflow that has the schedule; absent for a pipeline file"`
 	SHA      string            `json:"sha" doc:"Commit whose pipeline file defined the schedule. Each run builds the current head of the branch"`
 	From     fsm.BuildID       `json:"from" doc:"Build whose pipeline file defined the schedule"`
 	Next     *time.Time        `json:"next,omitempty" doc:"Time of the next run; absent if this version cannot parse the schedule"`
@@ -89,7 +90,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	out = &scheduleList{}
 	out.Body.Schedules, out.Body.Next, err = pageOf(all, in.PageInput, func(v Schedule) string {
 		// fmt prints maps in key order.
-		return strings.Join([]string{v.Repo, v.Branch, v.Cron, v.Timezone, fmt.Sprint(v.Inputs)}, "\x00")
+		return strings.Join([]string{v.Repo, v.Branch, v.Cron, v.Timezone, fmt.Sprint(v.Inputs) + v.Workflow}, "\x00")
 	})
 	return out, err
 }
@@ -97,7 +98,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 func scheduleView(ctx context.Context, entry *fsm.Schedule, now time.Time) Schedule {
 	v := Schedule{
 		ID: entry.ID(), Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone,
-		Inputs: entry.Spec.Inputs, SHA: entry.Commit.SHA, From: entry.Build,
+		Inputs: entry.Spec.Inputs, SHA: entry.Commit.SHA, From: entry.Build, Workflow: entry.Spec.Workflow,
 	}
 	if next := nextTime(&entry.Spec, now); !next.IsZero() {
 		v.Next = &next

@@ -32,6 +32,9 @@ type ResolvedRef struct {
 	Inputs  []pipeline.Input `json:"inputs" doc:"Inputs that the pipeline file of the commit declares, in file order"`
 	Warning string           `json:"warning,omitempty" doc:"Why the pipeline file could not be read. If set, the inputs are unknown"`
 	Refs    []string         `json:"refs" doc:"Names of the remote's branches and tags, at most 500"`
+
+	Workflows     []Workflow `json:"workflows,omitempty" doc:"The commit's workflows, if the repository runs workflows"`
+	OnlyWorkflows bool       `json:"only_workflows,omitempty" doc:"The commit has workflows and no pipeline file, but the setting workflows is off"`
 }
 
 // refResolver completes requests to start a build from the repository's record and its remote.
@@ -66,6 +69,7 @@ func (rr *refResolver) showRef(ctx context.Context, in *struct {
 	return &struct{ Body ResolvedRef }{ResolvedRef{
 		Ref: head.Ref, SHA: head.SHA, Message: info.Message, Author: info.Author, Warning: info.FileError,
 		Inputs: append([]pipeline.Input{}, info.Inputs...), Refs: refs.names(maxListedRefs),
+		Workflows: info.Workflows, OnlyWorkflows: info.OnlyWorkflows,
 	}}, nil
 }
 
@@ -152,8 +156,8 @@ func shortRef(ref string) string {
 	return cmp.Or(c.Branch(), c.Tag(), ref)
 }
 
-// startFromRepo starts a build for a request that lacks the SHA or the clone URL. It rejects invalid inputs if it
-// can read the pipeline file in time. Otherwise the plan job reports them.
+// startFromRepo starts a build for a request that lacks the SHA or the clone URL, or names a workflow. It rejects
+// invalid inputs if it can read the pipeline file in time. Otherwise the plan job reports them.
 func (h *buildHandler) startFromRepo(ctx context.Context, add fsm.AddBuild) (*buildOutput, error) {
 	c := add.Commit
 	repo, err := startableRepo(ctx, c.Repo)
@@ -177,14 +181,14 @@ func (h *buildHandler) startFromRepo(ctx context.Context, add fsm.AddBuild) (*bu
 		c.Ref, c.SHA = head.Ref, cmp.Or(c.SHA, head.SHA)
 	}
 	c = withShortText(manualCommit(c))
-	if p := applyWhenEvent(stateOf(ctx), &c); p != nil {
+	if p := cmp.Or(applyWhenEvent(stateOf(ctx), &c), applyWorkflow(stateOf(ctx), &c)); p != nil {
 		return nil, p
 	}
 	if err := errors.Join(h.checkCommit(c), checkInputs(add.Inputs)); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
 	info := h.resolver.commits.read(ctx, c)
-	if err := pipeline.CheckInputs(info.Inputs, add.Inputs); err != nil && info.FileError == "" {
+	if err := info.checkStart(c.Workflow, add.Inputs); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s at %s: %s", c.Repo, shortRef(c.Ref), err)
 	}
 	c.Message, c.Author = cmp.Or(c.Message, info.Message), cmp.Or(c.Author, info.Author)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/settings"
@@ -41,6 +42,10 @@ func newRepoFields() []*field {
 		},
 		{Name: "name", Kind: textField, Label: "Name", Help: "The default is the path of the URL, such as acme/api."},
 		{Name: settings.PipelinePath, Kind: textField, Label: "Pipeline file", Help: "The default is narwhal.yml."},
+		{
+			Name: settings.Workflows, Kind: checkboxesField, Label: "Workflows",
+			Options: []option{{"true", "Run its GitHub Actions workflows"}}, Help: "Those that the forge also runs will run twice.",
+		},
 	}
 }
 
@@ -49,7 +54,7 @@ func addRepo(u *userAPI, in values) (outcome, error) {
 		Settings: map[string]string{}, GenerateWebhookSecret: in.Get(settings.Poll) == "",
 		GenerateDeployKey: slices.Contains(in.Values[settings.DeployKey], "yes"),
 	}}
-	for _, name := range []string{settings.Poll, settings.CloneCredentials, settings.PipelinePath} {
+	for _, name := range []string{settings.Poll, settings.CloneCredentials, settings.PipelinePath, settings.Workflows} {
 		if value := in.Get(name); value != "" {
 			request.Settings[name] = value
 		}
@@ -66,10 +71,33 @@ func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 	if result.Repo.RegisteredWebhook != "" {
 		result.WebhookSecret = "" // the forge already has it
 	}
-	if result.WebhookSecret == "" && result.Repo.DeployKey == "" && result.RemoteError == "" && result.ForgeError == "" {
+	offer := workflowOffer(u, result)
+	complete := result.WebhookSecret == "" && result.Repo.DeployKey == "" && result.RemoteError == "" && result.ForgeError == ""
+	if complete && offer == nil {
 		return outcome{Next: repoURL(result.Repo.Name)}, nil
 	}
-	return outcome{Page: remainingSteps(result)}, nil
+	page := remainingSteps(result)
+	page.Panels = append(offer, page.Panels...)
+	return outcome{Page: page}, nil
+}
+
+// workflowOffer returns a panel if a new repository has workflows that are off, and no pipeline file.
+func workflowOffer(u *userAPI, added api.RepoResult) []*panel {
+	if added.RemoteError != "" {
+		return nil
+	}
+	var head api.ResolvedRef
+	query := url.Values{"repo": {added.Repo.Name}, "index": {strconv.FormatUint(u.index, 10)}}
+	call := api.Call{Method: http.MethodGet, Path: prefix + "/resolve?" + query.Encode()}
+	if _, err := u.pages.api.Do(u.request, call, &head); err != nil || !head.OnlyWorkflows {
+		return nil // after an error, the first build gives the same advice
+	}
+	setting, _ := settings.Lookup(settings.Workflows)
+	return []*panel{{
+		ID: "workflows", Title: "Turn on its workflows",
+		Intro: "The repository has GitHub Actions workflows and no pipeline file. Those that the forge also runs will run twice.",
+		Links: []link{{tabURL(repoSettingsURL(added.Repo.Name), setting.Section), "Open the setting"}},
+	}}
 }
 
 // remainingSteps lists the steps that a new repository still needs before its first build.

@@ -339,8 +339,9 @@ type Push struct {
 	Key                             string   // idempotency key from NewKey
 	Size                            int64    // size of the bundle in bytes
 	Bases                           []string // digests of the bundles whose objects this one omits; see PushBases
-	// Event is like api.NewBuild.Event.
-	Event fsm.Event
+	// Event and Workflow are as in api.NewBuild.
+	Event    fsm.Event
+	Workflow string
 	// Open returns the bundle from its start. It may be called several times.
 	Open func() (io.ReadCloser, error)
 }
@@ -362,15 +363,25 @@ func (c *Client) Push(ctx context.Context, p Push) (api.PushResult, error) {
 	if p.Event != "" {
 		q.Set("event", string(p.Event))
 	}
+	if p.Workflow != "" {
+		q.Set("workflow", p.Workflow)
+	}
 	var out api.PushResult
 	err := c.call(ctx, &request{
 		method: http.MethodPost, path: prefix + "/push", query: q, key: p.Key,
 		contentType: "application/octet-stream", body: p.Open, size: p.Size,
 	}, &out)
-	if err == nil && p.Event != "" && p.Event != fsm.EventManual && out.Build.WhenEvent == "" {
+	ignored := ""
+	switch {
+	case p.Workflow != "" && out.Build.Workflow == "":
+		ignored = "workflow " + p.Workflow
+	case p.Event != "" && p.Event != fsm.EventManual && out.Build.WhenEvent == "":
+		ignored = "event " + string(p.Event)
+	}
+	if err == nil && ignored != "" {
 		_, cancelErr := c.CancelBuild(ctx, out.Build.ID)
-		err = errors.Join(fmt.Errorf("build %d was started without the event %s, because the leader runs an older release; "+
-			"upgrade all nodes", out.Build.ID, p.Event), cancelErr)
+		err = errors.Join(fmt.Errorf("build %d was started without the %s, because the leader runs an older release; "+
+			"upgrade all nodes", out.Build.ID, ignored), cancelErr)
 	}
 	return out, err
 }

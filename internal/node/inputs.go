@@ -7,11 +7,13 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
-	"github.com/codepr/narwhal/runner"
 )
 
 // declaredInputs returns the inputs that a commit's pipeline declares. It must not be called on a witness.
 func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
+	if c.Workflow != "" {
+		return n.workflowInputs(ctx, c)
+	}
 	source, err := n.pipelineSource(ctx, c)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // the build will report the missing file
@@ -24,11 +26,11 @@ func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Inp
 
 // pipelineSource finds a commit's pipeline in this node's mirror. It returns fs.ErrNotExist if there is none.
 func (n *node) pipelineSource(ctx context.Context, c fsm.Commit) (*pipeline.Source, error) {
-	ctx, err := n.withGitPolicy(ctx, c.Repo)
+	tree, err := n.commitTree(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	return pipeline.Find(runner.CommitTree(n.withCommitScope(ctx, c), n.worker.Mirrors, c), c.PipelinePath)
+	return pipeline.Find(tree, c.PipelinePath)
 }
 
 // pipelineFile implements api.Deps.PipelineFile.

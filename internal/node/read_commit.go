@@ -24,8 +24,11 @@ func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info 
 	if err == nil {
 		info.Message, info.Author, err = n.worker.Mirrors.Describe(ctx, c)
 	}
-	if err == nil {
-		info.Inputs, err = n.readInputs(ctx, c)
+	if err == nil && request.Workflows {
+		info.Workflows, err = n.listWorkflows(ctx, c)
+	}
+	if err == nil && c.Workflow == "" {
+		err = n.readInputs(ctx, c, &info)
 	}
 	if err != nil {
 		info.FileError = err.Error()
@@ -42,13 +45,18 @@ func (n *node) withCommitScope(ctx context.Context, c fsm.Commit) context.Contex
 	return worker.WithoutHistory(ctx, id)
 }
 
-func (n *node) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
+// readInputs adds the inputs of the pipeline file to info. A commit with info.Workflows needs no such file.
+func (n *node) readInputs(ctx context.Context, c fsm.Commit, info *api.CommitInfo) error {
 	source, err := n.pipelineSource(ctx, c)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("the commit has no %s", pipeline.Paths(c.PipelinePath)[0])
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && len(info.Workflows) > 0:
+		return nil
+	case missing:
+		info.OnlyWorkflows = n.hasWorkflows(ctx, c)
+		return fmt.Errorf("the commit has no %s", pipeline.Paths(c.PipelinePath)[0])
+	case err != nil:
+		return err
 	}
-	if err != nil {
-		return nil, err
-	}
-	return source.Inputs()
+	info.Inputs, err = source.Inputs()
+	return err
 }

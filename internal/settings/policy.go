@@ -13,7 +13,7 @@ import (
 
 // policyNames lists the settings that a Policy holds.
 var policyNames = []string{
-	WebhookSecret, GitHubHosts, GitLabHosts, GiteaHosts, Protocols, BuildForks, PublicRead, CABundle,
+	WebhookSecret, GitHubHosts, GitLabHosts, GiteaHosts, Protocols, BuildForks, PublicRead, CABundle, Workflows,
 }
 
 // Policy is an immutable copy of the settings that every node needs to admit webhooks and anonymous readers, and to

@@ -110,6 +110,9 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	if b.WhenEvent != "" {
 		terminal.Row(w, "event", fmt.Sprintf("%s, with the conditions of %s", b.Event, b.WhenEvent))
 	}
+	if b.Workflow != "" {
+		terminal.Row(w, "workflow", b.Workflow)
+	}
 	if b.Fork {
 		terminal.Row(w, "source", "a fork")
 	}

@@ -130,13 +130,20 @@ func (l *login) confirmCA(cmd *cobra.Command, chain []*x509.Certificate) (string
 			"same fingerprint, add --ca-fingerprint %s; for another CA, use --ca-file", l.addrs[0], fingerprint)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "The system does not trust the certificate of %s.\n  CA:          %q\n"+
-		"  fingerprint: %s\nCompare the fingerprint with the output of \"narwhal ca\" on a node.\nPin this CA? [y/N] ",
+		"  fingerprint: %s\nCompare the fingerprint with the output of \"narwhal ca\" on a node.\n",
 		l.addrs[0], top.Subject.CommonName, fingerprint)
-	answer, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // an error means no
-	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+	if !confirm(cmd, "Pin this CA?") {
 		return "", errors.New("login canceled; the token was not sent")
 	}
 	return ca, nil
+}
+
+// confirm asks the user a question whose default answer is no.
+func confirm(cmd *cobra.Command, question string) bool {
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
+	answer, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // an error means no
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
 }
 
 // pinsClusterCA reports whether the command's context pins the cluster's own CA, which a key rotation replaces.

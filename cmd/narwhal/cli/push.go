@@ -34,7 +34,8 @@ accepted. After the first push, commits that the cluster has are not sent again.
 The command streams the logs and prints why any job stays queued. The exit
 status is 0 if the build passed, and 1 if it did not or if nothing ran.
 
-The build has the event manual; with --event, its conditions see another one.`,
+The build has the event manual; with --event, its conditions see another one.
+Without --event or --workflow, workflows run as for a pull request.`,
 		Example: `# Build the working tree
 narwhal push
 
@@ -55,6 +56,7 @@ narwhal push --detach`,
 		"record the build under this `repository` name (default: from the origin remote or the directory name)")
 	cmd.Flags().StringArrayVar(&opts.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	addEventFlag(cmd, &opts.event)
+	addWorkflowFlag(cmd, &opts.workflow)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(opts.inputs); err != nil {
 			return err
@@ -72,6 +74,7 @@ narwhal push --detach`,
 // pushOptions holds the arguments and flags of `narwhal push`.
 type pushOptions struct {
 	dir, revision, repo string
+	workflow            string
 	inputs              []string
 	event               fsm.Event
 	detach, full        bool
@@ -156,7 +159,7 @@ func (r *remote) upload(ctx context.Context, source *bundle.Source, chains [][]b
 	}
 	accepted, err := r.client.Push(ctx, client.Push{
 		Repo: opts.repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author,
-		Inputs: opts.inputs, Key: key, Size: packed.Size, Bases: bases, Event: opts.event,
+		Inputs: opts.inputs, Key: key, Size: packed.Size, Bases: bases, Event: opts.event, Workflow: opts.workflow,
 		Open: func() (io.ReadCloser, error) {
 			file, err := os.Open(packed.Path)
 			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,7 +18,6 @@ import (
 // repoFlags are the flags that "repo add" and "repo set" share.
 type repoFlags struct {
 	options   api.RepoOptions
-	enabled   bool
 	webhook   bool
 	variables []string
 	others    []string
@@ -48,7 +46,8 @@ func (f *repoFlags) register(cmd *cobra.Command) {
 	for _, file := range repoFileFlags {
 		flags.String(file.flag, "", file.usage+"; - is standard input")
 	}
-	flags.BoolVar(&f.enabled, settings.Enabled, true, "start builds; --enabled=false disables the repository")
+	flags.Bool(settings.Enabled, true, "start builds; --enabled=false disables the repository")
+	flags.Bool(settings.Workflows, false, "run the repository's GitHub Actions workflows; --workflows=false turns them off")
 	flags.BoolVar(&f.options.GenerateDeployKey, "deploy-key", false,
 		"generate a key for cloning over SSH, and print its public half")
 	flags.BoolVar(&f.options.GenerateWebhookSecret, "generate-webhook-secret", false,
@@ -76,8 +75,10 @@ func (f *repoFlags) read(cmd *cobra.Command) (options api.RepoOptions, unset []s
 			options.Settings[flag.Name] = flag.Value.String()
 		}
 	}
-	if cmd.Flag(settings.Enabled).Changed {
-		options.Settings[settings.Enabled] = strconv.FormatBool(f.enabled)
+	for _, name := range []string{settings.Enabled, settings.Workflows} {
+		if flag := cmd.Flag(name); flag.Changed {
+			options.Settings[name] = flag.Value.String()
+		}
 	}
 	if cmd.Flag("webhook").Changed {
 		options.RegisterWebhook = &f.webhook

@@ -29,7 +29,9 @@ the path in the URL. Its builds are always fetched from this URL.
 If its forge is connected, the command registers a webhook with a new secret,
 and nodes clone with the forge's credentials. The path alone is then enough.
 
-Builds start from a forge's webhook, from polling, or with "narwhal start".`,
+Builds start from a forge's webhook, from polling, or with "narwhal start".
+If the repository has GitHub Actions workflows and no pipeline file, the command
+offers to run them; --workflows does so without asking.`,
 		Example: `narwhal repo add acme/api
 narwhal repo add https://github.com/acme/api.git --generate-webhook-secret
 narwhal repo add git@git.example.com:acme/api.git --deploy-key --poll 30s
@@ -50,7 +52,7 @@ echo "ci:$TOKEN" | narwhal repo add https://gitlab.com/acme/backend/api.git --cr
 		r.infof("added repository %s", result.Repo.Name)
 		err = r.printRepoResult(result, options)
 		r.explainFirstBuild(result)
-		return cmp.Or(err, webhookFailure(result, options))
+		return cmp.Or(err, r.offerWorkflows(ctx, cmd, result, options), webhookFailure(result, options))
 	}))
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,13 +34,18 @@ time zone.`,
 		return r.print(struct {
 			Schedules []api.Schedule `json:"schedules"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "REPO", "BRANCH", "CRON", "TIMEZONE", "NEXT", "LAST", "BUILD", "ID")
+			heading := []any{"REPO", "BRANCH", "CRON", "TIMEZONE", "NEXT", "LAST", "BUILD", "ID", "WORKFLOW"}
+			if !slices.ContainsFunc(all, func(s api.Schedule) bool { return s.Workflow != "" }) {
+				heading = heading[:len(heading)-1]
+			}
+			terminal.Row(w, heading...)
 			for _, s := range all {
 				build := any("")
 				if s.Build != 0 {
 					build = s.Build
 				}
-				terminal.Row(w, s.Repo, s.Branch, s.Cron, s.Timezone, localTime(s.Next), localTime(s.Last), build, s.ID)
+				row := []any{s.Repo, s.Branch, s.Cron, s.Timezone, localTime(s.Next), localTime(s.Last), build, s.ID, s.Workflow}
+				terminal.Row(w, row[:len(heading)]...)
 			}
 		})
 	}))

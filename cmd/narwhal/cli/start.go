@@ -27,7 +27,11 @@ against the pipeline file of that commit.
 
 The build has the event manual; with --event, its conditions see another one.
 If they skip every job, the command says why and exits with 1. Without --follow,
-it waits at most two seconds to find that out.`,
+it waits at most two seconds to find that out.
+
+If the repository runs workflows, --workflow starts one that lists the event
+workflow_dispatch. Without that flag and without inputs, the workflows run as
+for a push.`,
 		Example: `# Build the default branch
 narwhal start acme/api
 
@@ -35,7 +39,11 @@ narwhal start acme/api
 narwhal start acme/api --ref v1.4.0 --input target=staging --follow
 
 # Run the jobs that a push would run
-narwhal start acme/api --event push`,
+narwhal start acme/api --event push
+
+# List the workflows and their inputs, and start one
+narwhal start acme/api --list
+narwhal start acme/api --workflow release.yml --input version=1.4.0`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringVar(&request.Ref, "ref", "", "`name` of the branch or tag to build (default: the default branch)")
@@ -43,8 +51,13 @@ narwhal start acme/api --event push`,
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	addRollbackFlag(cmd, &request.Rollback)
 	addEventFlag(cmd, &request.Event)
+	addWorkflowFlag(cmd, &request.Workflow)
+	list := cmd.Flags().Bool("list", false, "list the inputs and the workflows that can be started, and start nothing")
 	follow := addFollowFlag(cmd)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		if *list {
+			return r.listStartable(ctx, args[0], request.Ref)
+		}
 		if err := flags.CheckInputs(inputs); err != nil {
 			return err
 		}

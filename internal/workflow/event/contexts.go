@@ -55,6 +55,9 @@ func WithWorkflow(contexts expr.Value, spec *jobspec.Spec) expr.Value {
 	if spec.Key != "" {
 		github = github.With("job", expr.Str(path.Base(spec.Key)))
 	}
+	if name := github.Get("event_name").String(); name == Dispatch || name == Schedule {
+		github = github.With("event", github.Get("event").With("workflow", expr.Str(spec.File)))
+	}
 	if len(spec.EventInputs) > 0 {
 		github = github.With("event", github.Get("event").With("inputs", expr.Strings(spec.EventInputs)))
 	}

@@ -54,7 +54,7 @@ func Merges(c fsm.Commit) bool {
 // other, and a schedule of narwhal.yml runs none.
 func Selects(c fsm.Commit, path string) bool {
 	if c.Workflow != "" {
-		return c.Workflow == path
+		return FileName(c.Workflow) == FileName(path) // all are in one directory
 	}
 	return c.Event != fsm.EventSchedule
 }

@@ -63,9 +63,9 @@ func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
 			"head_sha", c.SHA, "head_ref", c.Ref, "base_sha", c.Before, "base_ref", "refs/heads/"+baseBranch(w),
 		).With("head_commit", commitObject(c, run)))
 	case Schedule:
-		event = texts("schedule", c.Cron, "workflow", c.Workflow)
+		event = texts("schedule", c.Cron)
 	case Dispatch:
-		event = texts("ref", c.Ref, "workflow", c.Workflow).With("inputs", expr.Value{})
+		event = texts("ref", c.Ref).With("inputs", expr.Value{})
 	}
 	return fill(sent, event.With("repository", repo).With("sender", texts("login", run.Actor)))
 }

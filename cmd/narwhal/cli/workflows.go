@@ -30,20 +30,20 @@ func (r *remote) listStartable(ctx context.Context, repo, ref string) error {
 	}
 	return r.print(resolved, func(w io.Writer) {
 		terminal.Row(w, "WORKFLOW", "INPUT", "TYPE", "DEFAULT", "DESCRIPTION")
-		showInputs(w, "", resolved.Inputs)
+		showDeclaredInputs(w, "", resolved.Inputs)
 		for _, workflow := range resolved.Workflows {
 			switch {
 			case workflow.Error != "":
 				r.infof("warning: %s", workflow.Error)
 			case workflow.Dispatch:
 				terminal.Row(w, workflow.File, "", "", "", workflow.Name)
-				showInputs(w, workflow.File, workflow.Inputs)
+				showDeclaredInputs(w, workflow.File, workflow.Inputs)
 			}
 		}
 	})
 }
 
-func showInputs(w io.Writer, workflow string, inputs []pipeline.Input) {
+func showDeclaredInputs(w io.Writer, workflow string, inputs []pipeline.Input) {
 	for _, in := range inputs {
 		kind, value := in.Type, in.Default
 		if len(in.Options) > 0 {

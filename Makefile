@@ -13,6 +13,7 @@
 #   make chaos       random faults on five nodes for MINUTES=5; SEED=… repeats a run, FAULTS=… selects kinds,
 #                    and SERVICES=1 uses Docker and RabbitMQ
 #   make sim         the simulation on SEEDS=10000 seeds, and the outcome model on HISTORIES=100000 histories
+#   make conformance DATA=DIR    GitHub's test cases for workflows and expressions, from DIR
 #   make demo        three nodes build a small Go project and lose their leader; KEEP=1 leaves them up
 #   make self-build  the demo, building this repository
 #   make screenshots screenshots of the web UI, written to docs/screenshots
@@ -40,7 +41,7 @@ TIERS := go run ./internal/testing/tiers
 GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
 .PHONY: build test test-full test-rest test-one unit sim e2e chaos chaos-services provision-test check fmt vet lint shell layout
-.PHONY: test-vm test-podman test-forge
+.PHONY: test-vm test-podman test-forge conformance
 .PHONY: dist install-test vagrant demo self-build screenshots bench images test-images test-builder deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
@@ -112,6 +113,12 @@ test-builder:
 unit: test-images test-builder
 	$(TIERS) all unit norace compat
 
+# CONTRIBUTING.md describes the directory. The cases are not part of this repository.
+conformance:
+	@[ -d '$(DATA)' ] || { echo "usage: make conformance DATA=DIR, where DIR has expressions/ and workflow-parser/" >&2; exit 2; }
+	WORKFLOW_DATA="$$(cd '$(DATA)' && pwd)" go test -count=1 -v -tags=$(NARWHAL_TAGS),conformance -run '^TestConformance$$' \
+		./internal/workflow/expr ./internal/workflow
+
 # For nightly runs: each part takes several minutes.
 sim: SEEDS ?= 10000
 sim: HISTORIES ?= 100000
@@ -143,10 +150,10 @@ fmt:
 	@out=$$(gofmt -l $(GO_DIRS)); [ -z "$$out" ] || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 
 vet:
-	go vet ./...
+	go vet -tags=$(NARWHAL_TAGS),conformance ./...
 
 lint: $(LINT)
-	$(LINT) run ./...
+	$(LINT) run --build-tags=$(NARWHAL_TAGS),conformance ./...
 
 # About two minutes, once for each version.
 $(LINT):

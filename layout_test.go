@@ -30,7 +30,8 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/localsource cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination
 		internal/doctor internal/job/outline internal/job/statustext internal/job/testlist internal/lib/backoff
 		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
-		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot`,
+		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot
+		internal/workflow internal/workflow/lint`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
 	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/job/statustext internal/lib/display",
@@ -123,7 +124,9 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": "internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/jobspec pipeline",
+	"internal/workflow": "internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline",
+
+	"internal/workflow/lint": "internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/plan pipeline",
 
 	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
 	"internal/workflow/results/channel": "internal/lib/backoff",

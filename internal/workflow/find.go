@@ -26,23 +26,27 @@ func Directories(forge string) []string {
 // Find returns the sorted paths of the workflows in the first of Directories that exists. There may be none.
 func Find(tree pipeline.Tree, forge string) (paths []string, err error) {
 	for _, dir := range Directories(forge) {
-		entries, err := tree.ReadDir(dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
+		if paths, err := List(tree, dir); !errors.Is(err, fs.ErrNotExist) {
+			return paths, err
 		}
-		if err != nil {
-			return nil, fmt.Errorf("list %s: %w", dir, err)
-		}
-		for _, name := range slices.Sorted(maps.Keys(entries)) {
-			if ext := path.Ext(name); (ext == ".yml" || ext == ".yaml") && !entries[name].IsDir() {
-				paths = append(paths, path.Join(dir, name))
-			}
-		}
-		if len(paths) > maxFiles {
-			return nil, pipeline.Errors{{File: paths[maxFiles], Line: 1, Column: 1,
-				Message: fmt.Sprintf("%s has %d workflows; the limit is %d", dir, len(paths), maxFiles)}}
-		}
-		return paths, nil
 	}
 	return nil, nil
+}
+
+// List returns the sorted paths of the workflows in a directory.
+func List(tree pipeline.Tree, dir string) (paths []string, err error) {
+	entries, err := tree.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", dir, err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		if ext := path.Ext(name); (ext == ".yml" || ext == ".yaml") && !entries[name].IsDir() {
+			paths = append(paths, path.Join(dir, name))
+		}
+	}
+	if len(paths) > maxFiles {
+		return nil, pipeline.Errors{{File: paths[maxFiles], Line: 1, Column: 1,
+			Message: fmt.Sprintf("%s has %d workflows; the limit is %d", dir, len(paths), maxFiles)}}
+	}
+	return paths, nil
 }

@@ -6,16 +6,21 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/filter"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 const keepAtForge = "keep this job at the forge"
+
+// NoDockerActions is the message for an action that runs in a container of its own.
+const NoDockerActions = `Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`
 
 // Unsupported returns what is valid at GitHub but does not work in narwhal. An error prevents a job or the whole
 // workflow from running. A warning describes a key that has no effect, or another effect than at GitHub.
 func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
 	r := &report{path: w.Path, warnings: slices.Clone(w.warnings)}
 	r.unsupportedEvents(w.On)
+	r.filterPatterns(w.source.get("on"))
 	r.unsupportedSettings(w.source)
 	for i := range w.Jobs {
 		r.unsupportedJob(w, &w.Jobs[i])
@@ -36,8 +41,7 @@ func (w *Workflow) UnsupportedIn(job *Job) pipeline.Errors {
 func (a *Action) Unsupported() (errs, warnings pipeline.Errors) {
 	r := &report{path: a.path, warnings: slices.Clone(a.warnings)}
 	if a.Using == "docker" {
-		r.errorf(a.source.get("runs", "using").pos,
-			`using: Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`)
+		r.errorf(a.source.get("runs", "using").pos, "using: %s", NoDockerActions)
 	}
 	r.unsupportedSteps(a.source.get("runs", "steps"))
 	return Sorted(r.errs), Sorted(r.warnings)
@@ -67,13 +71,29 @@ func (r *report) unsupportedEvents(events []Event) {
 	}
 }
 
+// filterPatterns reports invalid patterns. In a build, package event does that.
+func (r *report) filterPatterns(on *node) {
+	for _, event := range on.fields() {
+		for _, list := range event.fields() {
+			if kind := strings.TrimSuffix(list.key, "-ignore"); kind != "branches" && kind != "tags" && kind != "paths" {
+				continue
+			}
+			for _, pattern := range list.items() {
+				if _, err := filter.Compile([]string{pattern.text()}); err != nil {
+					r.errorf(pattern.pos, "%s: %.300v", list.key, err)
+				}
+			}
+		}
+	}
+}
+
 // filterConflicts reports filters that GitHub's parser accepts, but with which GitHub runs no job.
 func (r *report) filterConflicts(on *node) {
 	for _, event := range on.fields() {
-		for _, filter := range event.fields() {
-			if opposite := event.get(filter.key + "-ignore"); !filter.data.IsNull() && !opposite.value().IsNull() {
+		for _, list := range event.fields() {
+			if opposite := event.get(list.key + "-ignore"); !list.data.IsNull() && !opposite.value().IsNull() {
 				r.errorf(opposite.keyPos, `%s: %q and %q exclude each other; use only %[2]q, with patterns that start with "!"`,
-					event.key, filter.key, opposite.key)
+					event.key, list.key, opposite.key)
 			}
 		}
 	}
@@ -196,7 +216,7 @@ func actionProblem(text string) string {
 	case err != nil:
 		return err.Error()
 	case uses.Docker != "":
-		return `docker:// actions are not supported; use the image as the job's "container", or run the tool in a "run" step`
+		return fmt.Sprintf("%.100q: %s", text, NoDockerActions)
 	case isHosted:
 		return fmt.Sprintf("%s needs GitHub's %s, which narwhal cannot use; %s, or %s", uses.Repo, hosted[0], hosted[1], keepAtForge)
 	}

@@ -25,7 +25,7 @@ func lintCommand() *cobra.Command {
 	var vars flags.Variables
 	cmd := &cobra.Command{
 		Use:   "lint [FILE]",
-		Short: "Check a pipeline file for errors",
+		Short: "Check a pipeline file or a workflow for errors",
 		Long: `Check a pipeline file and print all errors and warnings as FILE:LINE:COLUMN.
 This command does not need a node.
 
@@ -34,9 +34,15 @@ pipelines in .narwhal/. It can be a directory; "-" reads standard input.
 Included files are checked too. The exit status is 0 if the pipeline is valid,
 even with warnings, and 2 if it is invalid or cannot be read.
 
+FILE can also be a GitHub Actions workflow or an action.yml. In a directory
+without a pipeline, the default is its workflows. Local actions and local
+reusable workflows are checked too. The exit status is 1 if narwhal cannot run
+them, because of a mistake or an unsupported feature.
+
 With --expand, errors and warnings go to standard error.`,
 		Example: `narwhal lint
 git show main:narwhal.yml | narwhal lint -
+narwhal lint .github/workflows/test.yml
 
 # Print the pipeline as one file
 narwhal lint --expand --include-repo acme/templates=../templates`,
@@ -58,6 +64,16 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		}
 		var file *pipeline.File
 		source, err := findPipeline(cmd.InOrStdin(), args, path)
+		if path == "" {
+			switch workflows, err := findWorkflows(args, source); {
+			case err != nil:
+				return exit.Error{Code: exit.Usage, Err: err}
+			case workflows != nil && len(clones)+len(variables) > 0:
+				return exit.Misuse("--include-repo and --var do not apply to workflows; remove them")
+			case workflows != nil:
+				return workflows.lint(cmd, asJSON, expand)
+			}
+		}
 		if err == nil {
 			source.OpenRepo = localsource.Clones(clones).Opener(cmd.Context())
 			file, err = source.Read(pipeline.Options{}, variables)
@@ -68,11 +84,7 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		if err := printProblems(cmd.OutOrStdout(), file, err, asJSON); err != nil || asJSON {
 			return err
 		}
-		note := ""
-		if n := len(file.Warnings); n > 0 {
-			note = " (" + display.Count(n, "warning") + ")"
-		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: %s is valid%s\n", source.Name(), note)
+		printValid(cmd.ErrOrStderr(), source.Name(), len(file.Warnings))
 		return nil
 	}
 	return cmd
@@ -103,36 +115,46 @@ func printExpanded(out, stderr io.Writer, file *pipeline.File, err error) error 
 
 // printProblems prints the errors and warnings of a pipeline. It returns an error if the pipeline is not valid.
 func printProblems(out io.Writer, file *pipeline.File, err error, asJSON bool) error {
-	var found struct {
-		Errors   pipeline.Errors `json:"errors"`
-		Warnings pipeline.Errors `json:"warnings"`
-	}
-	found.Errors, found.Warnings = pipeline.Errors{}, pipeline.Errors{}
-	if err != nil && !errors.As(err, &found.Errors) {
+	var errs, warnings pipeline.Errors
+	if err == nil {
+		warnings = file.Warnings
+	} else if !errors.As(err, &errs) {
 		return exit.Error{Code: exit.Usage, Err: err}
 	}
-	if err == nil {
-		found.Warnings = append(found.Warnings, file.Warnings...)
+	if err := printFindings(out, errs, warnings, asJSON); err != nil {
+		return err
 	}
+	if len(errs) > 0 {
+		return exit.Error{Code: exit.Usage}
+	}
+	return nil
+}
+
+func printFindings(out io.Writer, errs, warnings pipeline.Errors, asJSON bool) error {
 	if asJSON {
 		enc := json.NewEncoder(out)
 		enc.SetIndent("", "  ")
 		enc.SetEscapeHTML(false)
-		if err := enc.Encode(found); err != nil {
-			return err
-		}
-	} else {
-		for _, e := range found.Errors {
-			fmt.Fprintln(out, e)
-		}
-		for _, e := range found.Warnings {
-			fmt.Fprintln(out, e.Warning())
-		}
+		return enc.Encode(struct {
+			Errors   pipeline.Errors `json:"errors"`
+			Warnings pipeline.Errors `json:"warnings"`
+		}{append(pipeline.Errors{}, errs...), append(pipeline.Errors{}, warnings...)}) // an empty list is not null
 	}
-	if len(found.Errors) > 0 {
-		return exit.Error{Code: exit.Usage}
+	for _, e := range errs {
+		fmt.Fprintln(out, e)
+	}
+	for _, e := range warnings {
+		fmt.Fprintln(out, e.Warning())
 	}
 	return nil
+}
+
+func printValid(stderr io.Writer, name string, warnings int) {
+	note := ""
+	if warnings > 0 {
+		note = " (" + display.Count(warnings, "warning") + ")"
+	}
+	fmt.Fprintf(stderr, "narwhal: %s is valid%s\n", name, note)
 }
 
 func schemaCommand() *cobra.Command {

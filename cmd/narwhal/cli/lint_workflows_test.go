@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/cmd/narwhal/exit"
+)
+
+func TestLintWorkflows(t *testing.T) {
+	const (
+		job       = "jobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n"
+		valid     = "on: push\n" + job + "      - run: make\n"
+		useAction = "on: push\n" + job + "      - uses: ./tool\n"
+		docker    = "runs:\n  using: docker\n  image: Dockerfile\n"
+		ci        = ".github/workflows/ci.yml"
+	)
+	type files map[string]string
+	for _, tt := range []struct {
+		name           string
+		files          files
+		args, stdin    string
+		stdout, stderr string // expected substrings; empty if the stream must be empty
+		code           int
+	}{
+		{name: "file", files: files{ci: valid}, args: ci, stderr: ci + " is valid\n"},
+		{name: "by content", files: files{"x.yml": valid}, args: "x.yml", stderr: "x.yml is valid\n"},
+		{name: "standard input", args: "-", stdin: valid, stderr: "standard input is valid\n"},
+		{name: "repository", files: files{ci: valid}, stderr: ".github/workflows/ is valid\n"},
+		{name: "directory", files: files{ci: valid, ".gitea/workflows/a.yml": "x"}, args: ".github/workflows", stderr: "is valid"},
+		{name: "pipeline first", files: files{ci: "x", "narwhal.yml": "jobs: {a: {steps: [{command: x}]}}"}, stderr: "narwhal.yml is valid"},
+		{name: "pipeline with on", files: files{"narwhal.yml": valid}, args: "narwhal.yml", stdout: `use "when"`, code: exit.Usage},
+		{name: "missing", args: ci, code: exit.Usage},
+		{name: "invalid YAML", files: files{ci: "on: ["}, args: ci, stdout: "invalid YAML", code: exit.Failed},
+		{name: "unsupported", files: files{ci: strings.Replace(valid, "ubuntu", "windows", 1)}, stdout: ci + ":4:14: runs-on", code: exit.Failed},
+		{name: "warning", files: files{ci: useAction}, stdout: ci + ":6:9: warning", stderr: "is valid (1 warning)"},
+		{name: "local action", files: files{"r/" + ci: useAction, "r/tool/action.yml": docker}, args: "r/" + ci,
+			stdout: "r/tool/action.yml:2:10: using", code: exit.Failed},
+		{name: "action", files: files{"tool/action.yml": docker}, args: "tool", stdout: "tool/action.yml:2:10", code: exit.Failed},
+		{name: "JSON", files: files{ci: "on: push"}, args: "--json", stdout: `"file": "` + ci, code: exit.Failed},
+		{name: "expand", files: files{ci: valid}, args: "--expand " + ci, stdout: valid},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			for name, text := range tt.files {
+				if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var stdout, stderr strings.Builder
+			cmd := lintCommand()
+			cmd.SilenceErrors, cmd.SilenceUsage = true, true
+			cmd.SetArgs(append([]string{}, strings.Fields(tt.args)...))
+			cmd.SetIn(strings.NewReader(tt.stdin))
+			cmd.SetOut(&stdout)
+			cmd.SetErr(&stderr)
+			err := cmd.ExecuteContext(t.Context())
+			if status, _ := errors.AsType[exit.Error](err); status.Code != tt.code || (err == nil) != (tt.code == 0) {
+				t.Errorf("got error %v, want exit status %d", err, tt.code)
+			}
+			for _, stream := range [][2]string{{stdout.String(), tt.stdout}, {stderr.String(), tt.stderr}} {
+				if got, want := stream[0], stream[1]; !strings.Contains(got, want) || (got == "") != (want == "") {
+					t.Errorf("output = %q, want %q", got, want)
+				}
+			}
+		})
+	}
+}

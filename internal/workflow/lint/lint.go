@@ -1,0 +1,141 @@
+// Package lint checks workflows and actions for `narwhal lint`, together with the local files that they use.
+//
+// Invariant: it reads only the given tree, and each file in it once. Actions and workflows of other repositories are
+// not checked.
+//
+// Start reading at Check.
+package lint
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// Check returns the errors and warnings of files of one kind, and of the local actions and workflows that they use.
+// An error is a mistake, or a feature that narwhal cannot run. err is an error of the tree.
+func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warnings pipeline.Errors, err error) {
+	c := &checker{tree: tree, seen: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
+	for _, file := range files {
+		if kind == Action {
+			c.action(file)
+		} else {
+			c.workflow(file)
+		}
+	}
+	return c.errs.sorted(), c.warnings.sorted(), c.err
+}
+
+type checker struct {
+	tree           pipeline.Tree
+	seen           map[string]bool // by path
+	errs, warnings byFile
+	err            error
+}
+
+// byFile keeps the messages of each file apart, so that a file with many does not hide those of the others.
+type byFile map[string]pipeline.Errors
+
+func (b byFile) add(list ...pipeline.Error) {
+	for _, e := range list {
+		b[e.File] = append(b[e.File], e)
+	}
+}
+
+func (b byFile) sorted() (all pipeline.Errors) {
+	for _, file := range slices.Sorted(maps.Keys(b)) {
+		all = append(all, workflow.Sorted(b[file])...)
+	}
+	return all
+}
+
+func (c *checker) add(errs, warnings pipeline.Errors) {
+	c.errs.add(errs...)
+	c.warnings.add(warnings...)
+}
+
+// visit reports whether a file has not been checked yet.
+func (c *checker) visit(name string) (first bool) {
+	first = !c.seen[name]
+	c.seen[name] = true
+	return first
+}
+
+// open returns the first of some files that exists.
+func (c *checker) open(names ...string) (file pipeline.Document, ok bool) {
+	for _, name := range names {
+		data, err := c.tree.ReadFile(name)
+		if err == nil {
+			return pipeline.Document{Path: name, Data: data}, true
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			c.err = err
+		}
+	}
+	return file, false
+}
+
+func (c *checker) workflow(file pipeline.Document) {
+	if !c.visit(file.Path) {
+		return
+	}
+	w, errs := workflow.Read(file.Path, file.Data)
+	if errs != nil {
+		c.errs.add(errs...)
+		return
+	}
+	c.add(w.Unsupported())
+	for _, job := range w.Jobs {
+		c.steps(file.Path, job.Steps)
+		if name, ok := localPath(job.Uses); ok {
+			if called, ok := c.open(name); ok { // the planner reports a missing file
+				c.workflow(called)
+			}
+		}
+	}
+}
+
+func (c *checker) action(file pipeline.Document) {
+	if !c.visit(file.Path) {
+		return
+	}
+	a, errs := workflow.ReadAction(file.Path, file.Data)
+	if errs != nil {
+		c.errs.add(errs...)
+		return
+	}
+	c.add(a.Unsupported())
+	c.steps(file.Path, a.Steps)
+}
+
+// steps checks the local actions of the steps in a file.
+func (c *checker) steps(name string, steps []workflow.Step) {
+	for _, step := range steps {
+		dir, ok := localPath(step.Uses)
+		if !ok {
+			continue
+		}
+		at := pipeline.Error{File: name, Line: step.Pos.Line, Column: step.Pos.Column}
+		if file, ok := c.open(path.Join(dir, ActionFiles[0]), path.Join(dir, ActionFiles[1])); ok {
+			c.action(file)
+		} else if _, ok := c.open(path.Join(dir, "Dockerfile")); ok {
+			at.Message = fmt.Sprintf("uses: %.100q has only a Dockerfile: %s", step.Uses, workflow.NoDockerActions)
+			c.errs.add(at)
+		} else {
+			at.Message = fmt.Sprintf("uses: %.100q has no action.yml; correct the path, unless an earlier step creates it", step.Uses)
+			c.warnings.add(at)
+		}
+	}
+}
+
+// localPath returns the path that "uses" names in the file's own repository.
+func localPath(text string) (name string, ok bool) {
+	uses, err := workflow.ParseUses(text)
+	return uses.Path, err == nil && (uses.Local || uses.Self)
+}

@@ -154,7 +154,7 @@ func checkOutcome(c *FinishAttempt, isFollowUp bool) error {
 		return fmt.Errorf("%w: attempt %s finished with the non-terminal status %q", ErrInvalid, c.Ref, o.Status)
 	case o.Plan != nil && (!isPlan || o.Status != Passed):
 		return fmt.Errorf("%w: attempt %s returned jobs but is not a passed plan job", ErrInvalid, c.Ref)
-	case isPlan && o.Status == Passed && (o.Plan == nil || isFirstPlan && len(o.Plan.Jobs) == 0):
+	case isPlan && o.Status == Passed && (o.Plan == nil || isFirstPlan && len(o.Plan.Jobs) == 0 && !o.NoPipeline):
 		return fmt.Errorf("%w: plan job %s returned no jobs", ErrInvalid, c.Ref)
 	}
 	return nil

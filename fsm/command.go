@@ -215,7 +215,8 @@ type Outcome struct {
 	Merge Merge `json:"merge,omitzero" since:"8"`
 	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
 	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`
-	// NoPipeline is true if a plan job failed because the commit has no pipeline file.
+	// NoPipeline is true if a plan job failed because the commit has no pipeline file. It is also true for a plan
+	// without jobs, because the build starts none of the commit's workflows.
 	NoPipeline bool `json:"no_pipeline,omitempty" since:"6" optional:"true"`
 	// Schedules is set if the plan job of a scheduled build has read the pipeline file but could not plan it, for
 	// example because the file no longer declares the schedule's inputs. It lists the file's schedules.

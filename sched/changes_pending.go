@@ -62,11 +62,19 @@ func pendingIn(jobs []*fsm.Job, planName string) (pending []*fsm.Job, known bool
 		if !recorded && unsettled[j.ID.Seq] && interrupted(j) {
 			return nil, false // the plan may be from before state version 11, which records no changes
 		}
-		if hasChanges(j) && (j.Status != fsm.Passed || unsettled[j.ID.Seq]) {
+		if hasChanges(j) && (j.Status != fsm.Passed || unsettled[j.ID.Seq]) && !skippedByWorkflow(j, jobs) {
 			pending = append(pending, j)
 		}
 	}
 	return pending, true
+}
+
+// skippedByWorkflow reports whether j was skipped in a workflow that has run. The path filter belongs to the whole
+// workflow, which would otherwise start again for every push.
+func skippedByWorkflow(j *fsm.Job, jobs []*fsm.Job) bool {
+	return j.Status == fsm.Skipped && specOf(j).Workflow != nil && slices.ContainsFunc(jobs, func(other *fsm.Job) bool {
+		return other.Kind == fsm.KindRun && other.Status == fsm.Passed && other.Spec.Pipeline == specOf(j).Pipeline
+	})
 }
 
 // interrupted reports whether a job was canceled, or may still be replaced by a newer build.

@@ -13,6 +13,9 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 		return
 	}
 	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}
+	if j.Kind == fsm.KindPlan {
+		a.Runners = workflowRunners(s, j.Repo)
+	}
 	if ofWorkflow {
 		a.State, a.Needs = s.WorkflowNeeds(j)
 	}

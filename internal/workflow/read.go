@@ -36,20 +36,6 @@ func Read(path string, data []byte) (*Workflow, pipeline.Errors) {
 	return w, nil
 }
 
-// ReadEvents returns the Path and On of a file that Read rejects, so that the caller can tell which builds the file
-// affects. It returns nil if "on" is not valid.
-func ReadEvents(path string, data []byte) *Workflow {
-	r := &reader{report: report{path: path}}
-	root := r.document(data, &shape{keys: keys{"on": workflowShape.keys["on"]}, required: []string{"on"}, others: ignored})
-	if root == nil {
-		return nil
-	}
-	if on := r.events(root.get("on")); len(r.errs) == 0 {
-		return &Workflow{Path: path, On: on}
-	}
-	return nil
-}
-
 // Event returns the entry of "on" with a name, or nil.
 func (w *Workflow) Event(name string) *Event {
 	if i := slices.IndexFunc(w.On, func(e Event) bool { return e.Name == name }); i >= 0 {

@@ -103,7 +103,7 @@ images: deps
 	scripts/images.sh
 
 test-images: deps
-	scripts/images.sh busybox debian
+	scripts/images.sh busybox node debian
 
 # The gate has no tests of image builds, so it does not wait for these.
 test-builder:

@@ -115,6 +115,8 @@ var mayImport = map[string]string{
 
 	"internal/workflow/filter": "",
 
+	"internal/workflow/services": "internal/lib/backoff internal/workflow/expr internal/workflow/jobspec",
+
 	"internal/workflow/plan": `fsm internal/lib/display internal/workflow internal/workflow/dockerflags
 		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline`,
 	"internal/workflow/dockerflags": "",
@@ -164,13 +166,16 @@ var mayImport = map[string]string{
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
-		executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy internal/job/imagebuild
-		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/remoteexec joblog
-		joblog/mask link pipeline supervise`,
-	"supervise": `archive fsm internal/job/imagebuild internal/job/script internal/job/testlist internal/lib/backoff
-		internal/job/coverage internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline
-		internal/workflow/steps internal/workflow/nativecheckout
-		internal/workflow/results internal/workflow/results/channel internal/workflow/toolcache`,
+		executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy
+		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
+		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
+		internal/workflow/jobspec internal/workflow/services internal/workflow/steps internal/workflow/toolcache
+		joblog joblog/mask link pipeline supervise`,
+	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
+		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
+		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
+		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline`,
+	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile

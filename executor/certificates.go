@@ -150,30 +150,21 @@ func (d *Docker) readSystemRoots(ctx context.Context, id string) (store string, 
 // readContainerFile reads a file of a container, and returns its path after resolving a symbolic link. data is empty if
 // it is not a regular file.
 func (d *Docker) readContainerFile(ctx context.Context, id, file string) (resolved string, data []byte, err error) {
-	archive, stat, err := d.api.CopyFromContainer(ctx, id, file)
-	if err == nil && stat.Mode&fs.ModeSymlink != 0 {
-		_ = archive.Close()
-		file = stat.LinkTarget // the engine has resolved all links
-		archive, stat, err = d.api.CopyFromContainer(ctx, id, file)
-	}
-	if errdefs.IsNotFound(err) {
-		return file, nil, nil
+	f, err := d.openContainerFile(ctx, id, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return f.path, nil, nil
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("read %s: %w", file, err)
+		return "", nil, err
 	}
-	defer func() { _ = archive.Close() }()
-	if !stat.Mode.IsRegular() || stat.Size > maxRootsFile {
-		return file, nil, nil
+	defer func() { _ = f.Close() }()
+	if f.size > maxRootsFile {
+		return f.path, nil, nil
 	}
-	entries := tar.NewReader(archive)
-	if _, err = entries.Next(); err == nil {
-		data, err = io.ReadAll(io.LimitReader(entries, maxRootsFile))
+	if data, err = io.ReadAll(io.LimitReader(f, maxRootsFile)); err != nil {
+		return "", nil, fmt.Errorf("read %s: %w", f.path, err)
 	}
-	if err != nil {
-		return "", nil, fmt.Errorf("read %s: %w", file, err)
-	}
-	return file, data, nil
+	return f.path, data, nil
 }
 
 // tarOf returns an archive of world-readable files, given by absolute path.

@@ -60,6 +60,8 @@ type attemptSetup struct {
 	hostPaths map[string]string
 	// isolated holds the plugin steps that have restricted secrets, by the name of their container.
 	isolated map[string]*supervise.IsolatedStep
+	// workflowSpec is the supervisor's spec of a workflow's job, for describeNetwork.
+	workflowSpec *supervise.Task
 }
 
 // create creates one of the attempt's containers.

@@ -20,6 +20,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/executor/internal/jobnet"
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/nodejs"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/imageshare"
@@ -97,6 +98,7 @@ type Docker struct {
 	store      *imagestore.Store
 	packages   *imagestore.Packages
 	prefetches prefetches
+	nodeJS     *nodejs.Store
 	secrets    secretDir
 	cgroups    cgroups
 	volumes    startingVolumes
@@ -158,7 +160,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		cfg: cfg, log: log, api: api, puller: puller, libraries: libraries,
 		scope:   label.Scope{Cluster: cfg.Cluster, Node: cfg.Node},
 		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
-		shutdownDeadline: make(chan struct{}),
+		shutdownDeadline: make(chan struct{}), nodeJS: newNodeJSStore(cfg.Dir),
 	}
 	d.sharer = d.newSharer()
 	d.store, err = imagestore.Open(imagestore.Config{
@@ -223,6 +225,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	}
 	var r Run
 	if err == nil {
+		t = withImageChecks(t, images)
 		r, err = d.startContainers(ctx, t, images)
 	}
 	if err != nil {
@@ -269,6 +272,9 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 // starting it.
 func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id string, err error) {
 	if s.network, err = d.network(ctx, s.t); err != nil {
+		return "", err
+	}
+	if err := d.describeNetwork(s); err != nil {
 		return "", err
 	}
 	if s.cgroup, err = d.createCgroup(ctx, s); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -127,6 +128,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.secrets.sweep(keep),
 		d.sweepCgroups(ctx, keep),
 		d.warm.Sweep(),
+		d.nodeJS.Evict(time.Now().Add(-nodeJSExpiry)),
 		d.packages.Sweep(ctx, d.warm.ForgetImage),
 	)
 }

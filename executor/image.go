@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -54,6 +55,8 @@ type imageInfo struct {
 	volumes  []string // paths for which the engine creates a volume
 	caFiles  []string // certificate files that its environment names
 	command  imageCommand
+	path     string          // its PATH, or the engine's default
+	ready    *pipeline.Ready // its HEALTHCHECK, if any
 	// withPackages is the ID of the package image in which the job's commands run instead, if there is one.
 	withPackages string
 	// unavailable is set if the image could not be pulled and the job runs without it. It holds the reason.
@@ -70,6 +73,9 @@ func imagesOf(t Task) []string {
 		if s.Image != "" && s.Skip == "" {
 			names = append(names, s.Image)
 		}
+	}
+	if name := t.nodeImage(); name != "" {
+		names = append(names, name)
 	}
 	slices.Sort(names[1:])
 	return slices.Compact(names)
@@ -104,6 +110,10 @@ func (d *Docker) ensureImages(
 	images = make(map[string]imageInfo, len(names))
 	for i, name := range names {
 		if failures[i] != nil {
+			if name == t.nodeImage() {
+				failures[i].Message += nodeImageHelp
+				return nil, failures[i], nil
+			}
 			step, allowed := imageUsers(t, name)
 			if !allowed {
 				if step != "" {
@@ -165,7 +175,8 @@ func (d *Docker) NextImage(ctx context.Context) (used time.Time, ok bool, err er
 // can be removed if narwhal pulled it, no container uses it, and it has no tag that narwhal did not request. freed
 // is the sum of the images' reported sizes, although layers that other images share remain on disk.
 func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) {
-	return d.store.Evict(ctx, want)
+	freed, err = d.store.Evict(ctx, want)
+	return freed, errors.Join(err, d.nodeJS.Evict(time.Now().Add(-nodeJSMinAge)))
 }
 
 // newSharer returns nil if the node does not share images.

@@ -17,6 +17,9 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 )
 
+// defaultPath is the PATH of a container whose image sets none.
+const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
 // describeImage converts the engine's description of a local image.
 func (d *Docker) describeImage(ctx context.Context, found image.InspectResponse) (imageInfo, error) {
 	config := &container.Config{}
@@ -31,11 +34,19 @@ func (d *Docker) describeImage(ctx context.Context, found image.InspectResponse)
 	case c != nil:
 		config = &container.Config{
 			User: c.User, Env: c.Env, Entrypoint: c.Entrypoint, Cmd: c.Cmd, WorkingDir: c.WorkingDir, Volumes: c.Volumes,
+			Healthcheck: c.Healthcheck,
+		}
+	}
+	path := defaultPath
+	for _, entry := range config.Env {
+		if value, ok := strings.CutPrefix(entry, "PATH="); ok {
+			path = value
 		}
 	}
 	return imageInfo{
 		id: found.ID, user: config.User, caFiles: caFiles(config.Env), volumes: slices.Sorted(maps.Keys(config.Volumes)),
 		command: imageCommand{config.Entrypoint, config.Cmd, config.WorkingDir},
+		path:    path, ready: readyOf(config.Healthcheck),
 		setsHome: slices.ContainsFunc(config.Env, func(entry string) bool {
 			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
 		}),

@@ -243,6 +243,10 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 		t.logf(d.cfg.LogLimit, "service output is omitted because the job's secrets could not be decrypted again to mask it")
 		return
 	}
+	if len(services) > 0 && t.mayHaveAddedMasks() {
+		t.logf(d.cfg.LogLimit, "service output is omitted because it may contain a value that a step has masked with add-mask")
+		return
+	}
 	secrets := t.Mask()
 	for _, s := range services {
 		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name,

@@ -38,7 +38,7 @@ func (d *Docker) ResolveImages(ctx context.Context, t *Task) (ids map[string]str
 }
 
 // startImages returns the images that the attempt's containers start from, including its package images. It uses the
-// result of ResolveImages if there is one.
+// result of ResolveImages if there is one. It also copies node from its image, if the job needs it.
 func (d *Docker) startImages(
 	ctx context.Context, t Task, hold *imagestore.Hold,
 ) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
@@ -49,6 +49,7 @@ func (d *Docker) startImages(
 	}
 	if failed == nil && err == nil {
 		d.usePackageImages(ctx, t, images, hold)
+		failed, err = d.installNodeJS(ctx, t, images)
 	}
 	return images, failed, err
 }

@@ -3,13 +3,24 @@ package executor
 // This file makes a container resemble a GitHub runner.
 
 import (
+	"cmp"
+	_ "embed" // for sudoScript
+	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/codepr/narwhal/executor/internal/nodejs"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
+
+// fallbackDir holds the commands for an image that lacks them. It is in the attempt's directory, and last in PATH.
+const fallbackDir = InDir + "/bin"
+
+//go:embed sudo.sh
+var sudoScript []byte
 
 // replacesRunner reports whether a workflow's job has no "container", so that its image stands for GitHub's virtual
 // machine. Such a job runs as root whatever the image's USER is, because other users cannot gain privileges with sudo.
@@ -25,16 +36,25 @@ func capabilitiesOf(job *pipeline.Job) []string {
 
 // prepareWorkflow completes the spec of a workflow's job, and creates its files. It does nothing for other jobs.
 func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
-	if err := s.t.addWorkflow(spec); err != nil || spec.Workflow == nil {
+	t := s.t
+	if err := t.addWorkflow(spec); err != nil || spec.Workflow == nil {
 		return err
 	}
-	job, image := spec.Workflow, s.images[s.t.Work.Spec.Image]
-	var defaults []string
-	if isRoot(jobProfile(s.t.Work.Spec).runsAs(s.images)) {
-		job.ToolCache = toolcache.StandardDir
-	} else if !image.setsHome { // the user may have no home directory
-		defaults = append(defaults, "HOME="+filepath.Join(job.Root, workflowHomeDir))
+	job, image := spec.Workflow, s.images[t.Work.Spec.Image]
+	job.Container, job.Services = d.containerContexts(t, d.nets.Shared())
+	s.workflowSpec = spec
+	if t.nodeImage() != "" {
+		job.Node = nodejs.Command()
 	}
-	spec.Env = append(defaults, spec.Env...)
-	return nil
+	if !isRoot(jobProfile(t.Work.Spec).runsAs(s.images)) {
+		if !image.setsHome { // the user may have no home directory
+			spec.Env = slices.Insert(spec.Env, 0, "HOME="+filepath.Join(job.Root, workflowHomeDir))
+		}
+		return nil
+	}
+	job.ToolCache = toolcache.StandardDir
+	path := cmp.Or(t.Work.Spec.Env["PATH"], image.path) + ":" + filepath.Join(containerJobDir, fallbackDir)
+	spec.Env = slices.Concat([]string{"USER=root"}, spec.Env, []string{"PATH=" + path})
+	sudo := filepath.Join(t.Dir, fallbackDir, "sudo")
+	return errors.Join(t.mkdir(fallbackDir, 0o755), os.WriteFile(sudo, sudoScript, 0o755), os.Chmod(sudo, 0o755))
 }

@@ -37,8 +37,8 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	case g.Refusal == "": // otherwise the rules have changed since the job was queued
 		addRunInputs(w, s, b, j)
 	}
-	copyGrant(w, s, &g)
 	addWorkflow(w, s, b, j)
+	copyGrant(w, s, &g)
 	return w
 }
 

@@ -62,6 +62,9 @@ func neededLogins(w *link.Work, logins map[string][]byte) map[string][]byte {
 	for _, image := range w.Prefetch {
 		hosts = append(hosts, registryOf(image))
 	}
+	if spec := w.Spec.Workflow; spec != nil && spec.NodeJS {
+		hosts = append(hosts, registryOf(w.Workflow.Actions.NodeImage))
+	}
 	maps.DeleteFunc(logins, func(host string, _ []byte) bool { return !slices.Contains(hosts, host) })
 	return nilIfEmpty(logins)
 }

@@ -14,6 +14,7 @@
 #   chromium     a browser and a font, for the tests of the web UI
 #   https        pebble (an ACME server), nginx and Caddy; their system services stay off
 #   curl, jq     for the examples in docs/api.md
+#   nodejs       for the tests of JavaScript actions
 #   debootstrap  for the Debian images
 #   git-lfs      for nodes that build repositories with LFS files
 #   registry     docker-registry, for the tests of image builds and sharing; its system service stays off
@@ -166,6 +167,8 @@ rabbitmq_deps() {
   [ "$epmd_before" = 1 ] || epmd -kill >/dev/null 2>&1 || true
 }
 
+nodejs_deps() { have node || install nodejs nodejs; }
+
 prometheus_deps() { have prometheus || install_quietly prometheus prometheus; }
 
 registry_deps() { have docker-registry || install_quietly registry docker-registry; }
@@ -202,11 +205,11 @@ if [ "$(id -u)" = 0 ]; then
   flock -w 900 9 || die "another deps.sh has run for 15 minutes"
 fi
 
-[ $# -gt 0 ] || set -- git cc https docker busybox rabbitmq debootstrap chromium prometheus curl jq git-lfs
+[ $# -gt 0 ] || set -- git cc https docker busybox rabbitmq debootstrap chromium prometheus curl jq git-lfs nodejs
 for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
-    git | cc | busybox | dbus | docker | rabbitmq | chromium | prometheus | registry | qemu | podman) "${want}_deps" 9>&- ;;
+    git | cc | busybox | dbus | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | docker-compose | shellcheck | vagrant) program_deps "$want" 9>&- ;;
     *) die "unknown argument $want; see the list at the top of $0" ;;
   esac

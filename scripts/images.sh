@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
+# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
 #
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
 #   narwhal/busybox:test   a shell and the usual commands, 2 MB; built without network access
+#   narwhal/node:test      this machine's node and its libraries, as actions-node-image; built without network access
 #   narwhal/debian:local   a small Debian with git, gcc and make, from apt's mirror
 #   narwhal/buildah:test   the Debian image with buildah, as --builder-image for the tests of image builds
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
@@ -79,6 +80,20 @@ busybox_image() {
   printf 'root:x:0:\nnogroup:x:65534:\n' >"$root/etc/group"
   tar -C "$root" --owner=0 --group=0 -c . |
     docker import --change 'CMD ["/bin/sh"]' --change "LABEL narwhal.content=$content" - "$image" >/dev/null
+  say "built $image"
+}
+
+node_image() {
+  "$tree/scripts/deps.sh" docker nodejs
+  local image=narwhal/node:test content node files scripts
+  node=$(node -p process.execPath)
+  mapfile -t files < <(echo "$node"; ldd "$node" | grep -o '/[^ ]*')
+  content=$({ echo recipe 1; stat -Lc '%n %s %Y' "${files[@]}"; } | digest)
+  [ "$(label_of "$image")" != "$content" ] || return 0
+  # Debian's node reads some of its built-in modules from files.
+  mapfile -t scripts < <(LC_ALL=C grep -aohE '/usr/share/nodejs/[[:alnum:]_@/.-]+\.[cm]?js' "${files[@]}" | sort -u)
+  tar -C / --owner=0 --group=0 --dereference --hard-dereference --ignore-failed-read -c "${files[@]#/}" "${scripts[@]#/}" |
+    docker import --change "ENV PATH=${node%/*}" --change "LABEL narwhal.content=$content" - "$image" >/dev/null
   say "built $image"
 }
 
@@ -268,14 +283,15 @@ go_image() {
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | debian | buildah | toolchain | go | vagrant) "${want}_image" ;;
+    busybox | node | debian | buildah | toolchain | go | vagrant) "${want}_image" ;;
     bookworm | trixie) host_image "$want" ;;
     all)
       busybox_image
+      node_image
       debian_image
       toolchain_image
       go_image
       ;;
-    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
   esac
 done

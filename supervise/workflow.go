@@ -64,6 +64,9 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	if host.results != nil {
 		r.results = host.results
 	}
+	if !o.AddedMasks {
+		r.allowServiceOutput()
+	}
 	r.values.setWorkflowOutputs(o.Outputs, o.EnvironmentURL)
 	return exitResult{status: o.Status, cause: o.Cause, exitCode: o.ExitCode, message: o.Message}
 }

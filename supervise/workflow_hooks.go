@@ -15,6 +15,11 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 			fn()
 		}
 	}
+	stopPorts, err := r.publishPorts(&hooks)
+	stops = append(stops, stopPorts)
+	if err != nil {
+		return hooks, stop, err
+	}
 	hooks.Native = r.newCheckoutMover().Run
 	services := r.newActionServices()
 	hooks.Action, stops = services.beforeAction, append(stops, services.close)

@@ -8,14 +8,16 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // The settings for the actions of workflows.
 const (
-	ActionHost    = "action-host"
-	ActionMirrors = "action-mirrors"
-	AllowActions  = "allow-actions"
-	ActionPins    = "action-pins"
+	ActionHost       = "action-host"
+	ActionMirrors    = "action-mirrors"
+	AllowActions     = "allow-actions"
+	ActionPins       = "action-pins"
+	ActionsNodeImage = "actions-node-image"
 )
 
 const (
@@ -26,8 +28,8 @@ const (
 	pinsRequired = "required"
 )
 
-// actionSettings are all Restricted: another host or a mirror changes which files an entry of allow-actions admits. Each
-// has a default, so that CheckScopedUnset sees what an unset would change.
+// actionSettings that a repository can have are Restricted: another host or a mirror changes which files an entry of
+// allow-actions admits. Each has a default, so that CheckScopedUnset sees what an unset would change.
 func actionSettings() []Definition {
 	return []Definition{
 		{
@@ -51,6 +53,11 @@ func actionSettings() []Definition {
 			Options: []Option{{pinsRequired, "Required"}, {"optional", "Optional"}},
 			Summary: "Whether workflows must name each action and reusable workflow by a full commit SHA",
 		},
+		{
+			Name: ActionsNodeImage, Kind: KindText, Scope: ClusterOnly, Default: "node:24-bookworm-slim", check: pipeline.CheckImage,
+			Label: "Image with node", Section: actionSection, Example: "registry.example.com/node:24",
+			Summary: "Image from which the nodes copy the node that runs JavaScript actions",
+		},
 	}
 }
 
@@ -67,6 +74,7 @@ func (v Values) Actions() (s jobspec.ActionSettings) {
 	}
 	pins, _ := v.Text(ActionPins)
 	s.RequirePins = pins == pinsRequired
+	s.NodeImage, _ = v.Text(ActionsNodeImage)
 	return s
 }
 

@@ -163,6 +163,13 @@ func (j *Job) addMask(value string) error {
 	return nil
 }
 
+// AddedMasks reports whether add-mask has added a value.
+func (j *Job) AddedMasks() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.size > 0
+}
+
 // hideTracedMask removes the value from a line in which `set -x` shows an add-mask command.
 func hideTracedMask(line string) string {
 	const command = "::add-mask::"

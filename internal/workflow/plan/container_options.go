@@ -111,7 +111,9 @@ func (c *container) apply(f dockerflags.Flag) (err error) {
 			return fmt.Errorf("--env %.60s has no value; write NAME=VALUE", name)
 		}
 		return c.setVariable(name, value)
-	case "--init", "--interactive", "--tty", "--rm", "--shm-size", "--no-healthcheck", "--health-start-interval":
+	case "--no-healthcheck":
+		c.health.disabled = true
+	case "--init", "--interactive", "--tty", "--rm", "--shm-size", "--health-start-interval":
 		// narwhal reaps processes, and /dev/shm is as large as the memory limit.
 	case "--cpus", "--memory", "--memory-swap", "--tmpfs", "--ulimit", "--name", "--hostname", "--label", "--restart",
 		"--log-driver", "--log-opt", "--ipc":
@@ -163,6 +165,7 @@ func (c *container) access() (*pipeline.Container, *pipeline.HostAccess, error) 
 
 // health holds the options of a health check.
 type health struct {
+	disabled                       bool
 	command                        string
 	interval, timeout, startPeriod time.Duration
 	retries                        int
@@ -194,6 +197,9 @@ func (h *health) apply(f dockerflags.Flag) (err error) {
 
 // ready returns a check that waits as long as Docker can take to report a container as unhealthy, within limits.
 func (h health) ready() *pipeline.Ready {
+	if h.disabled {
+		return &pipeline.Ready{Timeout: time.Minute} // it checks nothing, and replaces the image's check
+	}
 	if h.command == "" {
 		return nil
 	}

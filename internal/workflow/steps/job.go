@@ -36,6 +36,9 @@ type Job struct {
 	Checkout   string         `json:"checkout,omitempty"`
 	Ports      []jobspec.Port `json:"ports,omitempty"`
 	RunnerName string         `json:"runner_name,omitempty"`
+	// Container and Services are job.container and job.services, without the ports.
+	Container expr.Value `json:"container,omitzero"`
+	Services  expr.Value `json:"services,omitzero"`
 	// Cgroups holds the directories of the cgroups that each process joins, if the job has no container.
 	Cgroups []string `json:"cgroups,omitempty"`
 }

@@ -15,6 +15,7 @@ type Outcome struct {
 	Result
 	Outputs        map[string]string // they contain no secret
 	EnvironmentURL string
+	AddedMasks     bool // a step has used add-mask
 }
 
 // runner is the state of a running job.
@@ -77,7 +78,9 @@ func Run(ctx context.Context, job *Job, cfg Config) Outcome {
 	for _, s := range slices.Backward(r.posts) {
 		r.runOwnStep(s, postStage)
 	}
-	return r.finish()
+	o := r.finish()
+	o.AddedMasks = r.commands.AddedMasks()
+	return o
 }
 
 func countActions(steps []*step) (n int) {

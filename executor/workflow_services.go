@@ -1,0 +1,88 @@
+package executor
+
+// This file has the rules in which the services of a workflow's job differ from others.
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/services"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/supervise"
+)
+
+// containerContexts returns job.container, and job.services without the ports. A container's name serves as its ID.
+func (d *Docker) containerContexts(t Task, network string) (own, all expr.Value) {
+	spec, name := t.Work.Spec, d.containerName(t)
+	if len(spec.Services) > 0 {
+		own = expr.Strings(map[string]string{"network": network})
+	}
+	if !replacesRunner(spec) {
+		own = expr.Strings(map[string]string{"id": name, "network": network})
+	}
+	for _, s := range spec.Services {
+		id := name + "-" + label.RoleService + "-" + s.Name
+		all = all.With(s.Name, expr.Strings(map[string]string{"id": id, "network": network}))
+	}
+	return own, all
+}
+
+// describeNetwork updates the spec of a workflow's job once its network exists.
+func (d *Docker) describeNetwork(s *attemptSetup) error {
+	spec := s.workflowSpec
+	if spec == nil {
+		return nil
+	}
+	spec.Workflow.Container, spec.Workflow.Services = d.containerContexts(s.t, s.network)
+	return supervise.WriteSpec(s.t.Dir, *spec)
+}
+
+// withImageChecks makes a workflow's job wait for the HEALTHCHECK of each service whose options have no other check.
+func withImageChecks(t Task, images map[string]imageInfo) Task {
+	if t.Work.Spec.Workflow == nil {
+		return t
+	}
+	spec := *t.Work.Spec
+	spec.Services = slices.Clone(spec.Services)
+	for i, s := range spec.Services {
+		spec.Services[i].Ready = cmp.Or(s.Ready, images[s.Image].ready)
+	}
+	t.Work.Spec = &spec
+	return t
+}
+
+// readyOf converts an image's HEALTHCHECK, and returns nil if it has none. The timeout is the time that the engine can take
+// to report the container as unhealthy.
+func readyOf(check *container.HealthConfig) *pipeline.Ready {
+	const defaultPeriod, defaultRetries = 30 * time.Second, 3
+	if check == nil || len(check.Test) < 2 {
+		return nil
+	}
+	command := check.Test[1:]
+	if check.Test[0] == "CMD-SHELL" {
+		command = append([]string{"/bin/sh", "-c"}, command...)
+	}
+	try := cmp.Or(check.Interval, defaultPeriod) + cmp.Or(check.Timeout, defaultPeriod)
+	timeout := check.StartPeriod + time.Duration(cmp.Or(check.Retries, defaultRetries))*try
+	return &pipeline.Ready{Command: command, Timeout: min(max(timeout, time.Minute), time.Hour)}
+}
+
+// mayHaveAddedMasks reports whether a step may have used add-mask. Only the supervisor knows such values, so the node
+// cannot mask them.
+func (t Task) mayHaveAddedMasks() bool {
+	if t.Work.Spec.Workflow == nil {
+		return false
+	}
+	if records, err := supervise.ReadJournal(t.journal()); err == nil && !stepsStarted(records) {
+		return false
+	}
+	_, err := os.Lstat(filepath.Join(t.Dir, supervise.SocketsDir, services.NoMasksFile))
+	return err != nil
+}

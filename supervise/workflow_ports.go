@@ -1,0 +1,25 @@
+package supervise
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/codepr/narwhal/internal/workflow/services"
+	"github.com/codepr/narwhal/internal/workflow/steps"
+)
+
+// publishPorts forwards the ports of a workflow's services, and describes the job's containers in hooks. The caller
+// calls stop also after an error.
+func (r *run) publishPorts(hooks *steps.Hooks) (stop func(), err error) {
+	job := r.task.Workflow
+	hooks.Container = job.Container
+	hooks.Services, stop, err = services.Forward(job.Ports, job.Services)
+	return stop, err
+}
+
+// allowServiceOutput tells the node that its own mask is enough for the output of the job's services.
+func (r *run) allowServiceOutput() {
+	if r.task.Workflow.Services.Len() > 0 {
+		_ = os.WriteFile(filepath.Join(r.task.SocketDir, services.NoMasksFile), nil, 0o644) // otherwise it is omitted
+	}
+}

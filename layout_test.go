@@ -182,8 +182,8 @@ var mayImport = map[string]string{
 		internal/lib/display internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
 	"runner/internal/failure":    "fsm",
-	"runner/internal/planner": `fsm internal/lib/display link pipeline runner/internal/failure
-		internal/workflow/actions internal/workflow/event internal/workflow/plan`,
+	"runner/internal/planner": `fsm internal/lib/display internal/workflow internal/workflow/actions
+		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure`,
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "fsm internal/lib/backoff",

@@ -52,6 +52,7 @@ type Node struct {
 	BackupErr    error            // if set, a backup fails after its data is written
 	VerifyCalls  int              // number of calls of VerifyLeader
 	Inputs       []pipeline.Input // the inputs that every commit's pipeline declares
+	Workflows    []api.Workflow   // the workflows of every commit
 	InputsDelay  time.Duration    // how long the node takes to read them
 	PipelineFile []byte           // the ci.yml of every commit; nil if there is none
 	StaleLeader  fsm.NodeID       // if set, Leader returns this node instead of the real leader

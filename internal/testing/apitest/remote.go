@@ -15,7 +15,13 @@ func (n *Node) listRemote(context.Context, api.HeadsRequest) (api.RemoteRefs, er
 	return n.World.Remote, nil
 }
 
-// readCommit returns the node's Inputs for every commit.
-func (n *Node) readCommit(context.Context, api.CommitRequest) api.CommitInfo {
-	return api.CommitInfo{Message: "fix the parser", Author: "Ann", Inputs: n.Inputs}
+// readCommit returns the node's Inputs and Workflows for every commit.
+func (n *Node) readCommit(_ context.Context, request api.CommitRequest) api.CommitInfo {
+	info := api.CommitInfo{Message: "fix the parser", Author: "Ann", Inputs: n.Inputs}
+	if request.Workflows {
+		info.Workflows = n.Workflows
+	} else {
+		info.OnlyWorkflows = len(n.Workflows) > 0
+	}
+	return info
 }

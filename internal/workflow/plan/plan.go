@@ -71,7 +71,8 @@ func Workflows(in Input) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	if c := in.Work.Commit; c.Workflow != "" && !slices.Contains(paths, c.Workflow) {
+	c := in.Work.Commit
+	if c.Workflow != "" && !slices.ContainsFunc(paths, func(path string) bool { return event.Selects(c, path) }) {
 		if c.Event != fsm.EventSchedule { // a plan without the schedule deletes it
 			return r, fmt.Errorf("commit %s has no workflow %s", c.SHA, c.Workflow)
 		}
@@ -141,7 +142,7 @@ func (r *Result) add(p *planner) error {
 func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 	switch c := p.input.Work.Commit; {
 	case len(w.On) > 0:
-	case c.Workflow == p.base.File:
+	case c.Workflow != "" && event.Selects(c, p.base.File):
 		return event.Result{}, nil
 	default:
 		w = &workflow.Workflow{Path: p.base.File, On: []workflow.Event{{Name: "push"}, {Name: "pull_request"}}}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -32,14 +33,25 @@ func (p *Planner) loadPipeline(ctx context.Context, from fsm.Commit) (name strin
 		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
 			from.SHA, from.PipelinePath, errNoPipeline)
 	case errors.Is(err, fs.ErrNotExist):
-		return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root or in %s/: %w",
-			from.SHA, strings.Join(pipeline.FileNames(), ", "), pipeline.DefaultDir, errNoPipeline)
+		return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root or in %s/: %w%s",
+			from.SHA, strings.Join(pipeline.FileNames(), ", "), pipeline.DefaultDir, errNoPipeline, p.workflowHint(ctx, from))
 	case err != nil:
 		return "", nil, err
 	}
 	source.OpenRepo = func(repo, ref string) (pipeline.Tree, error) { return p.openIncludedRepo(ctx, repo, ref) }
 	file, err = source.Read(p.readOptions(), p.work.Variables)
 	return source.Name(), file, err
+}
+
+// workflowHint returns the end of the message for a missing pipeline file, if the commit has workflows that are off.
+func (p *Planner) workflowHint(ctx context.Context, from fsm.Commit) string {
+	if p.work.Workflow != nil {
+		return ""
+	}
+	if paths, _ := workflow.Find(CommitTree(ctx, p.cfg.Checkout, from), from.Forge); len(paths) == 0 { // also after an error
+		return ""
+	}
+	return fmt.Sprintf("; to run its GitHub Actions workflows, use `narwhal repo set %s --workflows`", from.Repo)
 }
 
 func (p *Planner) readOptions() pipeline.Options {

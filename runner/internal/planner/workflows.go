@@ -74,7 +74,13 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 			return all, conflict
 		}
 	}
-	all.found, err = workflows.Workflows(p.workflowInput(ctx, all.merge, pipelineNames(all.own.Jobs)))
+	input := p.workflowInput(ctx, all.merge, pipelineNames(all.own.Jobs))
+	if text, err := p.commitText(ctx); err != nil {
+		return all, checkoutError{err}
+	} else if text != nil { // the build gets it only with the plan
+		input.Work.Commit.Message, input.Work.Commit.Author = text.Message, text.Author
+	}
+	all.found, err = workflows.Workflows(input)
 	switch {
 	case err != nil:
 	case len(all.found.Jobs) == 0 && !needsMerge(all.own.Jobs):
@@ -174,6 +180,7 @@ func (p *Planner) nothingToRun(ctx context.Context, own pipeline.Pipeline, found
 // workflowInput returns the input for planning the workflows of the job's commit, or of its merge result.
 func (p *Planner) workflowInput(ctx context.Context, merge fsm.Merge, reserved []string) workflows.Input {
 	work := *p.work
+	work.Commit.Fork = p.plansFork()
 	from := work.Commit
 	if work.Merge = (fsm.Merge{}); merge.SHA != "" && event.Merges(from) {
 		work.Merge, from.SHA = merge, merge.SHA

@@ -98,7 +98,7 @@ func TestPlanWithWorkflows(t *testing.T) {
 	pull := commit()
 	pull.Event, pull.Ref, pull.Base, pull.PullRequest = fsm.EventPullRequest, "refs/pull/1/head", "main", 1
 	dispatch := commit()
-	dispatch.Event, dispatch.Workflow = fsm.EventManual, ciPath
+	dispatch.Event, dispatch.Workflow = fsm.EventManual, "ci.yml"
 	onPush, onPull := workflowWith("push", "a"), workflowWith("pull_request", "a")
 	for name, tt := range map[string]struct {
 		commit       fsm.Commit
@@ -132,5 +132,26 @@ func TestPlanWithWorkflows(t *testing.T) {
 		if got := describe(o); got != tt.want {
 			t.Errorf("%s: got %q, want %q; %s", name, got, tt.want, o.Message)
 		}
+	}
+}
+
+func TestMissingPipelineNamesTheSettingForWorkflows(t *testing.T) {
+	for file, want := range map[string]bool{ciPath: true, "README.md": false} {
+		git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{file: workflowWith("push", "a")}}}
+		o := New(Config{Checkout: git}, Job{Work: &link.Work{Commit: commit()}, Logf: t.Logf}).planCommit(t.Context())
+		if !o.NoPipeline || strings.Contains(o.Message, "--workflows") != want {
+			t.Errorf("%s: got %+v", file, o)
+		}
+	}
+}
+
+func TestConditionSeesTheMessageOfAPolledCommit(t *testing.T) {
+	c := commit()
+	c.Message, c.Author = "", ""
+	file := "on: push\njobs: {a: {if: github.event.head_commit.message, runs-on: ubuntu-latest, steps: [{run: make}]}}"
+	git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{ciPath: file}}}
+	work := &link.Work{Commit: c, StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{}}
+	if o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context()); o.Plan == nil || o.Plan.Jobs[0].Skip != "" {
+		t.Errorf("got %+v", o)
 	}
 }

@@ -1,6 +1,6 @@
 // Package lint checks workflows and actions for `narwhal lint`, together with the local files that they use.
 //
-// Invariant: it reads only the given tree, and each file in it once. Actions and workflows of other repositories are
+// Invariant: it reads only the given tree, and checks each file once. Actions and workflows of other repositories are
 // not checked.
 //
 // Start reading at Check.
@@ -15,6 +15,8 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/plan"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -91,6 +93,7 @@ func (c *checker) workflow(file pipeline.Document) {
 		return
 	}
 	c.add(w.Unsupported())
+	c.add(plan.Check(w, c.tree, jobspec.Runners{}))
 	for _, job := range w.Jobs {
 		c.steps(file.Path, job.Steps)
 		if name, ok := localPath(job.Uses); ok {

@@ -126,9 +126,9 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": "internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline",
+	"internal/workflow": "internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline",
 
-	"internal/workflow/lint": "internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/plan pipeline",
+	"internal/workflow/lint": "internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline",
 
 	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
 	"internal/workflow/results/channel": "internal/lib/backoff",

@@ -3,6 +3,7 @@ package workflow
 import (
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -39,7 +40,11 @@ func (r *reader) template(y *yaml.Node, at place) (text string, ok bool) {
 }
 
 func (r *reader) condition(y *yaml.Node, text string, at place) {
-	t, err := expr.ParseCondition(text, at.names)
+	names := *at.names
+	if inStep := names.HashFiles; inStep && r.forgejo {
+		names.Contexts = append(slices.Clone(names.Contexts), "secrets")
+	}
+	t, err := expr.ParseCondition(text, &names)
 	if r.expressionError(y, err, at); err == nil && t.IsMixed() {
 		r.warnf(position(y), "%s: the condition is always true, because it has text or a line break outside ${{ }}; "+
 			"remove each ${{ and }}", at.key)

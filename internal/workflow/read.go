@@ -10,9 +10,11 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
+var forgejoPath = regexp.MustCompile(`(^|/)\.(forgejo|gitea)/workflows/`)
+
 // Read reads a workflow file. It returns either a workflow or errors. Unsupported has the warnings.
 func Read(path string, data []byte) (*Workflow, pipeline.Errors) {
-	r := &reader{report: report{path: path}}
+	r := &reader{report: report{path: path}, forgejo: forgejoPath.MatchString(path)}
 	root := r.document(data, workflowShape)
 	if root == nil {
 		return nil, Sorted(r.errs)

@@ -10,8 +10,10 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// maxSchedules limits the entries of on.schedule.
-const maxSchedules = 100
+const (
+	maxSchedules = 100 // entries of on.schedule
+	maxDeclared  = 500 // inputs, secrets and outputs of an event
+)
 
 func (r *reader) events(on *node) []Event {
 	var events []Event
@@ -36,6 +38,9 @@ func (r *reader) event(n *node) Event {
 		e.Schedules = r.schedules(n)
 	case "workflow_dispatch", "workflow_call":
 		e.Inputs, e.Secrets, e.Outputs = inputs(n.get("inputs")), inputs(n.get("secrets")), outputs(n.get("outputs"))
+		if len(e.Inputs)+len(e.Secrets)+e.Outputs.Len() > maxDeclared {
+			r.errorf(e.Pos, "%s: too many inputs, secrets and outputs; the limit is %d in total", e.Name, maxDeclared)
+		}
 		for i := range e.Inputs {
 			e.Inputs[i].Type = cmp.Or(e.Inputs[i].Type, "string")
 			r.checkInput(e.Inputs[i])

@@ -108,6 +108,13 @@ func TestRead(t *testing.T) {
 	}
 }
 
+func TestForgejoDialect(t *testing.T) {
+	text := inSteps("- {run: a, if: secrets.A}", "services: {db: {image: a, cmd: [a, b]}}", "enable-openid-connect: false")
+	if _, errs := Read(".forgejo/workflows/ci.yml", []byte(text)); errs != nil {
+		t.Error(errs)
+	}
+}
+
 func TestScalars(t *testing.T) {
 	for text, want := range map[string]string{
 		"on": `"on"`, "yes": `"yes"`, "No": `"No"`, "TRUE": "true", "tRUE": `"tRUE"`, "~": "null", "'~'": `"~"`,
@@ -207,6 +214,7 @@ func TestLimits(t *testing.T) {
 		"expanding aliases": "a: &a0 x\n" + repeated(30, "a%[2]d: &a%[2]d [*a%[1]d, *a%[1]d]\n"),
 		"its own anchor":    "on: &a [*a]",
 		"limit is 1000":     "on: push\njobs:\n" + repeated(maxJobs+1, "  j%[1]d: {runs-on: x%[2]d}\n"),
+		"limit is 500":      "on:\n  workflow_call:\n    secrets:\n" + repeated(maxDeclared+1, "      s%d_%d:\n") + oneJob,
 		"too many messages": repeated(5000, "k%d: %d\n"),
 	} {
 		if _, errs := Read("ci.yml", []byte(text)); len(errs) > maxReported || !strings.Contains(errs.Error(), want) {

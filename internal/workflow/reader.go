@@ -19,6 +19,8 @@ import (
 type reader struct {
 	report
 	lines []string
+	// forgejo is set for a workflow of Forgejo or Gitea, in which the condition of a step may read secrets.
+	forgejo bool
 }
 
 // place is the location of a value in the table of shapes.
@@ -101,7 +103,7 @@ func (r *reader) readMapping(n *node, y *yaml.Node, s *shape, at place) {
 	lines, computed := map[string]int{}, false // the line of each key, and whether a key is an expression
 	for pair := range slices.Chunk(y.Content, 2) {
 		key, ok := r.key(resolve(pair[0]), at)
-		if !ok {
+		if !ok || r.full() {
 			continue
 		}
 		identity, memberShape := strings.ToLower(key), s.member(key)

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 const (
 	maxReported = 50
+	maxMessage  = 1000 // bytes
 	// maxFound limits the work spent on a file that is full of errors.
 	maxFound = 1000
 )
@@ -25,10 +28,11 @@ func (r *report) errorf(pos Pos, format string, args ...any) { r.add(&r.errs, po
 func (r *report) warnf(pos Pos, format string, args ...any) { r.add(&r.warnings, pos, format, args) }
 
 func (r *report) add(list *pipeline.Errors, pos Pos, format string, args []any) {
-	e := pipeline.Error{File: r.path, Line: pos.Line, Column: pos.Column, Message: fmt.Sprintf(format, args...)}
-	if len(*list) < maxFound {
-		*list = append(*list, e)
+	if len(*list) >= maxFound {
+		return
 	}
+	message := display.Line(strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", " "), maxMessage)
+	*list = append(*list, pipeline.Error{File: r.path, Line: pos.Line, Column: pos.Column, Message: message})
 }
 
 func (r *report) full() bool { return len(r.errs) >= maxFound }

@@ -29,7 +29,9 @@ func ForeignRunner(label string) (message string) {
 func (r *report) foreignRunners(job *node) {
 	runsOn, matrix := job.get("runs-on"), job.get("strategy", "matrix")
 	labels := slices.Concat(runsOn.items(), runsOn.get("labels").items())
-	for _, ref := range expr.ReferencesIn(runsOn.value()) {
+	const maxFollowed = 16 // each reference costs a pass over the matrix
+	refs := expr.ReferencesIn(runsOn.value())
+	for _, ref := range refs[:min(len(refs), maxFollowed)] {
 		if ref[0] != "matrix" || len(ref) < 2 {
 			continue
 		}

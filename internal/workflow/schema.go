@@ -116,7 +116,7 @@ var (
 		"volumes":     listOf(name),
 		"credentials": mapping(keys{"username": name, "password": name}).with(contexts(inMatrix + " secrets env")),
 	}
-	serviceKeys = keys{"entrypoint": text, "command": text}
+	serviceKeys = keys{"entrypoint": text, "command": text, "cmd": listOf(text)} // cmd is Forgejo's
 	environment = mapping(keys{"name": text, "url": text.with(contexts(onRunner)), "deployment": boolean}, "name")
 )
 

@@ -22,9 +22,13 @@ func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
 	r.unsupportedEvents(w.On)
 	r.filterPatterns(w.source.get("on"))
 	r.unsupportedSettings(w.source)
+	hasEngine := namesEngine(w.Env)
 	for i := range w.Jobs {
 		r.unsupportedJob(w, &w.Jobs[i])
 		r.foreignRunners(w.Jobs[i].source)
+		if !hasEngine {
+			r.dockerEngine(&w.Jobs[i])
+		}
 	}
 	return Sorted(r.errs), Sorted(r.warnings)
 }

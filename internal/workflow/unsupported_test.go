@@ -39,6 +39,9 @@ var unsupportedCases = []struct {
 	{file: inSteps("- uses: github/codeql-action/init@v3"), err: "6:13 code scanning", inJob: true},
 	{file: inSteps("- uses: ./../x"), err: "6:13 leaves the repository", inJob: true},
 	{file: inSteps("- {run: a, background: true}"), err: "6:16 same time", inJob: true},
+	{file: inSteps("- run: echo docker run", "- run: |", "    make", "    docker compose up"), err: "7:7 Docker engine"},
+	{file: inSteps("- uses: docker/setup-buildx-action@v3", "- run: docker build ."), err: "6:7 Docker engine"},
+	{file: inSteps("- run: docker build .", "env: {DOCKER_HOST: 'tcp://docker:2375'}")},
 	{file: inSteps("- wait-all:"), err: "6:7 same time", inJob: true},
 	{file: inSteps("- parallel: [{run: a}]"), err: "6:7 same time", inJob: true},
 }

@@ -61,7 +61,7 @@ func (in *instance) evaluatedContainer(key string, v expr.Value) (*container, er
 	}
 	keys := []string{"image", "env", "ports", "volumes", "options", "credentials"}
 	if key == "services" {
-		keys = append(keys, "command", "entrypoint")
+		keys = append(keys, "cmd", "command", "entrypoint")
 	}
 	image, err := toText(v.Get("image"))
 	image = strings.TrimPrefix(strings.TrimSpace(image), "docker://")

@@ -62,6 +62,9 @@ func (c *container) read(v expr.Value) error {
 	if c.command, err = dockerflags.Words(v.Get("command").String()); err != nil {
 		return fmt.Errorf("command: %w", err)
 	}
+	for _, word := range toList(v.Get("cmd")) { // Forgejo's form
+		c.command = append(c.command, word.String())
+	}
 	if env := v.Get("env"); env.Kind() != expr.Object && !isEmpty(env) {
 		return fmt.Errorf("env: %w", wrongType(env, "a mapping"))
 	}

@@ -12,13 +12,16 @@ import (
 const tokenSecret = "GITHUB_TOKEN"
 
 // programReferences returns the references in all values of a program that can read secrets.
-func programReferences(p *workflow.Program) expr.References {
+func programReferences(p *workflow.Program) (refs expr.References) {
 	values := slices.Concat(p.Env, p.Defaults, []expr.Value{p.Outputs})
 	for _, s := range p.Steps {
 		values = append(values, s.With, s.Env, s.ContinueOnError, s.TimeoutMinutes,
 			expr.Str(s.Name), expr.Str(s.Run), expr.Str(s.Shell), expr.Str(s.WorkingDirectory))
+		if condition, err := expr.ParseCondition(s.If, nil); err == nil { // Forgejo and Gitea allow secrets there
+			refs = append(refs, condition.References()...)
+		}
 	}
-	return expr.ReferencesIn(values...)
+	return append(refs, expr.ReferencesIn(values...)...)
 }
 
 // serviceReferences returns the references in the variables of the job's services.

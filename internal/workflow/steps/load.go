@@ -17,8 +17,7 @@ import (
 // unsupportedError is returned for an action that GitHub can run, but narwhal cannot.
 type unsupportedError struct{ error }
 
-var errDocker = unsupportedError{errors.New(
-	`Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`)}
+var errDocker = unsupportedError{errors.New(workflow.NoDockerActions)}
 
 // action is an action with the place of its files.
 type action struct {

@@ -140,6 +140,8 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 		if j.Kind != fsm.KindPlan {
 			p.printResult(j)
 			p.printValues(j)
+		} else if j.ID.Seq == 0 && j.Status == fsm.Passed && j.Message != "" { // why no workflow has started
+			fmt.Fprintf(p.err, "narwhal: %s\n", terminal.Plain(j.Message))
 		}
 	}
 	for _, j := range failed {

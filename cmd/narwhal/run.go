@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/internal/dotenv"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/localrun"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -27,6 +28,7 @@ import (
 type runOptions struct {
 	localrun.Config
 	inputs      []string // name=value
+	settings    []string // name=value
 	variables   flags.Variables
 	source      flags.Source
 	allow       flags.Allow
@@ -49,6 +51,10 @@ needs, regardless of their conditions. JOB can also name a pipeline of
 The build has the event manual. If that would run no job, it has the event push.
 Use --event, --branch, --tag and --base to simulate another build.
 
+In a repository without narwhal.yml, run its GitHub Actions workflows, for a
+push or else a pull request. Their conditions always apply. --workflow runs one
+workflow, with the event workflow_dispatch if it has that.
+
 Naming a manual job as JOB approves it. Other manual jobs and all manual steps
 are skipped, with their dependents, unless --approve names them.
 
@@ -64,6 +70,9 @@ narwhal run test --input level=debug
 # Run the jobs that a push to main would run
 narwhal run --event push --branch main
 
+# Run one workflow, in an image of your choice
+narwhal run --workflow ci.yml --set 'runs-on=ubuntu-* image=ubuntu:24.04'
+
 # Provide secrets, and save the artifacts in ./out
 narwhal run --secret-file .env.ci --artifacts out`,
 		Args: cobra.MaximumNArgs(1),
@@ -74,6 +83,8 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	addSimulationFlags(cmd, &o.Simulation)
 	o.variables.Register(f)
 	o.source.Register(f)
+	f.StringArrayVar(&o.settings, "set", nil,
+		"apply a cluster's setting as `name=value`, such as runs-on or action-mirrors; repeatable")
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
 		"read secrets from this `file` in .env format; repeatable, and later files take precedence")
 	f.StringArrayVar(&o.Approve, "approve", nil, "approve the manual job or step with this `name`; repeatable")
@@ -103,7 +114,8 @@ narwhal run --secret-file .env.ci --artifacts out`,
 func addSimulationFlags(cmd *cobra.Command, s *localrun.Simulation) {
 	f := cmd.Flags()
 	f.StringVar((*string)(&s.Event), "event", "",
-		"`name` of the event to simulate: push, tag, pull_request, manual or schedule")
+		"`name` of the event to simulate: push, tag, pull_request, manual, schedule, workflow_dispatch or merge_group")
+	f.StringVar(&s.Workflow, "workflow", "", "run only the GitHub Actions workflow in this `file`")
 	f.StringVar(&s.Branch, "branch", "", "simulate a build of the branch with this `name` (default: the current branch)")
 	f.StringVar(&s.Tag, "tag", "", "simulate a build of the tag with this `name`; implies --event tag")
 	f.StringVar(&s.Base, "base", "",
@@ -131,7 +143,8 @@ func (o *runOptions) run(ctx context.Context) error {
 		p.pipelineErrors(errs)
 		return exit.Error{Code: exit.Failed}
 	}
-	if _, ok := errors.AsType[*localrun.UnknownInputError](err); ok {
+	_, unknownInput := errors.AsType[*localrun.UnknownInputError](err)
+	if _, usage := errors.AsType[localrun.UsageError](err); usage || unknownInput {
 		return exit.Misuse("%w", err)
 	}
 	switch {
@@ -170,6 +183,9 @@ func (o *runOptions) complete() (err error) {
 	if o.Variables, err = o.variables.Parse(); err != nil {
 		return err
 	}
+	if o.Settings, err = parseSettings(o.settings); err != nil {
+		return exit.Misuse("--set: %w", err)
+	}
 	if o.PipelinePath, o.Clones, err = o.source.Parse(); err != nil {
 		return err
 	}
@@ -179,6 +195,28 @@ func (o *runOptions) complete() (err error) {
 	o.Version, o.GitEnv = version, checkout.Environment(os.Getenv)
 	o.Binary, err = executable()
 	return err
+}
+
+// parseSettings returns the values of NAME=VALUE pairs by name, in the form in which a cluster stores them.
+func parseSettings(pairs []string) (map[string]string, error) {
+	values := make(map[string]string)
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, errors.New("use the form NAME=VALUE")
+		}
+		d, err := settings.Find(name)
+		if err != nil {
+			return nil, err
+		}
+		if d.Secret || d.Scope == settings.RepoOnly {
+			return nil, fmt.Errorf("%s does not apply to a local build", name)
+		}
+		if values[name], err = d.Parse(value); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
 }
 
 // readSecretFiles merges .env files; a later file overrides an earlier one. An empty value unsets the secret.

@@ -35,6 +35,7 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 			held = append(held, j.Name)
 		}
 		switch {
+		case j.Workflow != nil: // it is never manual, and its plan has no steps if its condition is false
 		case j.GeneratedBy != "": // the user could not ask for it, so its conditions apply
 			if unapproved && j.Skip == "" {
 				j.Skip = "it " + a.requiresApproval(j.Name)

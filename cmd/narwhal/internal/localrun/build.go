@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -83,6 +84,10 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 	if branch != "" {
 		commands = append(commands, changeSetting(c.Repo, settings.DefaultBranch, branch))
 	}
+	for name, value := range r.cfg.Settings {
+		commands = append(commands, changeSetting("", name, value))
+	}
+	commands = append(commands, changeSetting(c.Repo, settings.Workflows, strconv.FormatBool(r.hasWorkflows)))
 	commit := r.simulate(fsm.Commit{
 		Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Message: c.Message, Author: c.Author, Previous: r.parentCommit(ctx),
 		Bundle: placeholderDigest, Holders: []fsm.NodeID{"here"},

@@ -12,15 +12,26 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// checkPipeline validates the pipeline and the names of the inputs, so that mistakes are reported before anything
+// checkPipeline validates the pipeline, the workflows and the names of the inputs, so that mistakes are reported before anything
 // starts. If there is no pipeline file, the plan job reports that.
 func (r *localRun) checkPipeline() error {
 	root, ok := localsource.Root(r.cfg.Dir)
 	if !ok {
 		root = localsource.Dir(r.cfg.Dir)
 	}
+	err := r.checkPipelineFile(root)
+	if err == nil && r.wantsWorkflows(r.file != nil) {
+		err = r.checkWorkflows(root)
+	}
+	if err == nil && r.file != nil && r.workflow == nil {
+		err = checkInputNames(r.file.Inputs, r.cfg.Inputs)
+	}
+	return err
+}
+
+func (r *localRun) checkPipelineFile(root localsource.Dir) error {
 	source, err := pipeline.Find(root, r.cfg.PipelinePath)
-	if errors.Is(err, fs.ErrNotExist) {
+	if r.cfg.Simulation.Workflow != "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
@@ -33,7 +44,7 @@ func (r *localRun) checkPipeline() error {
 	}
 	r.file = file
 	r.printWarnings(file.Warnings)
-	return checkInputNames(file.Inputs, r.cfg.Inputs)
+	return nil
 }
 
 // printWarnings prints the pipeline file's warnings once: from checkPipeline if it finds the file, or else from the plan.

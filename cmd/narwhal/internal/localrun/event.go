@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	workflowevent "github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -20,21 +21,24 @@ type Simulation struct {
 	Branch string    // empty for the branch that is checked out
 	Tag    string
 	Base   string // the target branch of a pull request; empty for the default branch
+	// Workflow names the only workflow to run, by its path or its file name.
+	Workflow string
 }
 
 // Validate returns an error, in terms of the flags, if the fields are invalid or contradict each other.
 func (s Simulation) Validate(ctx context.Context) error {
-	events := []fsm.Event{"", fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}
+	events := []fsm.Event{"", fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule,
+		workflowevent.Dispatch, workflowevent.MergeGroup}
 	switch event := s.event(); {
 	case !slices.Contains(events, event):
-		return fmt.Errorf("--event %q: want push, tag, pull_request, manual or schedule", event)
+		return fmt.Errorf("--event %q: want push, tag, pull_request, manual, schedule, workflow_dispatch or merge_group", event)
 	case event == fsm.EventTag && s.Tag == "":
 		return errors.New("--event tag needs the tag's name; add --tag NAME")
 	case s.Tag != "" && s.Branch != "":
 		return errors.New("a build has a branch or a tag; remove --branch or --tag")
-	case s.Tag != "" && event != fsm.EventTag && event != fsm.EventManual:
+	case s.Tag != "" && event != fsm.EventTag && event != fsm.EventManual && event != workflowevent.Dispatch:
 		return fmt.Errorf("--tag needs the event tag or manual, not %s", event)
-	case s.Base != "" && event != fsm.EventPullRequest:
+	case s.Base != "" && event != fsm.EventPullRequest && event != workflowevent.MergeGroup:
 		return fmt.Errorf("--base needs the event pull_request, not %s", event)
 	}
 	for _, name := range []string{s.Branch, s.Tag, s.Base} {
@@ -78,11 +82,14 @@ func (r *localRun) simulate(c fsm.Commit, defaultBranch string) fsm.Commit {
 		c.SourceBranch, c.Base = c.Branch(), cmp.Or(s.Base, defaultBranch)
 		c.PullRequest, c.Ref = 1, "refs/pull/1/head"
 	}
-	return c
+	return r.simulateForWorkflows(c, cmp.Or(s.Base, defaultBranch))
 }
 
 // defaultEvent returns manual, unless only a push would run a job that uses the checkout.
 func (r *localRun) defaultEvent(c fsm.Commit, defaultBranch string) fsm.Event {
+	if r.hasWorkflows {
+		return r.defaultWorkflowEvent(c, defaultBranch)
+	}
 	if r.file == nil || r.cfg.Job != "" { // naming a job overrides its conditions
 		return fsm.EventManual
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -40,6 +41,8 @@ type Config struct {
 	Secrets      map[string]string
 	ArtifactsDir string // where to unpack the artifacts; empty to skip that
 	Simulation   Simulation
+
+	Settings map[string]string // of the repository, by name; the values are valid
 
 	PipelinePath string             // as in the settings of a repository
 	Clones       localsource.Clones // of the repositories that the pipeline includes
@@ -89,6 +92,10 @@ type localRun struct {
 	openRepo pipeline.RepoOpener
 	file     *pipeline.File // as read from the working tree; nil if there is none
 
+	hasWorkflows bool                 // the build runs workflows
+	workflows    []*workflow.Workflow // the valid ones
+	workflow     *workflow.Workflow   // nil unless the build is for a single one
+
 	dataDir    string
 	lock       *os.File // on dataDir
 	tempDir    string   // holds the bundle; deleted by close
@@ -110,7 +117,7 @@ type localRun struct {
 // cancels the build and waits for it to end.
 //
 // Before it starts anything, Run returns [pipeline.Errors] if the pipeline file is invalid, and an [*UnknownInputError] if
-// the file does not declare one of the inputs.
+// the file does not declare one of the inputs. It returns a [UsageError] if the flags select no single workflow.
 func Run(ctx context.Context, cfg Config, out Output, log *slog.Logger) (err error) {
 	r := &localRun{cfg: cfg, out: out, log: log, openRepo: cfg.Clones.Opener(ctx)}
 	if err := r.checkPipeline(); err != nil {

@@ -17,6 +17,9 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 		r.printWarnings(p.Warnings)
 		r.planWarnings = len(p.Warnings)
 	}
+	if err := r.keepSelectedWorkflow(p); err != nil {
+		return err
+	}
 	jobs, err := r.selectAndApprove(p)
 	if err != nil {
 		return err
@@ -96,7 +99,7 @@ func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
 	for _, j := range jobs {
 		byName[j.Name] = j
 		all = append(all, j.Name)
-		if name == "" || j.Name == name || j.Of == name || j.Pipeline == name {
+		if name == "" || j.Name == name || j.Of == name || j.Pipeline == name || j.Workflow != nil && j.Workflow.Key == name {
 			queue = append(queue, j.Name)
 		}
 	}

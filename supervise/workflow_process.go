@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -53,7 +54,11 @@ func (h *workflowHost) Run(ctx context.Context, p steps.Process) (steps.Result, 
 	defer files.remove(workflowFileVariables)
 	res := h.runProcess(ctx, p, files)
 	h.used.add(res.usage)
-	if res.command = p.Command; res.message != "" {
+	res.command = p.Command
+	if res.cause == fsm.CauseOOM { // a workflow has no key for memory
+		res.message = strings.Replace(res.message, "resources.memory", "the memory of its label in the setting runs-on", 1)
+	}
+	if res.message != "" {
 		res.message = cmp.Or(h.run.describeCommand("", res), res.message)
 	}
 	h.run.values.addSummary(files)

@@ -347,3 +347,21 @@ steps: [{id: a, run: "echo url=`+url+` > $GITHUB_OUTPUT"}]`)
 		}
 	}
 }
+
+func TestWorkflowReportsEmptyToken(t *testing.T) {
+	j := newWorkflowJob(t, `
+steps: [{run: 'echo "= [$T]"', env: {T: "${{ secrets.GITHUB_TOKEN }}"}}]`)
+	j.run(t.Context())
+	j.expectPrinted("[]")
+	j.expectLogged("github.token is empty")
+}
+
+func TestWorkflowBlamesMemoryLimit(t *testing.T) {
+	j := newWorkflowJob(t, "\nsteps: [run: touch killed; kill -9 $$]")
+	j.task.MemoryLimit = "64 MiB"
+	j.task.Memory = func() (peak int64, kills int) {
+		found, _ := filepath.Glob(j.task.Dir + "/killed")
+		return 0, len(found)
+	}
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseOOM, 137, "in the setting runs-on")
+}

@@ -183,7 +183,10 @@ func (r *runner) runNative(ctx context.Context, c *call, with expr.Value) (res R
 func (r *runner) callNative(ctx context.Context, c *call, with expr.Value) (handled bool, err error) {
 	step := &NativeStep{
 		Uses: c.Uses, Inputs: with, GitHub: c.scope.Contexts.Get("github"), Outputs: c.outputs,
-		Printf: func(format string, args ...any) { r.println(fmt.Sprintf(format, args...)) },
+		Printf: func(format string, args ...any) {
+			r.echo(c, r.describeUse(c, with)) // not before, because the hook may decline the step
+			r.println(fmt.Sprintf(format, args...))
+		},
 	}
 	if step.Env, err = entries(r.environment(c)); err != nil {
 		return false, err

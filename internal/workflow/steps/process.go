@@ -107,9 +107,8 @@ func (r *runner) runProcess(ctx context.Context, c *call, p Process, env map[str
 	if err != nil {
 		return r.fail(c, err)
 	}
-	log := r.Host.Log()
-	r.echo(log, echo)
-	stream := r.commands.Stream(log, strings.EqualFold(env["ACTIONS_ALLOW_UNSECURE_COMMANDS"], "true"))
+	r.echo(c, echo)
+	stream := r.commands.Stream(r.Host.Log(), strings.EqualFold(env["ACTIONS_ALLOW_UNSECURE_COMMANDS"], "true"))
 	p.Output = stream
 	ctx, stopped := r.untilCanceled(ctx, c)
 	res, files := r.Host.Run(ctx, p)
@@ -123,17 +122,6 @@ func (r *runner) runProcess(ctx context.Context, c *call, p Process, env map[str
 		return failure(err.Error())
 	}
 	return res
-}
-
-// echo shows the command that a process runs. The log's last command of a step counts as the one that failed, so the
-// commands after a failure are written as output.
-func (r *runner) echo(log commands.Log, command string) {
-	if !r.nestedFailure {
-		log.Command(command)
-		return
-	}
-	command = strings.TrimRight(r.Mask.String(command), "\n")
-	log.Write([]byte("$ " + strings.ReplaceAll(command, "\n", "\n> ") + "\n"))
 }
 
 // apply stores the values that a process has set. Those in its files override those of its commands.

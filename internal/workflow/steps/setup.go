@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow/commands"
@@ -46,6 +47,10 @@ func (r *runner) setUp() (err error) {
 		return err
 	}
 	r.contexts = r.contexts.With("secrets", secrets)
+	if r.Secrets[tokenSecret] == "" && r.namesToken() {
+		r.Host.Logf("warning: github.token is empty, because the job has no secret %s; store a token under that name, "+
+			"unless this is a fork's build", tokenSecret)
+	}
 	r.setBaseEnv()
 	if r.root, err = r.newList(nil, r.job.Program.File, r.job.Program.Steps); err != nil {
 		return err
@@ -117,6 +122,18 @@ func (r *runner) secretsContext() (expr.Value, error) {
 		secrets = token.Merge(passed)
 	}
 	return secrets, nil
+}
+
+// namesToken reports whether the job's own variables or steps read the forge's token by its name.
+func (r *runner) namesToken() bool {
+	values := slices.Clone(r.job.Program.Env)
+	for _, s := range r.job.Program.Steps {
+		values = append(values, s.Env, s.With, expr.Str(s.Run))
+	}
+	return slices.ContainsFunc(expr.ReferencesIn(values...), func(ref expr.Reference) bool {
+		name := strings.Join(ref, ".")
+		return strings.EqualFold(name, "github.token") || strings.EqualFold(name, "secrets."+tokenSecret)
+	})
 }
 
 func (r *runner) eventPath() string {

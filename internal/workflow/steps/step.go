@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/script"
 	"github.com/codepr/narwhal/internal/job/workflowcmd"
+	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -32,6 +33,7 @@ type call struct {
 	runs   bool  // its condition holds, or err is set
 	err    error // from evaluating its variables or its condition
 
+	echoed  bool // the log shows its command
 	outputs map[string]string
 }
 
@@ -172,6 +174,7 @@ func (r *runner) untilCanceled(ctx context.Context, c *call) (_ context.Context,
 
 // fail reports an error in the step's log, and returns it as the step's result.
 func (r *runner) fail(c *call, err error) Result {
+	r.echo(c, cmp.Or(c.Uses, c.Run))
 	r.annotate(c, "error", err.Error())
 	return failure(err.Error())
 }
@@ -186,11 +189,26 @@ func (r *runner) annotate(c *call, level, message string) {
 }
 
 // println writes a line to the log of the current step.
-func (r *runner) println(line string) {
+func (r *runner) println(line string) { r.stepLog().Write([]byte(line + "\n")) }
+
+func (r *runner) stepLog() commands.Log {
 	if r.log == nil {
 		r.log = r.Host.Log()
 	}
-	r.log.Write([]byte(line + "\n"))
+	return r.log
+}
+
+// echo shows the command of a step, once. The log's last command of a step counts as the one that failed, so the
+// commands after a failure in a composite action are written as output.
+func (r *runner) echo(c *call, command string) {
+	switch {
+	case c.echoed:
+	case r.nestedFailure:
+		r.println("$ " + strings.ReplaceAll(strings.TrimRight(r.Mask.String(command), "\n"), "\n", "\n> "))
+	default:
+		r.stepLog().Command(command)
+	}
+	c.echoed = true
 }
 
 // inKey adds the key whose value is wrong to an error.

@@ -108,7 +108,7 @@ var mayImport = map[string]string{
 	"internal/workflow/jobspec": "",
 
 	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
-		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask`,
+		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline`,
 
 	"internal/workflow/event": `fsm internal/lib/display internal/workflow internal/workflow/expr
 		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
@@ -173,6 +173,7 @@ var mayImport = map[string]string{
 		joblog joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
+		internal/job/outline internal/workflow/commands
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline`,
 	"executor/internal/nodejs": "internal/lib/filetree",

@@ -134,6 +134,7 @@ func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a 
 	}
 	if c.Failed && log.Lines() > 0 {
 		job := jobView(stateOf(ctx), j)
+		job.useLoggedSteps(log.Outline().Headings)
 		a.Steps = withOmittedSteps(a.Steps, job.Steps)
 		c.Annotations = failedOutputOf(log, a).ownErrorsFirst(c.Annotations)
 		c.Excerpt = c.excerpt(log, a, h.indexes.firstError(c.Job, a, log))

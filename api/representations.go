@@ -114,6 +114,9 @@ type Job struct {
 	Outputs     map[string]string `json:"outputs,omitempty" doc:"Values that the steps wrote to $NARWHAL_OUTPUT, with secrets masked"`
 	Summary     string            `json:"summary,omitempty" doc:"Markdown that the steps wrote to $NARWHAL_SUMMARY, with secrets masked; not sanitized"`
 
+	Workflow string `json:"workflow,omitempty" doc:"File of the job's workflow. Once an attempt has ended, steps lists the steps that it reached, with pre and post steps"`
+	Title    string `json:"title,omitempty" doc:"For display: the names of the job's workflow and of the job, as GitHub shows them"`
+
 	CPUBurst    bool                 `json:"cpu_burst,omitempty" doc:"True if resources.cpu is only a reservation, and the job may use idle CPUs"`
 	Suggestions []ResourceSuggestion `json:"suggestions,omitempty" doc:"Better values for resources, if the job was throttled or far oversized"`
 }
@@ -250,6 +253,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			v.FromStep = uniqueStepName(spec.Steps, j.FromStep)
 		}
 	}
+	v.addWorkflow(j)
 	for _, a := range j.Attempts {
 		attempt := Attempt{
 			N: a.N, Node: a.Node, Status: a.Status, Cause: a.Cause, ExitCode: a.ExitCode, Reason: a.Message,

@@ -34,8 +34,6 @@ type run struct {
 	restored   int  // number of steps that were restored from a checkpoint
 	// checkoutRefs is the packedRefsDigest of the checkout. It is set only in a job with checkpoints.
 	checkoutRefs string
-	// environmentURL is the evaluated environment.url of a workflow's job.
-	environmentURL string
 
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set

@@ -121,11 +121,17 @@ func (j workflowJob) runAndThen(ctx context.Context, fn func()) fsm.Outcome {
 	return j.run(ctx)
 }
 
+// runAndCancel cancels the job once a step has printed "ready", and then creates the file "canceled".
 func (j workflowJob) runAndCancel(grace time.Duration) fsm.Outcome {
 	j.t.Helper()
-	cancel := make(chan time.Duration, 1)
-	j.task.Cancel = cancel
-	return j.runAndThen(j.t.Context(), func() { cancel <- grace })
+	j.task.SocketDir = j.t.TempDir()
+	return j.runAndThen(j.t.Context(), func() {
+		socket := filepath.Join(j.task.SocketDir, supervise.ControlSocket)
+		if err := supervise.RequestCancel(j.t.Context(), socket, grace); err != nil {
+			j.t.Error(err)
+		}
+		j.addFiles(j.task.Dir, "canceled", "")
+	})
 }
 
 func expectSteps(t *testing.T, o fsm.Outcome, want ...string) {
@@ -291,28 +297,32 @@ func TestWorkflowCancellation(t *testing.T) {
 - {name: always, if: always(), run: "echo = ${{ job.status }} ${{ steps.first.outcome }}"}
 - {name: failure, if: failure(), run: echo = failure}`
 	t.Run("signals", func(t *testing.T) {
+		t.Parallel()
 		j := newWorkflowJob(t, `
 steps:
 - name: first
   id: first
   continue-on-error: true
   run: trap 'echo = INT' INT; trap 'echo = TERM' TERM; echo ready; while :; do sleep 0.01 || :; done`+later)
-		o := j.runAndCancel(2 * time.Second)
+		o := j.runAndCancel(4 * time.Second)
 		expect(t, o, fsm.Canceled, fsm.CauseCanceled, 137, "canceled")
 		expectSteps(t, o, "first: canceled", "next: skipped", "always: passed", "failure: skipped")
 		j.expectPrinted("INT", "TERM", "cancelled cancelled")
 	})
 	t.Run("a step whose condition still holds continues", func(t *testing.T) {
-		j := newWorkflowJob(t, "\nsteps:\n- {name: first, id: first, if: always(), run: echo ready; sleep 0.5}"+later)
+		j := newWorkflowJob(t, `
+steps:
+- {name: first, id: first, if: always(), run: "echo ready; until test -e canceled; do sleep 0.01; done; sleep 0.1"}`+later)
 		o := j.runAndCancel(0)
 		expect(t, o, fsm.Canceled, fsm.CauseCanceled, 0, "canceled")
 		j.expectPrinted("cancelled success")
 	})
 	t.Run("job timeout and cleanup timeout", func(t *testing.T) {
+		t.Parallel()
 		j := newWorkflowJob(t, "\nsteps:\n- {name: first, id: first, run: sleep 600}"+later+`
 - {name: slow, if: always(), run: sleep 600}
 - {name: last, if: always(), run: echo = last}`)
-		j.task.Timeout, j.task.CleanupTimeout = 500*time.Millisecond, time.Second
+		j.task.Timeout, j.task.CleanupTimeout = time.Second, 2*time.Second
 		o := j.run(t.Context())
 		expect(t, o, fsm.Failed, fsm.CauseTimeout, 130, "the job timed out")
 		expectSteps(t, o, "first: failed", "next: skipped", "always: passed", "failure: skipped", "slow: failed", "last: skipped")

@@ -100,7 +100,7 @@ func (p *Pages) showJob(w http.ResponseWriter, r *http.Request, v *buildPage, jo
 		query.Set("attempt", strconv.Itoa(a.N)) // the refreshed parts must describe the log that the page has
 	}
 	v.Refresh = fmt.Sprintf("/builds/%d?%s&refresh", j.ID.Build, query.Encode())
-	p.page(w, r, "build", fmt.Sprintf("%s · build %d", j.Name, j.ID.Build), v)
+	p.page(w, r, "build", fmt.Sprintf("%s · build %d", card.Label(), j.ID.Build), v)
 }
 
 // newBuildPage returns the page of a build, with nothing selected.

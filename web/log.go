@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/book"
 )
@@ -105,22 +106,23 @@ func newLogView(s *fsm.State, job api.Job, a fsm.Attempt) *logView {
 			v.Newer = a.N + 1
 		}
 	}
-	v.Steps = stepStatuses(&v.Job, a, joblog.Narwhal)
+	v.Steps = stepStatuses(&v.Job, a, joblog.Narwhal, nil)
 	return v
 }
 
 // stepStatuses returns the status of each step of an attempt. lastStep is the last step that has produced output.
 // Step results are known only after the attempt has ended.
-func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
+func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int, headings []outline.Heading) []logStep {
+	if job.Workflow != "" {
+		return workflowSteps(job, a, headings)
+	}
 	pending := a.PendingApprovals()
 	var out []logStep
 	for i, name := range job.Steps {
 		s := logStep{N: i, Name: job.StepTitles[i]}
 		switch {
 		case i < len(a.Steps) && a.Steps[i].Name == name:
-			r := a.Steps[i]
-			s.Status, s.Allowed, s.ExitCode, s.Took = r.Status, r.Allowed, r.ExitCode, elapsed(r.StartedAt, r.EndedAt)
-			s.CPUTime, s.PeakMemory, s.Restored = r.CPUTime, r.PeakMemory, r.Restored
+			s.setResult(a.Steps[i])
 		case slices.Contains(pending, name):
 			s.Status = fsm.Held
 		case a.Status == fsm.Running && i == lastStep:
@@ -133,7 +135,12 @@ func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
 	return out
 }
 
-func (s logStep) failed() bool {
+func (s *logStep) setResult(r fsm.StepResult) {
+	s.Status, s.Allowed, s.ExitCode, s.Took = r.Status, r.Allowed, r.ExitCode, elapsed(r.StartedAt, r.EndedAt)
+	s.CPUTime, s.PeakMemory, s.Restored = r.CPUTime, r.PeakMemory, r.Restored
+}
+
+func (s *logStep) failed() bool {
 	return isFailure(s.Status) && !s.Allowed
 }
 
@@ -216,7 +223,7 @@ func (p *Pages) readLog(r *http.Request, v *logView, a fsm.Attempt) {
 	if a.N > 0 {
 		log, readErr = p.api.LogIndex(r.Context(), v.Job.ID, a, 0)
 	}
-	v.Steps = stepStatuses(&v.Job, a, log.HighestStep())
+	v.Steps = stepStatuses(&v.Job, a, log.HighestStep(), log.Outline().Headings)
 	if readErr != nil {
 		v.ReadError = readErr.Error()
 	}
@@ -247,7 +254,11 @@ func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	}
 	state := api.StateOf(r.Context())
 	v := newLogView(state, api.ViewJob(state, j), a)
-	v.Steps = stepStatuses(&v.Job, a, lastStep)
+	var headings []outline.Heading
+	if v.Job.Workflow != "" {
+		headings = p.loggedSteps(r, j.ID, a)
+	}
+	v.Steps = stepStatuses(&v.Job, a, lastStep, headings)
 	if a.Status.Terminal() && a.Status != fsm.Passed {
 		p.addCause(r, v)
 	}

@@ -176,7 +176,10 @@ function showHeaders(html) {
   for (const sum of lines.querySelectorAll(".sum[data-of]")) {
     const from = document.getElementById(sum.dataset.of);
     if (from) sum.innerHTML = from.innerHTML;
+    if (from?.dataset.name) sum.previousElementSibling.textContent = from.dataset.name;
   }
+  // The steps of a workflow get their names when they are reached.
+  heads.querySelectorAll("[data-name]").forEach((step, n) => { names[n] = step.dataset.name; });
   const behind = "ended" in lines.dataset && !("ended" in document.getElementById("state").dataset);
   if (behind) retry = setTimeout(refresh, retryDelay); // the stream came from the leader; this node lags
   const jump = document.getElementById("failure");

@@ -149,7 +149,7 @@ func showJobs(w io.Writer, b api.Build) {
 	fmt.Fprintln(w)
 	terminal.Row(w, "JOB", "NAME", "STATUS", "NODE", "DURATION", "EXIT", "CPU", "MEMORY")
 	for _, j := range b.Jobs {
-		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), "",
+		terminal.Row(w, j.ID, nameWithTitle(&j), terminal.Marked(j.Status, jobStatus(&j)), "",
 			terminal.Took(j.StartedAt, j.EndedAt), "", "", "")
 		for _, a := range j.Attempts {
 			node := a.NodeName
@@ -188,6 +188,14 @@ func showJobs(w io.Writer, b api.Build) {
 			terminal.Row(w, "approval", line)
 		}
 	}
+}
+
+// nameWithTitle returns a job's name, which commands accept, and the name in its workflow if that is another one.
+func nameWithTitle(j *api.Job) string {
+	if _, title, _ := strings.Cut(j.Title, " / "); !strings.HasSuffix(j.Name, strings.ReplaceAll(title, " / ", "/")) {
+		return j.Name + ": " + title
+	}
+	return j.Name
 }
 
 // showLogWarnings prints which logs of a job are incomplete or have one copy.

@@ -155,7 +155,7 @@ func unsupportedByProcesses(job *pipeline.Job) string {
 		p, key := stepProfile(job, step), ""
 		switch h := cmp.Or(p.host, new(pipeline.HostAccess)); {
 		case step.Skip != "":
-		case p.User != "":
+		case p.User != "" && !replacesRunner(job):
 			key = "user"
 		case h.Docker || h.Privileged || len(h.Volumes) > 0:
 			key = "docker, privileged or volumes"

@@ -65,7 +65,7 @@ var mayImport = map[string]string{
 
 	// Cluster and state
 	"cluster":                "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
-	"fsm":                    "internal/job/grant pipeline",
+	"fsm":                    "internal/job/grant internal/workflow/jobspec pipeline",
 	"internal/job/grant":     "",
 	"replica":                "fsm",
 	"internal/settings":      "fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline",

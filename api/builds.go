@@ -363,7 +363,11 @@ func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
 	ID fsm.BuildID `path:"id"`
 },
 ) (*buildOutput, error) {
-	result, err := h.proposer.Propose(ctx, fsm.Command{CancelBuild: &fsm.CancelBuild{Build: in.ID, By: callerOf(ctx).Name}})
+	cancel := &fsm.CancelBuild{Build: in.ID, By: callerOf(ctx).Name}
+	if b, ok := h.state.State().Build(in.ID); ok {
+		cancel.Force = b.CanceledBy != ""
+	}
+	result, err := h.proposer.Propose(ctx, fsm.Command{CancelBuild: cancel})
 	if err != nil && !errors.Is(err, fsm.ErrUnknownBuild) && !errors.Is(err, fsm.ErrEnded) {
 		return nil, h.asProblem(err)
 	}

@@ -132,7 +132,7 @@ func (tx *txn) addJob(b *Build, j *Job) {
 	tx.pinDurations(j)
 	tx.putJob(j)
 	switch {
-	case j.Spec.Skip != "":
+	case j.Spec.Skip != "" && j.RunCanceled == nil: // otherwise the cancellation may have made its condition false
 		tx.endJob(j, Outcome{Status: Skipped, Message: j.Spec.Skip})
 		return
 	case tx.cancelIfSiblingFailed(j):

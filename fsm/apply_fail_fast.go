@@ -18,8 +18,8 @@ func (tx *txn) cancelSiblings(ended *Job) {
 	if !ended.hasFailed() {
 		return
 	}
-	for seq := range tx.buildOf(ended).Jobs {
-		if j, ok := tx.jobs.Get(JobID{Build: ended.ID.Build, Seq: seq}.key()); ok && ended.failsFast(j) {
+	for _, old := range tx.inStopOrder(ended.ID.Build) {
+		if j, _ := tx.jobs.Get(old.ID.key()); ended.failsFast(j) {
 			tx.cancelSibling(j, ended)
 		}
 	}

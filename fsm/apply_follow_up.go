@@ -157,7 +157,10 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 		spec := &specs[i]
 		j := &Job{
 			ID: JobID{Build: b.ID, Seq: added[i]}, Name: spec.Name, Kind: KindRun, Repo: parent.Repo, Spec: spec,
-			Priority: priority(&b, spec), Parent: parent.ID.Seq, Needs: slices.Clip(inherited), RunCanceled: parent.RunCanceled,
+			Priority: priority(&b, spec), Parent: parent.ID.Seq, Needs: slices.Clip(inherited),
+		}
+		if spec.Skip == "" || parent.IsFollowUp() && spec.Name == parent.Placeholder.Name {
+			j.RunCanceled = parent.RunCanceled
 		}
 		if old := retried[spec.Name]; old != nil && spec.Deferred == nil {
 			j.EarlierRuns = tx.inheritedFailure(old)

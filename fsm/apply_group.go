@@ -185,8 +185,8 @@ func (tx *txn) stopBuild(b *Build, by string, replacedBy BuildID) {
 	tx.putBuild(&next)
 	tx.recordCancel(b.ID, wholeBuild, replacedBy)
 	continues := tx.cancelRun(collect(tx.jobs, b.ID.key()), &runCancel{By: by, ReplacedBy: replacedBy})
-	for seq := range b.Jobs {
-		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok && !continues.has(seq) {
+	for _, old := range tx.inStopOrder(b.ID) {
+		if j, _ := tx.jobs.Get(old.ID.key()); !continues.has(j.ID.Seq) {
 			tx.stopJob(j, by, replacedBy)
 		}
 	}

@@ -116,6 +116,10 @@ func (tx *txn) enterGroup(j *Job, g gate) {
 			tx.replaceClaim(c, own)
 		}
 	}
+	for _, c := range others { // those that have ended at once must not make own wait
+		other, _ := tx.builds.Get(c.build.ID.key())
+		tx.releaseClaims(other)
+	}
 	if j, _ = tx.jobs.Get(j.ID.key()); j.Status != Queued {
 		return
 	}
@@ -134,7 +138,7 @@ func (tx *txn) enterGroup(j *Job, g gate) {
 
 // members returns the open jobs of a claim's holder.
 func (tx *txn) members(c contender) []*Job {
-	return slices.DeleteFunc(collect(tx.jobs, c.build.ID.key()), func(j *Job) bool {
+	return slices.DeleteFunc(tx.inStopOrder(c.build.ID), func(j *Job) bool {
 		return j.Status.Terminal() || !slices.ContainsFunc(j.gates(), c.isFor)
 	})
 }

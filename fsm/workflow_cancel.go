@@ -3,7 +3,11 @@ package fsm
 // This file cancels the run of a workflow. As on GitHub, each job's condition is tested again with cancelled() being
 // true, and the jobs for which it holds still run.
 
-import "github.com/codepr/narwhal/internal/workflow/jobspec"
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
 
 // runCancel records who canceled the run of a job's workflow.
 type runCancel struct {
@@ -34,21 +38,40 @@ func (tx *txn) cancelRun(jobs []*Job, c *runCancel) (continues seqSet) {
 // still waiting for its concurrency group, and a canceled run asks for no approval.
 func (tx *txn) survivesCancel(j *Job) bool {
 	w := j.workflow()
-	if w.RunsIf&(jobspec.Canceled|jobspec.CanceledAndFailed) == 0 || j.RequiresApproval() && j.ApprovedBy == "" {
+	if w.RunsIf&(jobspec.Canceled|jobspec.CanceledAndFailed) == 0 || j.lacksApproval() {
 		return false
 	}
-	if g, waits := tx.buildOf(j).nextGate(j); waits && g.holder == w.File {
+	if g, waits := tx.buildOf(j).nextGate(j.declared()); waits && g.holder == w.File {
 		return false
 	}
 	r, _ := checkWorkflowNeeds(tx.jobs.Get, j, tx.version)
 	return r != unrunnable
 }
 
+// lacksApproval reports whether the job needs an approval that it does not have. A placeholder needs none itself.
+func (j *Job) lacksApproval() bool {
+	return j.RequiresApproval() && j.ApprovedBy == "" && j.Spec.Deferred == nil
+}
+
+// inStopOrder returns the jobs of a build with the blocked jobs of workflows first. Otherwise, stopping one job could
+// let a dependent with a condition such as always() advance before it is stopped too.
+func (tx *txn) inStopOrder(b BuildID) []*Job {
+	var blocked, others []*Job
+	each(tx.jobs.Root(), b.key(), func(j *Job) {
+		if j.workflow() != nil && j.Status == Blocked {
+			blocked = append(blocked, j)
+		} else {
+			others = append(others, j)
+		}
+	})
+	return slices.Concat(blocked, others)
+}
+
 // stopSurvivors cancels the jobs that still run in a canceled build.
 func (tx *txn) stopSurvivors(b *Build, by string) {
-	for seq := range b.Jobs {
-		if j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); !j.Status.Terminal() && j.CanceledBy == "" {
-			tx.recordCancel(b.ID, seq, 0)
+	for _, old := range tx.inStopOrder(b.ID) {
+		if j, _ := tx.jobs.Get(old.ID.key()); !j.Status.Terminal() && j.CanceledBy == "" {
+			tx.recordCancel(b.ID, j.ID.Seq, 0)
 			tx.stopJob(j, by, 0)
 		}
 	}

@@ -70,8 +70,12 @@ func (b *Build) claimIndex(g gate) int {
 	return slices.IndexFunc(b.Claims, func(c groupClaim) bool { return c.isFor(g) })
 }
 
-// nextGate returns the first gate that a job of b has not passed. waits is false if there is none.
+// nextGate returns the first gate that a job of b has not passed. waits is false if there is none. A follow-up plan
+// job only keeps the claims of its holders: it may add no job that runs, so it neither waits nor cancels.
 func (b *Build) nextGate(j *Job) (g gate, waits bool) {
+	if j.Kind == KindPlan {
+		return gate{}, false
+	}
 	for _, g := range j.gates() {
 		if i := b.claimIndex(g); i < 0 || !b.Claims[i].Granted {
 			return g, true

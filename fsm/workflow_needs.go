@@ -146,6 +146,9 @@ func checkWorkflowNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome
 			return unrunnable, l.skipOutcome(subject, runsAfterSuccess(w), version)
 		}
 	}
+	if j.RunCanceled != nil && j.lacksApproval() { // see survivesCancel
+		return unrunnable, j.RunCanceled.outcome()
+	}
 	return runnable, Outcome{}
 }
 

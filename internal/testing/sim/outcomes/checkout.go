@@ -32,8 +32,12 @@ func (co *checkout) ReadFile(_ context.Context, c fsm.Commit, path string) ([]by
 }
 
 func (co *checkout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {
+	return listFiles(co.files(c.Repo, co.commit(c).variant), dir)
+}
+
+func listFiles(files map[string]string, dir string) (map[string]fs.FileMode, error) {
 	entries := make(map[string]fs.FileMode)
-	for path := range co.files(c.Repo, co.commit(c).variant) {
+	for path := range files {
 		if rest, inside := strings.CutPrefix(path, dir+"/"); inside {
 			entries[rest] = 0
 		} else if top, _, nested := strings.Cut(path, "/"); nested && dir == "." {
@@ -100,3 +104,10 @@ func (co *checkout) History(_ context.Context, c fsm.Commit) (*fsm.CommitHistory
 	}
 	return fsm.NewCommitHistory(ancestors), nil
 }
+
+// Merge returns the pull request's own commit as the result of the merge.
+func (co *checkout) Merge(_ context.Context, c fsm.Commit, _ fsm.BuildID) (fsm.Merge, error) {
+	return fsm.Merge{SHA: c.SHA, Base: c.SHA}, nil
+}
+
+func (co *checkout) EnsureMerge(context.Context, fsm.Commit, fsm.Merge) error { return nil }

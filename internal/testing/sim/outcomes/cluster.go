@@ -27,6 +27,7 @@ type cluster struct {
 	calendar *sched.Calendar
 	now      time.Time
 	attempts map[fsm.JobID]*attempt // of the running jobs
+	bug      plantedBug             // nil unless a test checks the model itself
 }
 
 // newEmptyCluster returns a cluster with a node and no repositories. The caller must set checkout and trigger.
@@ -129,7 +130,8 @@ func (c *cluster) submit(e *event, w *webhook) error {
 	case e.Do == doCancel && j != nil:
 		return c.propose(fsm.Command{CancelJob: &fsm.CancelJob{Job: j.ID, By: key}})
 	case e.Do == doCancel:
-		return c.propose(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: key}})
+		b, _ := c.state.Build(id)
+		return c.propose(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: key, Force: b.CanceledBy != ""}})
 	case e.Do == doRetry || e.Do == doRetryFailed:
 		b, _ := c.state.Build(id)
 		add := &fsm.AddBuild{
@@ -146,7 +148,7 @@ func (c *cluster) submit(e *event, w *webhook) error {
 func (w *webhook) fsmCommit(delivery string) fsm.Commit {
 	c := fsm.Commit{
 		Repo: w.ref.repo, CloneURL: cloneURL(w.ref.repo), Ref: w.ref.name, SHA: w.commit.sha, Event: fsm.Event(w.event),
-		Forge: "github", Delivery: delivery, Previous: strings.Repeat("0", 40),
+		Forge: "github", Delivery: delivery, Previous: strings.Repeat("0", 40), Fork: w.fork,
 	}
 	if w.before != nil {
 		c.Previous, c.Before = w.before.sha, w.before.sha

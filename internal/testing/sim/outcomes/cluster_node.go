@@ -39,12 +39,20 @@ func (c *cluster) settle() {
 		}
 		next := slices.MinFunc(commands, func(a, b fsm.Command) int {
 			x, y := jobOf(a), jobOf(b)
-			return cmp.Or(cmp.Compare(min(x.Seq, 1), min(y.Seq, 1)), cmp.Compare(x.Build, y.Build), cmp.Compare(x.Seq, y.Seq))
+			return cmp.Or(cmp.Compare(c.rank(x), c.rank(y)), cmp.Compare(x.Build, y.Build), cmp.Compare(x.Seq, y.Seq))
 		})
 		if c.must(next); next.AssignJob != nil {
 			c.begin(next.AssignJob.Job)
 		}
 	}
+}
+
+// rank returns 0 for a first plan job, 1 for the follow-up plan job of a workflow, and 2 for other jobs.
+func (c *cluster) rank(id fsm.JobID) int {
+	if j, _ := c.state.Job(id); j.IsFollowUp() && j.Spec.Workflow != nil {
+		return 1
+	}
+	return 2 * int(min(id.Seq, 1))
 }
 
 func (c *cluster) triggerHead(j *fsm.Job) fsm.TriggerBuild {
@@ -81,6 +89,11 @@ func (c *cluster) begin(id fsm.JobID) {
 }
 
 func (c *cluster) report(a *attempt, o fsm.Outcome) {
+	if c.bug != nil && o.Plan != nil {
+		for i := range o.Plan.Jobs {
+			c.bug(&o.Plan.Jobs[i])
+		}
+	}
 	c.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: a.ref, Outcome: o}})
 }
 

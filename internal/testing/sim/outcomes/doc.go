@@ -10,10 +10,12 @@
 // The cluster has one node with unlimited capacity, and plans a build at once. Package sim covers the failures of nodes
 // and the order of webhooks.
 //
-// The files trust_*.go have a second model on the same cluster and remote. Users with different rights act through the
+// The files workflow_*.go do the same for GitHub Actions workflows, with GitHub's rules as the reference.
+//
+// The files trust_*.go have another model on the same cluster and remote. Users with different rights act through the
 // real API and webhook handlers, and mark everything that they write. No mark may reach a higher level or another
 // repository, unless trust_rules.go lists an exception. Sign-in, commit statuses and the check of a repository's ID use
 // a fake forge on loopback.
 //
-// Start reading at check (check.go), or at checkTrust (trust_world.go).
+// Start reading at check (check.go), checkWorkflows (workflow_check.go) or checkTrust (trust_world.go).
 package outcomes

@@ -104,6 +104,7 @@ type webhook struct {
 	event          string
 	ref            ref
 	before, commit *commit
+	fork           bool
 }
 
 func branchOf(e *event) ref { return ref{e.repo(), branchPrefix + cmp.Or(e.Ref, "main")} }

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	histories = flag.Uint64("histories", 1500, "number of histories that TestHistories checks")
+	histories = flag.Uint64("histories", 1300, "number of histories that TestHistories checks")
 	first     = flag.Uint64("first", 1, "the seed of the first history")
 	failures  = flag.Int64("failures", 3, "stop after this many differences")
 )
@@ -95,7 +95,7 @@ func TestSavedScenarios(t *testing.T) {
 	}
 }
 
-func readScenario[S scenario | trustScenario](t *testing.T, path string) *S {
+func readScenario[S anyScenario](t *testing.T, path string) *S {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {

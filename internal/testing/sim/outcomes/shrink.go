@@ -54,8 +54,27 @@ func shrinkTrust(ctx context.Context, node *apiNode, s *trustScenario) *trustSce
 	return s
 }
 
+// shrinkWorkflows is like shrink, for the workflow model.
+func shrinkWorkflows(ctx context.Context, s *workflowScenario) *workflowScenario {
+	for progress := true; progress; {
+		progress = false
+		trySimplifications(s, func(candidate *workflowScenario) bool {
+			if checkWorkflows(ctx, candidate, nil) == nil {
+				return false
+			}
+			s, progress = candidate, true
+			return true
+		})
+	}
+	return s
+}
+
+type anyScenario interface {
+	scenario | trustScenario | workflowScenario
+}
+
 // trySimplifications offers each simplification of s to keep. It continues from those for which keep returns true.
-func trySimplifications[S scenario | trustScenario](s *S, keep func(*S) bool) {
+func trySimplifications[S anyScenario](s *S, keep func(*S) bool) {
 	for n := 0; ; n++ {
 		candidate, remaining := cloneScenario(s), n
 		if !simplify(reflect.ValueOf(candidate).Elem(), &remaining) {
@@ -170,7 +189,7 @@ func encodeScenario(s any) []byte {
 
 func useFlowStyle(n *yaml.Node) {
 	for i, child := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 0 && (child.Value == "jobs" || child.Value == "events") {
+		if n.Kind == yaml.MappingNode && i%2 == 0 && slices.Contains([]string{"jobs", "events", "then"}, child.Value) {
 			for _, item := range n.Content[i+1].Content {
 				item.Style = yaml.FlowStyle
 			}
@@ -181,7 +200,7 @@ func useFlowStyle(n *yaml.Node) {
 
 func (s *scenario) clone() *scenario { return cloneScenario(s) }
 
-func cloneScenario[S scenario | trustScenario](s *S) *S {
+func cloneScenario[S anyScenario](s *S) *S {
 	next := new(S)
 	if err := yaml.Unmarshal(encodeScenario(s), next); err != nil {
 		panic(err)

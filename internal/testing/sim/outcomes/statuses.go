@@ -24,6 +24,7 @@ func checkStatuses(before, after *fsm.State) error {
 	for n := range after.Notifications(forgeName) {
 		b, _ := after.Build(n.Build.ID)
 		if n.Job != nil {
+			b, _ = after.Build(n.Job.Job.Build) // builds can share the status of a workflow's job
 			if err := checkJobStatus(after, b, n.Job); err != nil {
 				return fmt.Errorf("the status %s of build %d %w", n.Job.Name, b.ID, err)
 			}
@@ -71,7 +72,12 @@ func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
 	}
 	for j := range s.Jobs(b.ID) {
 		failed := (j.Status == fsm.Failed || j.Status == fsm.Errored) && !j.Allowed()
-		if failed && j.Spec != nil && (j.Name == shown.Name || j.Spec.Of == shown.Name || j.Spec.Pipeline == shown.Name) {
+		if j.Spec != nil && j.Spec.Workflow != nil {
+			notRun := j.Cause == fsm.CauseNeeds || j.Cause == fsm.CauseCanceled
+			if (failed || notRun) && j.Spec.Workflow.Title == shown.Name {
+				return fmt.Errorf("is a success, but %s is %s", j.Name, j.Status)
+			}
+		} else if failed && j.Spec != nil && (j.Name == shown.Name || j.Spec.Of == shown.Name || j.Spec.Pipeline == shown.Name) {
 			return fmt.Errorf("is a success, but %s is %s", j.Name, j.Status)
 		}
 	}

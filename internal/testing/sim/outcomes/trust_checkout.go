@@ -53,14 +53,15 @@ func (missingCommitError) Error() string   { return "the remote does not have th
 func (missingCommitError) Permanent() bool { return true }
 
 func (co *trustCheckout) ReadFile(_ context.Context, c fsm.Commit, path string) ([]byte, error) {
-	if path != "narwhal.yml" {
+	text, ok := co.sources[c.SHA].files[path]
+	if !ok {
 		return nil, fs.ErrNotExist
 	}
-	return []byte(co.sources[c.SHA].file), nil
+	return []byte(text), nil
 }
 
-func (co *trustCheckout) ReadDir(context.Context, fsm.Commit, string) (map[string]fs.FileMode, error) {
-	return nil, fs.ErrNotExist
+func (co *trustCheckout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {
+	return listFiles(co.sources[c.SHA].files, dir)
 }
 
 func (co *trustCheckout) Changed(ctx context.Context, c fsm.Commit) ([]string, bool, error) {

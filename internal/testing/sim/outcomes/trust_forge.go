@@ -20,13 +20,13 @@ type object = map[string]any
 // source describes the content of a commit.
 type source struct {
 	author actor
-	file   string
+	files  map[string]string
 }
 
 // addCommit creates a commit that changes the directory that the job "test" covers.
 func (w *world) addCommit(parent *commit, author actor, jobs []string) *commit {
 	c := w.git.commitOn(parent, &event{Touch: "a"})
-	w.sources[c.sha], w.lastCommit[author] = source{author, trustPipeline(jobs)}, c
+	w.sources[c.sha], w.lastCommit[author] = source{author, trustFiles(jobs)}, c
 	return c
 }
 

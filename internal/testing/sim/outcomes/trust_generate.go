@@ -39,6 +39,8 @@ func generateTrust(seed uint64) *trustScenario {
 		g.addMoves(s)
 	case n < 22:
 		g.addDoctorBuilds(s, cast)
+	case n < 42:
+		g.addWorkflows(s)
 	}
 	s.Events = append(s.Events, run, push, run) // this build restores what the others have stored
 	return s

@@ -54,6 +54,7 @@ func (w *world) observe(before *fsm.State, a *action) {
 			if at, p := w.attempts[j.ID], w.processes[j.ID]; at != nil && (p == nil || p.attempt != at) {
 				w.startProcess(at)
 			}
+			w.checkWorkflowJob(j)
 			if old, ok := before.Job(j.ID); ok && !old.Status.Terminal() && !isCanceled(old) && isCanceled(j) {
 				w.checkCancel(b, j, a)
 			}
@@ -147,7 +148,11 @@ func (w *world) checkCancel(b *fsm.Build, j *fsm.Job, a *action) {
 	t.name = fmt.Sprintf("the cancellation of job %s (%s)", j.ID, j.Name)
 	m := a.mark(viaDecision)
 	env, _ := w.state.Environment(j.Repo, j.Environment())
-	switch newer := w.builds[cmp.Or(j.ReplacedBy, b.ReplacedBy)]; {
+	replacedBy := cmp.Or(j.ReplacedBy, b.ReplacedBy)
+	if j.RunCanceled != nil {
+		replacedBy = cmp.Or(replacedBy, j.RunCanceled.ReplacedBy)
+	}
+	switch newer := w.builds[replacedBy]; {
 	case newer != nil:
 		m = mark{by: newer.author, via: viaGroup}
 	case strings.HasSuffix(j.Message, "--rollback`"):

@@ -167,7 +167,8 @@ type exception struct {
 
 // exceptions lists all intended flows from a lower level to a higher one.
 //
-// A concurrency group can also delay a build of any level or repository. The model does not count a delay as a flow.
+// A concurrency group of narwhal.yml can also delay a build of any level or repository. The model counts a delay as a
+// flow only for the groups of workflows.
 var exceptions = []exception{
 	{"a developer retries builds, replays webhooks, and reports a push that has no build", func(f flow) bool {
 		return f.hasRole() && f.via == viaRetry && f.followsApp()

@@ -25,6 +25,7 @@ type trustScenario struct {
 	Unadded        bool     `yaml:"unadded,omitempty"`          // a webhook has created downstreamRepo, instead of its admin
 	NoSelfApproval bool     `yaml:"no_self_approval,omitempty"` // production forbids it
 	Connected      bool     `yaml:"connected,omitempty"`        // the forge is connected, so the added repositories are linked
+	Workflows      bool     `yaml:"workflows,omitempty"`        // the setting workflows is on
 	Account        *account `yaml:"account,omitempty"`          // the developer signs in with it
 	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
 	Events         []action `yaml:"events"`

@@ -61,6 +61,11 @@ func checkCoverage(t *testing.T, seen *sync.Map) {
 			t.Errorf("no job has used %s", name)
 		}
 	}
+	for _, name := range append([]string{groupWait}, allWorkflows...) {
+		if _, ok := seen.Load(name); !ok {
+			t.Errorf("no scenario has had %s", name)
+		}
+	}
 	for do, effect := range map[string]string{
 		doCatchUp: "found a push", doPoll: "found a push", doMove: "been followed by a commit status",
 	} {

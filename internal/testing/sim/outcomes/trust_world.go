@@ -89,7 +89,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 // setUp makes the owner configure the cluster through the API.
 func (w *world) setUp() {
 	first := w.mainHead(appRepo)
-	w.sources[first.sha] = source{owner, trustPipeline(nil)}
+	w.sources[first.sha] = source{owner, trustFiles(nil)}
 	w.git.heads[ref{downstreamRepo, mainRef}] = w.addCommit(first, owner, nil)
 	w.git.heads[ref{otherRepo, mainRef}] = w.addCommit(first, otherAdmin, nil)
 	w.git.heads[ref{appRepo, mainRef}] = w.addCommit(first, owner, w.scenario.Main)
@@ -115,6 +115,9 @@ func (w *world) setUp() {
 	w.configure("PUT /settings/allow-triggers-from?repo=acme/**", object{"value": appRepo})
 	if w.scenario.Forks != "" {
 		w.configure("PUT /settings/build-forks", object{"value": w.scenario.Forks})
+	}
+	if w.scenario.Workflows {
+		w.configure("PUT /settings/workflows", object{"value": "true"})
 	}
 	w.addAssets()
 	if w.scenario.Account != nil {

@@ -69,9 +69,10 @@ func (v *view) lines() (lines []string) {
 }
 
 // describeDifference lists the lines of both views, and marks those that only one has.
-func describeDifference(want, got *view) string {
+func describeDifference(want, got *view) string { return describeLines(want.lines(), got.lines()) }
+
+func describeLines(wanted, actual []string) string {
 	var text strings.Builder
-	wanted, actual := want.lines(), got.lines()
 	for _, line := range wanted {
 		mark := "model:  "
 		if slices.Contains(actual, line) {

@@ -1,0 +1,104 @@
+package outcomes
+
+// This file has the workflows of the trust model.
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+const (
+	runsMake       = `runs-on: ubuntu-latest, steps: [{run: make}]`
+	readsAll       = `runs-on: ubuntu-latest, steps: [{run: "make ${{ toJSON(secrets) }}"}]`
+	workflowEvents = "on: [push, pull_request]\n"
+)
+
+// workflowCatalog has the workflows that a commit can have, without their events. Their names are also values of
+// action.Wants and trustScenario.Main.
+var workflowCatalog = map[string]string{
+	"w-deploy": `concurrency: production
+jobs:
+  build: {` + runsMake + `}
+  deploy: {needs: build, if: "always() && needs.build.result == 'success'", environment: production, ` + readsAll + `}`,
+	"w-release": `jobs:
+  release: {concurrency: production, runs-on: ubuntu-latest, steps: [{run: "${{ secrets.release_key }} ${{ secrets.GROUP_KEY }}"}]}`,
+	"w-sign": `jobs: {sign: {environment: signing, ` + runsMake + `}}`,
+
+	"w-all":     `jobs: {all: {if: always(), ` + readsAll + `}}`,
+	"w-inherit": `jobs: {call: {uses: ./.github/workflows/called.yml, secrets: inherit}}`,
+	"w-service": `jobs:
+  test: {services: {db: {image: db, env: {A: "${{ secrets.RELEASE_KEY }}", B: "${{ secrets.PLUGIN_KEY }}"}}}, ` + runsMake + `}`,
+	"w-docker": `jobs: {test: {container: {image: debian, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}, ` + runsMake + `}}`,
+	"w-cancel": "concurrency: {group: Production, cancel-in-progress: true}\njobs: {test: {" + runsMake + "}}",
+	"w-queue":  `jobs: {test: {concurrency: PRODUCTION, ` + runsMake + `}}`,
+}
+
+const calledWorkflow = `on: workflow_call
+jobs:
+  all: {` + readsAll + `}
+  deploy: {needs: all, if: "needs.all.result == 'success'", environment: production, ` + readsAll + `}`
+
+var (
+	allWorkflows   = slices.Sorted(maps.Keys(workflowCatalog))
+	ownerWorkflows = strings.Fields("w-deploy w-release w-sign w-all w-inherit")
+)
+
+// trustFiles returns the files of a commit with the given jobs and workflows, by path.
+func trustFiles(wants []string) map[string]string {
+	files := make(map[string]string)
+	var jobs []string
+	for _, name := range wants {
+		if text, ok := workflowCatalog[name]; ok {
+			files[".github/workflows/"+name+".yml"] = workflowEvents + text
+		} else {
+			jobs = append(jobs, name)
+		}
+	}
+	if slices.Contains(wants, "w-inherit") {
+		files[".github/workflows/called.yml"] = calledWorkflow
+	}
+	files["narwhal.yml"] = trustPipeline(jobs)
+	return files
+}
+
+// addWorkflows turns workflows on, and replaces most jobs of the commits with some. More of the actions are pushes,
+// because the workflows of two levels meet only in their groups.
+func (g *generator) addWorkflows(s *trustScenario) {
+	s.Workflows, s.Main = true, append(g.subset(s.Main, 0.3), g.subset(ownerWorkflows, 0.5)...)
+	for i := range s.Events {
+		a := &s.Events[i]
+		if a.Name != owner && a.Name != newcomer && g.chance(0.2) {
+			a.Do = pick(g, doPush, doPullRequest)
+		}
+		if a.Name != owner {
+			a.Wants = append(g.subset(a.Wants, 0.2), g.subset(allWorkflows, 0.3)...)
+		}
+	}
+}
+
+var groupHolder = regexp.MustCompile(`in use by .* of build (\d+)`)
+
+// checkWorkflowJob checks that a job is valid, and that no lower level delays it with a concurrency group.
+func (w *world) checkWorkflowJob(j *fsm.Job) {
+	if j.Spec == nil || j.Spec.Workflow == nil {
+		return
+	}
+	if j.Spec.Workflow.Failure != "" {
+		panic(j.Spec.Workflow.Failure)
+	}
+	w.seen[j.Spec.Pipeline] = true
+	if m := groupHolder.FindStringSubmatch(w.state.WorkflowWait(j)); m != nil && j.Status == fsm.Queued {
+		id, _ := strconv.Atoi(m[1])
+		t := w.builds[j.ID.Build].target
+		t.name = "the wait of job " + j.ID.String()
+		w.seen[groupWait] = true
+		w.reach(t, mark{by: w.builds[fsm.BuildID(id)].author, via: viaGroup})
+	}
+}
+
+const groupWait = "a wait for a workflow's group"

@@ -1,0 +1,286 @@
+package outcomes
+
+// This file applies events and concurrency groups to the workflow model. It imports no code of narwhal.
+
+import (
+	"fmt"
+	"slices"
+)
+
+type workflowModel struct {
+	scenario *workflowScenario
+	git      *remote
+	builds   []*workflowBuild
+	clock    int
+}
+
+// claim is the place of a unit in its concurrency group.
+type claim int
+
+const (
+	unclaimed claim = iota
+	waiting
+	granted
+)
+
+func (b *workflowBuild) units() (all []*unit) {
+	for _, run := range b.runs {
+		all = append(all, run.all()...)
+	}
+	return all
+}
+
+func (m *workflowModel) units() (all []*unit) {
+	for _, b := range m.builds {
+		all = append(all, b.units()...)
+	}
+	return all
+}
+
+func (b *workflowBuild) ended() bool { return mergedResult(b.runs, (*unit).result) != "" }
+
+// outcome returns the status of a build that has ended.
+func (b *workflowBuild) outcome() status {
+	seen := map[status]bool{}
+	for _, u := range b.units() {
+		seen[passed] = seen[passed] || u.entries == nil
+		seen[canceled] = seen[canceled] || u.canceled || u.result() == resultCanceled
+		seen[u.status] = seen[u.status] || u.result() != resultSuccess
+	}
+	for _, s := range []status{errored, failed, canceled, passed} {
+		if b.canceled && s == canceled || !b.canceled && seen[s] {
+			return s
+		}
+	}
+	return skipped
+}
+
+// find returns the build and the open job of an event. Each may be nil.
+func (m *workflowModel) find(e *event) (*workflowBuild, *unit) {
+	if e.Build < 1 || e.Build > len(m.builds) {
+		return nil, nil
+	}
+	b := m.builds[e.Build-1]
+	for _, u := range b.units() {
+		if u.name == e.Job && u.isOpenJob() {
+			return b, u
+		}
+	}
+	return b, nil
+}
+
+// possible reports whether an event has an effect.
+func (m *workflowModel) possible(e *event) bool {
+	switch b, j := m.find(e); {
+	case e.Do == doPush, e.Do == doPullRequest:
+		return len(workflowFiles(m.scenario)) > 0
+	case e.Do == doFinish:
+		return j != nil && j.status == running
+	case e.Do == doApprove, e.Do == doReject:
+		return j != nil && j.status == held
+	case e.Do == doCancel:
+		return j != nil && !j.stopping || b != nil && e.Job == "" && !b.ended()
+	case b == nil || e.Job != "":
+		return false
+	default:
+		return e.Do == doRetry || b.ended() && b.outcome() != passed && b.outcome() != skipped && !b.sharesGroup()
+	}
+}
+
+// sharesGroup reports whether two runs have the same group. If a retry keeps their first jobs, either can enter it first.
+func (b *workflowBuild) sharesGroup() bool {
+	return len(b.runs) == 2 && b.runs[0].def.Group != nil && b.runs[1].def.Group != nil && b.runs[0].group() == b.runs[1].group()
+}
+
+func (m *workflowModel) apply(e *event, w *webhook) {
+	m.clock++
+	switch b, j := m.find(e); {
+	case w != nil:
+		m.addBuild(&workflowBuild{ref: w.ref, commit: w.commit, push: e.Do == doPush, level: levelOfPush(e)})
+	case e.Do == doFinish:
+		j.finish(e, m.clock)
+	case e.Do == doApprove:
+		j.status = queued
+	case e.Do == doReject:
+		j.status, j.rejected = canceled, true
+	case e.Do == doCancel && j != nil:
+		j.stop()
+	case e.Do == doCancel:
+		b.cancel()
+	default:
+		m.retry(b, e.Do == doRetryFailed)
+	}
+	for m.evaluate() || m.advanceClaims() {
+	}
+	for _, u := range m.units() {
+		if u.status == queued && u.nextGate() == nil {
+			u.status = running
+		}
+	}
+}
+
+func levelOfPush(e *event) level {
+	switch {
+	case e.Do == doPush && e.Ref == "":
+		return levelProtected
+	case e.Ref == forkPull:
+		return levelFork
+	}
+	return levelRepository
+}
+
+func (m *workflowModel) addBuild(b *workflowBuild) {
+	m.builds = append(m.builds, b)
+	b.id = len(m.builds)
+	for i := range m.scenario.Workflows {
+		w := &m.scenario.Workflows[i]
+		run := &unit{name: w.Name, key: w.Name, def: &workflowJob{Group: w.Group}, build: b}
+		run.declare(validJobs(w.Jobs, false))
+		if run.entries != nil {
+			b.runs = append(b.runs, run)
+		}
+	}
+}
+
+func (m *workflowModel) retry(old *workflowBuild, onlyFailed bool) {
+	b := &workflowBuild{ref: old.ref, commit: old.commit, level: old.level, push: old.push, reused: map[string]*unit{}}
+	b.behind = m.git.heads[b.ref] != b.commit
+	for _, u := range old.units() {
+		if onlyFailed && u.entries == nil && u.reusable() {
+			b.reused[u.name] = u
+		}
+	}
+	m.addBuild(b)
+}
+
+func (u *unit) finish(e *event, now int) {
+	u.status, u.endedAt, u.canceled = passed, now, u.isCanceled()
+	if u.stopping {
+		u.status = canceled
+		return
+	}
+	u.outputs = map[string]string{"flag": fmt.Sprint(e.Flag), "list": list(numbers(max(e.Count, 1)))}
+	if e.Exit == exitFail {
+		u.status = failed
+		u.failFast()
+	}
+}
+
+// cancel applies a user's cancellation. It is the second one for whatever was canceled before.
+func (b *workflowBuild) cancel() {
+	b.canceled = true
+	for _, u := range b.units() {
+		if u.canceled {
+			u.stop()
+		}
+	}
+	for _, run := range b.runs {
+		run.cancel()
+	}
+}
+
+func (m *workflowModel) evaluate() (changed bool) {
+	for _, u := range m.units() {
+		for _, e := range u.entries {
+			changed = e.evaluate() || changed
+		}
+	}
+	return changed
+}
+
+// nextGate returns the outermost unit around a job that lacks its slot or its group, or nil.
+func (u *unit) nextGate() *unit {
+	for _, outer := range u.path() {
+		if outer.needsSlot() || outer.def.Group != nil && outer.claim != granted {
+			return outer
+		}
+	}
+	return nil
+}
+
+func (u *unit) needsSlot() bool {
+	return u.def.MaxParallel > 0 && (u.def.Matrix > 0 || u.def.Dynamic) && !u.slot
+}
+
+// advanceClaims makes one change to the groups and slots, and reports whether there was one.
+func (m *workflowModel) advanceClaims() bool {
+	all := m.units()
+	for _, u := range all {
+		if (u.slot || u.claim != unclaimed) && !slices.ContainsFunc(u.all(), (*unit).isOpenJob) {
+			u.slot, u.claim = false, unclaimed
+		}
+	}
+	for _, l := range []level{levelProtected, levelRepository, levelFork} {
+		for _, u := range all {
+			blocks := func(other *unit) bool { return other.claim == granted && other.affects(u) }
+			if u.claim == waiting && u.build.level == l && !slices.ContainsFunc(all, blocks) {
+				u.claim = granted
+				return true
+			}
+		}
+	}
+	for _, j := range all {
+		if j.status == queued && j.nextGate() != nil && j.nextGate().enter(all) {
+			return true
+		}
+	}
+	return false
+}
+
+// group returns the name of the unit's concurrency group. Runs can share theirs.
+func (u *unit) group() string {
+	name := u.key
+	if u.of == nil {
+		name = "run" + u.def.Group.Name
+	}
+	if u.def.Group.PerRef {
+		name += u.build.ref.name
+	}
+	return name
+}
+
+// affects reports whether u can delay or cancel other.
+func (u *unit) affects(other *unit) bool {
+	return u != other && u.group() == other.group() && u.build.level >= other.build.level
+}
+
+// replaces reports whether u cancels other, if other has reached their group first.
+func (u *unit) replaces(other *unit, otherClaim claim) bool {
+	works := func(j *unit) bool { return j.isOpenJob() && j.status != held && !j.stopping && !j.isCanceled() }
+	return u.affects(other) && (otherClaim == waiting || u.def.Group.Cancel) &&
+		(!u.build.behind || other.build.behind) && slices.ContainsFunc(u.all(), works)
+}
+
+// enter takes a slot or joins a group, and reports whether anything has changed.
+func (u *unit) enter(all []*unit) bool {
+	if u.needsSlot() {
+		u.slot = len(slices.DeleteFunc(slices.Clone(u.of.units), (*unit).needsSlot)) < u.def.MaxParallel
+		return u.slot
+	}
+	if u.claim != unclaimed {
+		return false
+	}
+	others := slices.DeleteFunc(slices.Clone(all), func(other *unit) bool { return other.claim == unclaimed })
+	for _, newer := range others { // it would have had to wait if the newer one has to
+		if newer.build.id > u.build.id && newer.replaces(u, newer.claim) {
+			u.replace()
+			return true
+		}
+	}
+	for _, older := range others {
+		if older.build.id <= u.build.id && u.replaces(older, older.claim) {
+			older.replace()
+		}
+	}
+	u.claim = waiting
+	return true
+}
+
+func (u *unit) replace() {
+	if u.entries != nil {
+		u.cancel()
+	}
+	if u.entries == nil || u.claim != granted {
+		u.stop()
+	}
+}

@@ -98,6 +98,10 @@ func (s statusShare) hasVerdict() bool {
 	return slices.ContainsFunc(s.jobs, func(j *Job) bool { return j.Status != Skipped && j.Cause != CauseReplaced })
 }
 
+func (s statusShare) isSkipped() bool {
+	return !slices.ContainsFunc(s.jobs, func(j *Job) bool { return j.Status != Skipped })
+}
+
 // statusShares returns the shares of the other builds of b's commit, by the lower-case name of the status. Of the
 // builds with the same event and trust level, only the newest that has the name counts.
 func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]statusShare {
@@ -126,14 +130,14 @@ func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]st
 }
 
 // decidingJobs returns the jobs that a status describes: those of the highest trust level that has a verdict. It returns
-// none if own has a verdict and a lower level.
+// none if own must yield to a higher level. A job that was only skipped there must not hide the result of one that ran.
 func decidingJobs(own statusShare, others []statusShare) []*Job {
 	best := own
 	for _, other := range others {
 		switch {
-		case !other.hasVerdict():
-		case own.hasVerdict() && other.level.outranks(own.level):
+		case other.level.outranks(own.level) && (!other.isSkipped() || !own.hasVerdict()):
 			return nil
+		case !other.hasVerdict():
 		case !best.hasVerdict() || other.level.outranks(best.level):
 			best = other
 		case other.level == best.level:

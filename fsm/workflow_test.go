@@ -241,6 +241,16 @@ func TestSharedWorkflowStatus(t *testing.T) {
 	}
 }
 
+func TestSkippedJobOfMainDoesNotHideAFailure(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.planPush("", "a", workflowJob("ci/test", func(j *pipeline.Job) { j.Skip = "only for pull requests" }))
+	env.plan(request(EventPullRequest, "refs/pull/1/head", nil), atHead, workflowJob("ci/test"))
+	env.run(JobID{Build: 2, Seq: 1}, Failed)
+	if got := env.workflowStatuses()["test"]; got != Failed {
+		t.Errorf("the status is %s", got)
+	}
+}
+
 func TestStatusesOfSkippedAndAddedJobs(t *testing.T) {
 	env, _ := newStatusEnv(t)
 	env.must(setProduction(nil, "ann"))

@@ -43,8 +43,24 @@ func (r *report) foreignRunners(job *node) {
 		}
 	}
 	for _, label := range labels {
-		if message := ForeignRunner(label.text()); message != "" && label.isLiteral() {
-			r.errorf(label.pos, "%s", message)
+		for _, text := range possibleLabels(label) {
+			if message := ForeignRunner(text); message != "" {
+				r.errorf(label.pos, "%s", message)
+			}
 		}
 	}
+}
+
+// chosenText matches a string after && or ||.
+var chosenText = regexp.MustCompile(`(?:&&|\|\|)\s*'([^']*)'`)
+
+// possibleLabels returns a label, or the strings among which its expression chooses.
+func possibleLabels(label *node) (texts []string) {
+	if label.isLiteral() {
+		return []string{label.text()}
+	}
+	for _, m := range chosenText.FindAllStringSubmatch(label.text(), -1) {
+		texts = append(texts, m[1])
+	}
+	return texts
 }

@@ -29,6 +29,7 @@ var unsupportedCases = []struct {
 	{file: "on: push\njobs: {a: {runs-on: [self-hosted, macOS], steps: [{run: x}]}}", err: `2:35 "macOS skip"`},
 	{file: strings.Replace(inJob("strategy: {matrix: {os: [a, windows-2022], b: [macos]}}"), "x", "${{ matrix.os }}", 1), err: "6:33 Windows"},
 	{file: strings.Replace(inJob("strategy: {matrix: {include: [{t: {os: macos-15}}]}}"), "x", "${{ matrix.t.os }}", 1), err: "6:44 macOS"},
+	{file: strings.Replace(inJob(), "x", "${{ vars.A == 'macos' && 'a' || 'windows-2025' }}", 1), err: "4:14 Windows"},
 	{file: inJob("permissions: {contents: write}"), warning: "6:5 GITHUB_TOKEN"},
 	{file: inJob("concurrency: {group: a, queue: max}"), warning: "6:29 single"},
 	{file: inJob("if: ${{ 1 }} && ${{ 0 }}"), warning: "6:9 always true"},

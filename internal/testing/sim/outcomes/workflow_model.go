@@ -319,15 +319,15 @@ func (u *unit) secrets() (names []string) {
 	if u.build.level == levelProtected {
 		names = append(names, "MAIN_KEY")
 	}
+	if u.def.Environment == production { // a call must pass these too
+		names = append(names, "ENV_KEY")
+	}
 	for call := u.parent(); call.of != nil; call = call.parent() {
 		if call.def.Secrets == "" {
 			names = nil
 		} else if call.def.Secrets == namedSecrets {
 			names = names[:min(len(names), 1)]
 		}
-	}
-	if u.def.Environment == production { // an environment's secrets need not be passed
-		names = append(names, "ENV_KEY")
 	}
 	slices.Sort(names)
 	return names

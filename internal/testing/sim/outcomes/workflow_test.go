@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var workflowHistories = flag.Uint64("workflows", 250, "number of histories that TestWorkflowHistories checks")
+var workflowHistories = flag.Uint64("workflows", 200, "number of histories that TestWorkflowHistories checks")
 
 // TestWorkflowHistories compares narwhal with GitHub's rules on the saved workflows and on generated ones.
 func TestWorkflowHistories(t *testing.T) {

@@ -81,6 +81,7 @@ func runOf(w *link.Work, build fsm.BuildID, narwhalURL string) (run jobspec.Run)
 	run.Actor = cmp.Or(run.Actor, w.Commit.Pusher, w.Commit.Author, "narwhal")
 	run.TriggeringActor = cmp.Or(run.TriggeringActor, run.Actor)
 	run.ServerURL = cmp.Or(run.ServerURL, narwhalURL, "http://narwhal.localhost")
+	run.APIURL = cmp.Or(run.APIURL, run.ServerURL+"/api/v3") // without one, actions send their token to api.github.com
 	if run.Repository = cmp.Or(run.Repository, w.Commit.Repo); !strings.Contains(run.Repository, "/") {
 		run.Repository = "local/" + run.Repository // actions require an owner
 	}
@@ -99,7 +100,7 @@ func cloneURL(run jobspec.Run) string { return run.ServerURL + "/" + run.Reposit
 
 // graphQLURL returns "" for Gitea and Forgejo, which have no such API.
 func graphQLURL(run jobspec.Run) string {
-	if run.APIURL == "" || run.Forge == string(fsm.KindGitea) {
+	if run.Forge == string(fsm.KindGitea) {
 		return ""
 	}
 	return strings.TrimSuffix(strings.TrimSuffix(run.APIURL, "/v3"), "/v4") + "/graphql"

@@ -115,3 +115,21 @@ func TestGitLabPushHasTheWholeMessage(t *testing.T) {
 		"commits": [{"id": "old"}, {"id": "abc", "message": "Fix it\n\n[deploy]"}]}`))
 	wantMembers(t, "push", workOf(c), "event.head_commit.message=Fix it\n\n[deploy] | event.repository.name=api")
 }
+
+// If GITHUB_API_URL is empty, actions send their token to api.github.com.
+func TestAPIIsOnTheRepositorysServer(t *testing.T) {
+	for members, run := range map[string]jobspec.Run{
+		"api_url=https://ci.test/api/v3 | graphql_url=https://ci.test/api/graphql":   {},
+		"api_url=https://git.test/api/v3 | graphql_url=https://git.test/api/graphql": {ServerURL: "https://git.test"},
+		"api_url=https://tea.test/api/v1 | graphql_url=": {
+			Forge: "gitea", ServerURL: "https://tea.test", APIURL: "https://tea.test/api/v1",
+		},
+		"api_url=https://api.github.com | graphql_url=https://api.github.com/graphql": {
+			Forge: "github", ServerURL: "https://github.com", APIURL: "https://api.github.com",
+		},
+	} {
+		w := workOf(commits()["main"])
+		w.Workflow = &jobspec.Assignment{Run: run}
+		wantMembers(t, run.ServerURL, w, members)
+	}
+}

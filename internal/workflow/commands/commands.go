@@ -12,6 +12,9 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
+// MaskCommand precedes a value to mask.
+const MaskCommand = "::add-mask::"
+
 // maxMasked limits the bytes that a job adds to its mask. Each needs about 500 bytes of memory.
 const maxMasked = 128 << 10
 
@@ -28,7 +31,7 @@ type Job struct {
 	size   int // of masked
 }
 
-// Effects holds what the commands of a process have set, in order.
+// Effects holds the values that the commands of a process have set, in order.
 type Effects struct {
 	Outputs, State, Env []Variable
 	Path                []string
@@ -137,14 +140,25 @@ func (s *Stream) debug(c workflowcmd.Command) error {
 }
 
 func (s *Stream) addMask(c workflowcmd.Command) error {
-	value := strings.TrimSpace(c.Data())
-	if len(value) < mask.MinLength {
+	if len(strings.TrimSpace(c.Data())) < mask.MinLength {
 		message := fmt.Sprintf("::add-mask:: does not mask a value of fewer than %d bytes", mask.MinLength)
 		s.println(workflowcmd.New("warning", message).String())
 		return nil
 	}
-	// A script that does not escape its value prints %25 and the like as they are.
-	return errors.Join(s.job.addMask(value), s.job.addMask(strings.TrimSpace(c.RawData())))
+	return s.job.maskData(c)
+}
+
+// addInnerMask runs an add-mask that other text precedes. It may be ordinary output, so it reports no problem.
+func (s *Stream) addInnerMask(line string) {
+	c, _ := workflowcmd.Parse(line)
+	if len(line) <= maxInnerMask && len(strings.TrimSpace(c.Data())) >= mask.MinLength && s.filter.Accept(c) {
+		_ = s.job.maskData(c)
+	}
+}
+
+// maskData masks the data of a command. A script that does not escape its value prints %25 and the like as they are.
+func (j *Job) maskData(c workflowcmd.Command) error {
+	return errors.Join(j.addMask(strings.TrimSpace(c.Data())), j.addMask(strings.TrimSpace(c.RawData())))
 }
 
 func (j *Job) addMask(value string) error {
@@ -172,9 +186,8 @@ func (j *Job) AddedMasks() bool {
 
 // hideTracedMask removes the value from a line in which `set -x` shows an add-mask command.
 func hideTracedMask(line string) string {
-	const command = "::add-mask::"
-	if before, _, found := strings.Cut(line, command); found && strings.HasPrefix(line, "+") {
-		return before + command + mask.Stars
+	if before, _, found := strings.Cut(line, MaskCommand); found && strings.HasPrefix(line, "+") {
+		return before + MaskCommand + mask.Stars
 	}
 	return line
 }

@@ -1,7 +1,7 @@
 // Package commands runs the workflow commands that the steps of a workflow print, and applies problem matchers to their
 // other output. Annotations and groups pass through to the log, where package outline finds them.
 //
-// Invariant: no part of a line with add-mask, set-output, save-state or set-env reaches the log, however the output is
+// Invariant: the data of add-mask, set-output, save-state and set-env does not reach the log, however the output is
 // split, and a mask applies to all later output. Other output is not delayed.
 //
 // Start reading at Stream.Write.
@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/internal/job/workflowcmd"
+	"github.com/codepr/narwhal/joblog/mask"
 )
 
 const (
@@ -20,6 +21,9 @@ const (
 	maxCommand = 1 << 20
 	// maxIndent limits the white space that may precede a command.
 	maxIndent = 256
+	// maxInnerMask limits the value of an add-mask inside a line. A longer one is only hidden, because it is probably
+	// the text of a program.
+	maxInnerMask = 8 << 10
 )
 
 // Log receives a step's output. *joblog.Stream implements it.
@@ -39,6 +43,7 @@ type Stream struct {
 
 	mode    lineMode
 	line    []byte // the unfinished line, or its start
+	tail    []byte // the end of a passing line, which may start MaskCommand
 	filter  workflowcmd.Filter
 	matches matchState
 
@@ -55,6 +60,7 @@ const (
 	passing                   // it goes to the log
 	holding                   // it is held until it ends
 	dropping                  // it is too long for a command
+	masking                   // it is the value of an add-mask inside the line
 )
 
 // Stream returns the filter for a process. unsecure allows set-env and add-path.
@@ -87,7 +93,7 @@ func (s *Stream) plainLines(p []byte) (n int) {
 	}
 	for {
 		end := bytes.IndexByte(p[n:], '\n')
-		if end < 0 || classify(p[n:n+end]) == holding {
+		if end < 0 || classify(p[n:n+end]) == holding || bytes.Contains(p[n:n+end], []byte(MaskCommand)) {
 			return n
 		}
 		n += end + 1
@@ -119,8 +125,11 @@ func (s *Stream) consume(text []byte) {
 	case dropping:
 		return
 	case passing:
-		s.Log.Write(text)
-		s.line = append(s.line, text[:min(len(text), max(maxMatchedLine+1-len(s.line), 0))]...)
+		s.extend(text, maxMatchedLine)
+		s.pass(text)
+		return
+	case masking:
+		s.extend(text, maxInnerMask)
 		return
 	}
 	s.line = append(s.line, text...)
@@ -135,15 +144,36 @@ func (s *Stream) consume(text []byte) {
 		}
 	}
 	if s.mode == passing {
-		s.Log.Write(s.line)
+		s.pass(s.line)
 	}
+}
+
+// extend adds text to the current line, until that exceeds limit.
+func (s *Stream) extend(text []byte, limit int) {
+	s.line = append(s.line, text[:min(len(text), max(limit+1-len(s.line), 0))]...)
+}
+
+// pass writes text to the log, up to the value of an add-mask. GitHub reads standard error through another pipe, so an
+// unfinished line there does not hide the command.
+func (s *Stream) pass(text []byte) {
+	s.tail = append(s.tail, text...)
+	_, value, found := bytes.Cut(s.tail, []byte(MaskCommand))
+	s.Log.Write(text[:len(text)-len(value)])
+	if found {
+		s.mode, s.line = masking, append(append(s.line[:0], MaskCommand...), value...)
+	}
+	s.tail = append(s.tail[:0], s.tail[max(len(s.tail)-len(MaskCommand), 0):]...)
 }
 
 // endLine processes the current line. ending is its line feed, if it has one.
 func (s *Stream) endLine(ending string) {
 	line, mode := s.line, s.mode
-	s.line, s.mode = s.line[:0], undecided
+	s.line, s.tail, s.mode = s.line[:0], s.tail[:0], undecided
 	switch {
+	case mode == masking:
+		s.addInnerMask(string(line))
+		s.Log.Write([]byte(mask.Stars + ending))
+		return
 	case mode == dropping, mode != passing && s.run(string(line)):
 		return
 	case mode == passing:

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
 )
 
-// newCheckoutMover returns what runs the checkout steps of a workflow's job.
+// newCheckoutMover returns the runner of the checkout steps of a workflow's job.
 func (r *run) newCheckoutMover() *nativecheckout.Mover {
 	return &nativecheckout.Mover{Job: r.task.Workflow, Git: r.runGit, Mask: func(value string) { r.mask.Add(value) }}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
-// startWorkflowHooks starts what the steps of a workflow need besides processes. It runs before the first step. The
+// startWorkflowHooks starts the port forwarding and the services for actions. It runs before the first step. The
 // caller calls stop after the last step, also if there is an error.
 func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop func(), err error) {
 	var stops []func()

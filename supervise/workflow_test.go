@@ -284,6 +284,30 @@ steps:
 	}
 }
 
+func TestWorkflowDoesNotShowWhatAScriptMasks(t *testing.T) {
+	j := newWorkflowJob(t, `
+steps:
+- {id: a, run: v=made; echo v=$v-later > $GITHUB_OUTPUT}
+- run: echo "::add-mask::${{ steps.a.outputs.v }}"
+- run: echo "= ${{ steps.a.outputs.v }}"`)
+	o := j.run(t.Context())
+	j.expectPrinted("***")
+	if all := fmt.Sprint(o) + j.wholeLog(); strings.Contains(all, "made-later") {
+		t.Errorf("the value is visible: %s", all)
+	}
+}
+
+func TestWorkflowWithoutItsWorkspaceFailsOnlyTheStep(t *testing.T) {
+	j := newWorkflowJob(t, `
+steps:
+- run: rmdir "$GITHUB_WORKSPACE"
+- {run: echo = script, continue-on-error: true}
+- uses: acme/post@v1`)
+	j.addTracer("acme/post@v1", "")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 0, "has deleted the workspace")
+	j.expectPrinted()
+}
+
 func TestWorkflowOutputLimit(t *testing.T) {
 	j := newWorkflowJob(t, `
 outputs: {big: "${{ steps.a.outputs.big }}"}

@@ -102,7 +102,7 @@ func entries(env map[string]string) ([]string, error) {
 func (r *runner) runProcess(ctx context.Context, c *call, p Process, env map[string]string, echo string) Result {
 	var err error
 	if p.Env, err = entries(env); err == nil {
-		err = r.writeEvent()
+		err = cmp.Or(checkWorkspace(p.Dir), r.writeEvent())
 	}
 	if err != nil {
 		return r.fail(c, err)
@@ -122,6 +122,14 @@ func (r *runner) runProcess(ctx context.Context, c *call, p Process, env map[str
 		return failure(err.Error())
 	}
 	return res
+}
+
+// checkWorkspace returns an error if the directory in which a process starts is gone.
+func checkWorkspace(dir string) error {
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		return fmt.Errorf("an earlier step has deleted the workspace %s; delete only its contents, or create it again", dir)
+	}
+	return nil
 }
 
 // apply stores the values that a process has set. Those in its files override those of its commands.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/commands"
 )
 
 // scriptPlaceholder stands for the script's path in the command of a shell.
@@ -50,9 +52,12 @@ func (r *runner) runScript(ctx context.Context, c *call) Result {
 		return r.fail(c, inKey("shell", err))
 	}
 	p := Process{Argv: []string{path}, Dir: dir, Command: code}
+	if c.addsMask() {
+		p.Command = c.Run
+	}
 	if last := len(sh.args) - 1; sh.readsFromMemory && sh.args[last] == scriptPlaceholder {
 		p.Argv, p.Script = append(p.Argv, sh.args[:last]...), code+"\n"
-		return r.runProcess(ctx, c, p, env, code)
+		return r.runProcess(ctx, c, p, env, p.Command)
 	}
 	file, err := r.writeScript(sh.before+code+sh.after, sh.extension)
 	if err != nil {
@@ -62,8 +67,12 @@ func (r *runner) runScript(ctx context.Context, c *call) Result {
 	for _, arg := range sh.args {
 		p.Argv = append(p.Argv, strings.ReplaceAll(arg, scriptPlaceholder, file))
 	}
-	return r.runProcess(ctx, c, p, env, code)
+	return r.runProcess(ctx, c, p, env, p.Command)
 }
+
+// addsMask reports whether a step's script uses add-mask. The log shows such a script without the values of its
+// expressions, because they are not masked yet.
+func (s *step) addsMask() bool { return strings.Contains(s.Run, commands.MaskCommand) }
 
 // setting evaluates a key of a step that has a default in defaults.run. The defaults do not apply in an action.
 func (r *runner) setting(c *call, template, key string) (string, error) {

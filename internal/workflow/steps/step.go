@@ -63,7 +63,7 @@ func (r *runner) prepare(s *step, at stage) *call {
 func (r *runner) evaluateTitle(c *call) string {
 	text := cmp.Or(c.Name, c.Uses, c.Run)
 	// A script's expressions can be slow, and those of a skipped one often read values that do not exist.
-	if c.Name != "" || c.runs && expr.HasExpression(expr.Str(script.Summary(text))) {
+	if c.Name != "" || c.runs && !c.addsMask() && expr.HasExpression(expr.Str(script.Summary(text))) {
 		if value, err := c.scope.Text(text); err == nil && strings.TrimSpace(value) != "" { // a title fails no step
 			text = value
 		}

@@ -87,9 +87,20 @@ func (m *workflowModel) possible(e *event) bool {
 	}
 }
 
-// sharesGroup reports whether two runs have the same group. If a retry keeps their first jobs, either can enter it first.
+// sharesGroup reports whether two runs or calls have the same group. If a retry keeps their first jobs, either can
+// enter it first.
 func (b *workflowBuild) sharesGroup() bool {
-	return len(b.runs) == 2 && b.runs[0].def.Group != nil && b.runs[1].def.Group != nil && b.runs[0].group() == b.runs[1].group()
+	seen := make(map[string]bool)
+	for _, u := range b.units() {
+		if u.entries == nil || u.def.Group == nil {
+			continue
+		}
+		if seen[u.group()] {
+			return true
+		}
+		seen[u.group()] = true
+	}
+	return false
 }
 
 func (m *workflowModel) apply(e *event, w *webhook) {

@@ -60,9 +60,20 @@ func validJobs(jobs []workflowJob, called bool) (valid []workflowJob) {
 		if j.Jobs = validJobs(j.Jobs, true); j.Jobs != nil {
 			j.ContinueOnError, j.Environment = false, ""
 		}
+		if j.Matrix > 0 || j.Dynamic {
+			removeGroups(j.Jobs)
+		}
 		valid = append(valid, j)
 	}
 	return valid
+}
+
+// removeGroups is for the jobs of a call with a matrix. Their copies could reach a group at once, in no defined order.
+func removeGroups(jobs []workflowJob) {
+	for i := range jobs {
+		jobs[i].Group = nil
+		removeGroups(jobs[i].Jobs)
+	}
 }
 
 // workflowFiles returns the files of a scenario by path.

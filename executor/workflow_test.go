@@ -15,7 +15,7 @@ import (
 )
 
 // nodeImage is built by scripts/images.sh.
-const nodeImage = "narwhal/node:test"
+const nodeImage = "narwhal/nodejs:test"
 
 // workflowTask returns a Task for a workflow's job. A step that starts with "uses " names an action, and any other is a script.
 func (h *harness) workflowTask(t *testing.T, steps ...string) executor.Task {

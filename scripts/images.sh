@@ -4,7 +4,7 @@
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
 #   narwhal/busybox:test   a shell and the usual commands, 2 MB; built without network access
-#   narwhal/node:test      this machine's node and its libraries, as actions-node-image; built without network access
+#   narwhal/nodejs:test    this machine's node and its libraries, as actions-node-image; built without network access
 #   narwhal/debian:local   a small Debian with git, gcc and make, from apt's mirror
 #   narwhal/buildah:test   the Debian image with buildah, as --builder-image for the tests of image builds
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
@@ -85,7 +85,7 @@ busybox_image() {
 
 node_image() {
   "$tree/scripts/deps.sh" docker nodejs
-  local image=narwhal/node:test content node files scripts
+  local image=narwhal/nodejs:test content node files scripts
   node=$(node -p process.execPath)
   mapfile -t files < <(echo "$node"; ldd "$node" | grep -o '/[^ ]*')
   content=$({ echo recipe 1; stat -Lc '%n %s %Y' "${files[@]}"; } | digest)

@@ -22,8 +22,8 @@ var mayImport = map[string]string{
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
 		executor fsm internal/backup internal/job/dockerproxy internal/job/imagebuild internal/job/statustext internal/lib/stage
-		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline
-		replica runner supervise trace`,
+		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/settings
+		internal/worker joblog link pipeline replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
@@ -39,8 +39,8 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
 		cmd/narwhal/internal/localsource executor fsm internal/job/imagebuild internal/lib/backoff internal/lib/display
-		internal/lib/stage internal/lib/textfile internal/settings internal/storage internal/worker joblog link pipeline
-		replica runner sched secret supervise`,
+		internal/lib/stage internal/lib/textfile internal/settings internal/storage internal/worker internal/workflow
+		internal/workflow/event joblog link pipeline replica runner sched secret supervise`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,

@@ -168,12 +168,12 @@ func (s *State) WorkflowWait(j *Job) string {
 		return fmt.Sprintf("waiting for another job of %s, which has max-parallel: %d", g.name, g.limit)
 	}
 	reason := "waiting for concurrency group " + g.name
-	for _, c := range s.blockersOf(b, g) {
+	if blockers := s.blockersOf(b, g); len(blockers) > 0 {
+		c := blockers[0]
 		reason += fmt.Sprintf(": in use by %s of build %d", c.Holder, c.build.ID)
 		if c.build.Outcome() == AwaitingApproval {
 			reason += ", which awaits approval"
 		}
-		break
 	}
 	return reason
 }

@@ -105,7 +105,7 @@ func (at *archiveTransfer) storeUploads(
 	stored := limit + limit/8 // the merged archive can be larger than its parts
 	merged := &io.LimitedReader{R: pr, N: stored + 1}
 	blob, err := at.store(ctx, merged, stored, logf)
-	pr.Close()
+	_ = pr.Close() // it cannot fail
 	merging.Wait()
 	if merged.N == 0 {
 		err = fmt.Errorf("%w: the archive exceeds the limit of %d bytes", archive.ErrTooLarge, limit)

@@ -15,7 +15,7 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 			fn()
 		}
 	}
-	stopPorts, err := r.publishPorts(&hooks)
+	stopPorts, err := r.publishPorts(ctx, &hooks)
 	stops = append(stops, stopPorts)
 	if err != nil {
 		return hooks, stop, err

@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 
@@ -10,10 +11,10 @@ import (
 
 // publishPorts forwards the ports of a workflow's services, and describes the job's containers in hooks. The caller
 // calls stop also after an error.
-func (r *run) publishPorts(hooks *steps.Hooks) (stop func(), err error) {
+func (r *run) publishPorts(ctx context.Context, hooks *steps.Hooks) (stop func(), err error) {
 	job := r.task.Workflow
 	hooks.Container = job.Container
-	hooks.Services, stop, err = services.Forward(job.Ports, job.Services)
+	hooks.Services, stop, err = services.Forward(ctx, job.Ports, job.Services)
 	return stop, err
 }
 

@@ -49,7 +49,7 @@ func (r *run) newActionServices() *actionServices {
 func (s *actionServices) beforeAction(
 	ctx context.Context, uses string, env []string, main bool,
 ) (extra []string, after func(), err error) {
-	server, err := s.start()
+	server, err := s.start(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -60,11 +60,11 @@ func (s *actionServices) beforeAction(
 	return server.Env(uses, func(name string) string { return lookupEnv(env, name) }), after, nil
 }
 
-func (s *actionServices) start() (server *results.Server, err error) {
+func (s *actionServices) start(ctx context.Context) (server *results.Server, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.server == nil {
-		s.server, err = results.Start(s.config)
+		s.server, err = results.Start(ctx, s.config)
 	}
 	return s.server, err
 }

@@ -49,8 +49,8 @@ type Server struct {
 	requests   sync.RWMutex // each handler holds it for reading
 }
 
-// Start starts a server. The caller must close it.
-func Start(cfg Config) (*Server, error) {
+// Start starts a server. The caller must close it: it outlives ctx, because post steps use it after a cancellation.
+func Start(ctx context.Context, cfg Config) (*Server, error) {
 	files := &scratch{node: cfg.Node}
 	store, err := newArtifactStore(cfg, files)
 	if err != nil {
@@ -72,14 +72,14 @@ func Start(cfg Config) (*Server, error) {
 	root := http.NewServeMux()
 	root.Handle("/", s.requireToken(api))
 	blobs.register(root)
-	s.serve(listener, root)
+	s.serve(context.WithoutCancel(ctx), listener, root)
 	return s, nil
 }
 
 const loopback = "127.0.0.1"
 
-func (s *Server) serve(listener net.Listener, routes http.Handler) {
-	ctx, cancel := context.WithCancel(context.Background())
+func (s *Server) serve(ctx context.Context, listener net.Listener, routes http.Handler) {
+	ctx, cancel := context.WithCancel(ctx)
 	s.cancel = cancel
 	s.http = &http.Server{
 		ReadHeaderTimeout: time.Minute,

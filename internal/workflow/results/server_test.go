@@ -47,7 +47,7 @@ func startJob(t *testing.T, cfg Config, earlier ...*job) *job {
 		j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
 	}
 	var err error
-	j.Server, err = Start(cfg)
+	j.Server, err = Start(t.Context(), cfg)
 	must(t, err)
 	t.Cleanup(j.Close)
 	return j

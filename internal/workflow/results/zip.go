@@ -23,7 +23,7 @@ func unzip(path string, add addFile) error {
 	if err != nil {
 		return errorf(http.StatusBadRequest, "the artifact is not a zip file: %v", err)
 	}
-	defer z.Close()
+	defer func() { _ = z.Close() }()
 	last := make(map[string]*zip.File)
 	for _, f := range z.File {
 		last[f.Name] = f
@@ -145,7 +145,7 @@ func indexZip(whole download) (*zipFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer z.Close()
+	defer func() { _ = z.Close() }()
 	index := &zipFile{whole: whole}
 	for _, f := range z.File {
 		offset, err := f.DataOffset()

@@ -36,8 +36,8 @@ type forwarder struct{ running sync.WaitGroup }
 
 // Forward forwards the ports until stop is called, which the caller must do also after an error. It adds the ports to
 // all, which is the context job.services.
-func Forward(ports []jobspec.Port, all expr.Value) (withPorts expr.Value, stop func(), err error) {
-	ctx, cancel := context.WithCancel(context.Background()) // post steps use the ports after the job is canceled
+func Forward(ctx context.Context, ports []jobspec.Port, all expr.Value) (withPorts expr.Value, stop func(), err error) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // post steps use the ports after the job is canceled
 	f := new(forwarder)
 	stop = func() {
 		cancel()

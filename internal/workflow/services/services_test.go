@@ -2,6 +2,7 @@ package services
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"strconv"
@@ -27,7 +28,7 @@ func must[T any](value T, err error) T {
 func publish(t *testing.T, p jobspec.Port) (local string, stop func()) {
 	t.Helper()
 	p.Service = host
-	all, stop, err := Forward([]jobspec.Port{p}, expr.Map().With(host, expr.Strings(map[string]string{"id": "x"})))
+	all, stop, err := Forward(t.Context(), []jobspec.Port{p}, expr.Map().With(host, expr.Strings(map[string]string{"id": "x"})))
 	t.Cleanup(stop)
 	if err != nil || all.Get(host, "id").String() != "x" {
 		t.Fatalf("got %s, %v", all.Indented(), err)
@@ -54,7 +55,7 @@ func dial(t *testing.T, network, ip, port string) net.Conn {
 
 func TestTCP(t *testing.T) {
 	service := must(net.Listen("tcp", host+":0"))
-	defer service.Close()
+	defer func() { _ = service.Close() }()
 	go func() { // it responds only after the end of the request
 		for conn, err := service.Accept(); err == nil; conn, err = service.Accept() {
 			go func() {
@@ -78,14 +79,14 @@ func TestTCP(t *testing.T) {
 		t.Error("the port is open on another address")
 	}
 	stop()
-	if _, err := idle.Read(make([]byte, 1)); err != io.EOF {
+	if _, err := idle.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("an open connection after stop: %v", err)
 	}
 }
 
 func TestUDPResponsesReachTheirClients(t *testing.T) {
 	service := must(net.ListenPacket("udp", host+":0"))
-	defer service.Close()
+	defer func() { _ = service.Close() }()
 	go func() {
 		buf := make([]byte, 100)
 		for n, from, err := service.ReadFrom(buf); err == nil; n, from, err = service.ReadFrom(buf) {
@@ -107,7 +108,7 @@ func TestUDPResponsesReachTheirClients(t *testing.T) {
 func TestPortInUse(t *testing.T) {
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer l.Close()
-	_, stop, err := Forward([]jobspec.Port{{Service: "db", Port: 5432, Local: l.Addr().(*net.TCPAddr).Port}}, expr.Map())
+	_, stop, err := Forward(t.Context(), []jobspec.Port{{Service: "db", Port: 5432, Local: l.Addr().(*net.TCPAddr).Port}}, expr.Map())
 	stop()
 	if err == nil || !strings.Contains(err.Error(), "service db") {
 		t.Errorf("got %v", err)

@@ -17,7 +17,7 @@ type BranchStatus struct {
 }
 
 // BranchStatus returns the status of a repository's branch, as its badge shows it. Builds in which nothing ran never
-// count. Builds from "narwhal push" and builds of older commits count only if there are no other builds.
+// count. Builds from "narwhal push", of older commits and of only one workflow count only if there are no other builds.
 //
 // If branch is empty, it uses the first of these that has a build: the default branch, main, master, and all branches
 // together.

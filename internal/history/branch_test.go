@@ -66,6 +66,24 @@ func TestResultsDecideWhatBranchShows(t *testing.T) {
 	}
 }
 
+// A workflow that closes old issues every hour says nothing about the tests.
+func TestBuildOfOneWorkflowKeepsStatusOfBranch(t *testing.T) {
+	c := newTestCluster(t, 1)
+	for _, add := range []*fsm.AddBuild{push("acme/api", "main", 1), push("acme/api", "other", 2)} {
+		if add.Commit.Branch() == "main" {
+			c.run(add, failed)
+		}
+		one := &fsm.AddBuild{Key: "one" + add.Key, Commit: add.Commit}
+		one.Commit.Event, one.Commit.Workflow = fsm.EventManual, "stale.yml"
+		c.run(one, passed)
+	}
+	for branch, want := range map[string]fsm.Status{"main": fsm.Failed, "other": fsm.Passed} {
+		if got := c.view().BranchStatus("acme/api", branch).Result; got != want {
+			t.Errorf("%s shows %s, want %s", branch, got, want)
+		}
+	}
+}
+
 func TestSkipMarkerKeepsStatusOfRepository(t *testing.T) {
 	c := newTestCluster(t, 1)
 	c.run(push("acme/api", "main", 1), failed)

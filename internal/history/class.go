@@ -15,7 +15,7 @@ type Class uint8
 const (
 	// ClassBadge marks a build that reflects the status of its branch.
 	ClassBadge Class = 1 << iota
-	// ClassHead marks a ClassBadge build that is neither from `narwhal push` nor of an older commit.
+	// ClassHead marks a ClassBadge build that is not from `narwhal push`, of an older commit, or of only one workflow.
 	ClassHead
 	// ClassPush marks a build that a push created; see fsm.Build.IsPush.
 	ClassPush
@@ -49,7 +49,7 @@ func isVerdict(s fsm.Status) bool { return s == fsm.Passed || s == fsm.Failed ||
 func storedClassOf(b *fsm.Build) (c Class) {
 	if countsForBadge(b) {
 		c |= ClassBadge
-		if b.Commit.Bundle == "" && b.RefState != fsm.RefBehind {
+		if b.Commit.Bundle == "" && b.RefState != fsm.RefBehind && b.Commit.Workflow == "" {
 			c |= ClassHead
 		}
 	}

@@ -20,6 +20,26 @@ func followUp(s *fsm.State, b *fsm.Build, j *fsm.Job) *pipeline.FollowUp {
 	return f
 }
 
+// plannedMerge returns the merge result from which a follow-up plan job reads its file, if any. A merge that only the
+// build's workflows need does not apply to its pipeline file.
+func plannedMerge(s *fsm.State, b *fsm.Build, plan *fsm.Job) fsm.Merge {
+	if plan.Placeholder.Workflow != nil {
+		return b.Merge
+	}
+	hasWorkflows := false
+	for _, j := range plannedBy(jobsOf(s, b.ID), fsm.PlanName) {
+		spec := specOf(j)
+		if spec.Workflow == nil && spec.Clone.Merge {
+			return b.Merge
+		}
+		hasWorkflows = hasWorkflows || spec.Workflow != nil
+	}
+	if hasWorkflows {
+		return fsm.Merge{}
+	}
+	return b.Merge
+}
+
 // generatorOf returns the job that generated the file of a follow-up plan job, or nil if no job did.
 func generatorOf(s *fsm.State, b *fsm.Build, j *fsm.Job) *pipeline.Generator {
 	for ok := true; ok && j.Parent != 0; {

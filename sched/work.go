@@ -47,7 +47,7 @@ func addPlanInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	w.Environments, w.StateVersion = s.SupportsEnvironments(), s.Version()
 	addChanges(w, s, b, j)
 	if j.IsFollowUp() {
-		w.FollowUp, w.Merge = followUp(s, b, j), b.Merge
+		w.FollowUp, w.Merge = followUp(s, b, j), plannedMerge(s, b, j)
 		return
 	}
 	w.CheckRef, w.VerifyRef = b.RefState == fsm.RefUnchecked, s.NeedsVerification(b)

@@ -73,3 +73,23 @@ func TestBuildThatStartsNoWorkflowIsSkippedAndUnreported(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A follow-up plan must read the same pipeline file as the first plan.
+func TestFollowUpGetsTheMergeOnlyIfItsFileUsesIt(t *testing.T) {
+	for _, ownMerges := range []bool{false, true} {
+		f := newFilteredBranch(t, unusedJobs)
+		b := f.commit("a")
+		f.end(b, 0, fsm.Outcome{Status: fsm.Passed, Merge: fsm.Merge{SHA: "m"}, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{
+			{Name: "own", Deferred: &pipeline.Deferred{Job: "own"}, Clone: pipeline.Clone{Merge: ownMerges}},
+			{
+				Name: "ci/a", Deferred: &pipeline.Deferred{Job: "ci/a"}, Clone: pipeline.Clone{Merge: true},
+				Workflow: &jobspec.Spec{File: "ci.yml", Key: "a", RunsIf: jobspec.Succeeded},
+			},
+		}}})
+		for seq, want := range map[uint32]bool{1: ownMerges, 2: true} {
+			if w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: b, Seq: seq}}); w.FollowUp == nil || (w.Merge.SHA != "") != want {
+				t.Errorf("clone.merge %v: %s has the merge %v", ownMerges, w.Name, w.Merge)
+			}
+		}
+	}
+}

@@ -108,17 +108,17 @@ func (r *Result) add(p *planner) error {
 		return err
 	}
 	w, errs := workflow.Read(p.base.File, data)
-	if len(errs) == 0 {
-		r.Schedules = append(r.Schedules, event.Schedules(w, p.input.Work)...)
-	} else {
+	if len(errs) > 0 { // it keeps its schedules, so that their builds fail instead of stopping unnoticed
 		w = &workflow.Workflow{Path: p.base.File, On: workflow.ReadEvents(data)}
 	}
+	r.Schedules = append(r.Schedules, event.Schedules(w, p.input.Work)...)
 	match, err := p.match(w)
 	switch {
 	case err != nil:
 		return err
 	case match.Skip != "":
 		r.Skipped = append(r.Skipped, p.base.File+": "+match.Skip)
+		r.Warnings = append(r.Warnings, errs[:min(len(errs), 1)]...)
 		return nil
 	case len(errs) > 0:
 		match.Failure = errs.Error()

@@ -201,8 +201,13 @@ func TestInvalidFileFailsOnlyWhereItCouldStart(t *testing.T) {
 		"ci.yml": file("push", "a: {RUNS}"), "broken.yml": "on: [", "typo.yml": file("push", "a: {RUNS, step: 1}"),
 		"nightly.yml": file(`{schedule: [{cron: "0 0 * * *"}]}`, "a: {RUNS, step: 1}"),
 	})
-	jobs := mustPlan(t, in).Jobs
+	in.Work.DefaultBranch = "main"
+	r := mustPlan(t, in)
+	jobs := r.Jobs
 	equal(t, each(jobs, name), "broken/workflow; ci/a; typo/workflow")
+	if len(r.Schedules) != 1 || len(r.Warnings) != 1 || r.Warnings[0].File != dir+"/nightly.yml" { // it must not stop silently
+		t.Errorf("schedules %v and warnings %v", r.Schedules, r.Warnings)
+	}
 	if failure := jobs[2].Workflow.Failure; !strings.HasPrefix(failure, dir+"/typo.yml:3:") || jobs[1].Workflow.Failure != "" {
 		t.Errorf("failures %q and %q", jobs[1].Workflow.Failure, failure)
 	}

@@ -111,6 +111,10 @@ func (p *Planner) planCommit(ctx context.Context) fsm.Outcome {
 	if p.work.Workflow != nil {
 		return p.planWithWorkflows(ctx)
 	}
+	if c := p.work.Commit; c.Workflow != "" { // the setting has changed since the build, or the one that it retries, was added
+		return failure.Outcome(fmt.Errorf("the build is for %s, but workflows are off; turn them on with "+
+			"`narwhal repo set %s --workflows`", c.Workflow, c.Repo), fsm.CauseConfig)
+	}
 	name, file, plan, err := p.planFile(ctx, p.work.Commit)
 	var merge fsm.Merge
 	if err == nil && needsMerge(plan.Jobs) {

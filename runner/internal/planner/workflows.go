@@ -89,7 +89,7 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 		err = conflict
 	case conflict != nil: // the pipeline file's jobs can still run
 		all.found.Fail(conflict)
-	case all.merge.SHA != "": // follow-up plans also read the pipeline file from the merge result
+	case all.merge.SHA != "" && needsMerge(all.own.Jobs): // as in planCommit
 		all.name, all.own, err = p.planOwnFile(ctx, withSHA(c, all.merge.SHA))
 	}
 	return all, err
@@ -163,7 +163,7 @@ func firstWarnings(all pipeline.Errors) pipeline.Errors {
 // nothingToRun returns the outcome for a build that has no pipeline file and starts no workflow. The forge gets no
 // status. A commit with workflows is skipped, not errored, and still defines its branch's schedules.
 func (p *Planner) nothingToRun(ctx context.Context, own pipeline.Pipeline, found workflows.Result) fsm.Outcome {
-	plan := pipeline.Pipeline{Schedules: append(own.Schedules, found.Schedules...)}
+	plan := pipeline.Pipeline{Schedules: append(own.Schedules, found.Schedules...), Warnings: firstWarnings(found.Warnings)}
 	if found.Found == 0 && p.work.Commit.Workflow == "" {
 		o := failure.Outcome(fmt.Errorf("commit %s has no workflow and no pipeline file (%s): %w", p.work.Commit.SHA,
 			strings.Join(pipeline.FileNames(), ", "), errNoPipeline), fsm.CauseConfig)

@@ -99,6 +99,7 @@ func TestPlanWithWorkflows(t *testing.T) {
 	pull.Event, pull.Ref, pull.Base, pull.PullRequest = fsm.EventPullRequest, "refs/pull/1/head", "main", 1
 	dispatch := commit()
 	dispatch.Event, dispatch.Workflow = fsm.EventManual, "ci.yml"
+	const merges, basePipeline = "clone: {merge: true}\n", "jobs: {base: {steps: [{command: make}]}}"
 	onPush, onPull := workflowWith("push", "a"), workflowWith("pull_request", "a")
 	for name, tt := range map[string]struct {
 		commit       fsm.Commit
@@ -124,6 +125,13 @@ func TestPlanWithWorkflows(t *testing.T) {
 		"conflict beside a pipeline": {
 			pull, files{"narwhal.yml": ownPipeline, ciPath: onPull}, nil, conflictError{}, "passed own ci/a (fails)",
 		},
+		"pipeline of the head": {
+			pull, files{"narwhal.yml": ownPipeline}, files{"narwhal.yml": basePipeline, ciPath: onPull}, nil, "passed merged own ci/a (merge)",
+		},
+		"pipeline of the merge result": {
+			pull, files{"narwhal.yml": merges + ownPipeline}, files{"narwhal.yml": merges + basePipeline, ciPath: onPull}, nil,
+			"passed merged base (merge) ci/a (merge)",
+		},
 		"merge may succeed later": {pull, files{ciPath: onPush}, nil, errors.New("timeout"), "errored checkout"},
 	} {
 		git := &mergingCheckout{fakeCheckout{content: tt.head}, tt.merged, tt.mergeErr}
@@ -132,6 +140,24 @@ func TestPlanWithWorkflows(t *testing.T) {
 		if got := describe(o); got != tt.want {
 			t.Errorf("%s: got %q, want %q; %s", name, got, tt.want, o.Message)
 		}
+	}
+}
+
+func TestBuildOfAWorkflowRunsNothingElseIfWorkflowsAreOff(t *testing.T) {
+	c := commit()
+	c.Event, c.Workflow = fsm.EventManual, "ci.yml"
+	git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{"narwhal.yml": ownPipeline}}}
+	o := New(Config{Checkout: git}, Job{Work: &link.Work{Commit: c}, Logf: t.Logf}).planCommit(t.Context())
+	if got := describe(o); got != "errored config" {
+		t.Errorf("got %q; %s", got, o.Message)
+	}
+}
+
+func TestInvalidWorkflowIsReportedIfNothingStarts(t *testing.T) {
+	git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{ciPath: "on: workflow_dispatch\njob: {}"}}}
+	work := &link.Work{Commit: commit(), StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{}}
+	if o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context()); o.Plan == nil || len(o.Plan.Warnings) != 1 {
+		t.Errorf("got the plan %+v", o.Plan)
 	}
 }
 

@@ -143,6 +143,10 @@ func (r *report) unsupportedJob(w *Workflow, job *Job) {
 		r.warnf(limit.keyPos, "%s: the key has no effect; after a cancellation, steps may run for %.0f minutes",
 			limit.key, pipeline.CleanupTimeout.Minutes())
 	}
+	if deployment := n.get("environment", "deployment"); deployment != nil && deployment.text() != "true" {
+		r.warnf(deployment.keyPos, "deployment: the key has no effect, so the job counts as a deployment; "+
+			"to keep it out of an environment's history, give it an environment of its own")
+	}
 	if snapshot := n.get("snapshot"); snapshot != nil {
 		r.errorf(snapshot.keyPos, `snapshot: images of runners are not supported; build a container image, and use it as "container"`)
 	}

@@ -34,6 +34,8 @@ var unsupportedCases = []struct {
 	{file: inJob("concurrency: {group: a, queue: max}"), warning: "6:29 single"},
 	{file: inJob("if: ${{ 1 }} && ${{ 0 }}"), warning: "6:9 always true"},
 	{file: inJob("if: success('b')"), err: "6:5 needs.JOB.result", inJob: true},
+	{file: inJob("environment: {name: a, deployment: true}")},
+	{file: inJob("environment: {name: a, deployment: false}"), warning: "6:28 deployment"},
 	{file: inJob("snapshot: a"), err: "6:5 snapshot", inJob: true},
 	{file: inJob("environment: ${{ needs.b.outputs.e }}"), err: "6:5 another job", inJob: true},
 	{file: inSteps("- uses: docker://alpine"), err: "6:13 Docker actions", inJob: true},

@@ -2,6 +2,7 @@ package notice
 
 import (
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -25,6 +26,9 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	c := &n.Build.Commit
 	if target.Kind == fsm.KindGitLab {
 		return lane{target.Name, c.SHA}
+	}
+	if n.Job != nil && n.Job.Workflow != "" { // the builds of several events can share this status
+		return lane{target.Name, c.SHA + "/" + strings.ToLower(n.Job.Name)}
 	}
 	subject := c.SHA + string(c.Event) // without the repository, whose name can change during a request
 	if n.Job != nil {

@@ -32,3 +32,15 @@ func TestWorkflowStatusNames(t *testing.T) {
 		})
 	}
 }
+
+// If both were sent at once, an older success could arrive after the failure that replaces it.
+func TestEventsThatShareAStatusShareALane(t *testing.T) {
+	of := func(event fsm.Event, name string) lane {
+		return laneOf(&fsm.NotificationTarget{Kind: fsm.KindGitHub}, &fsm.Notification{
+			Build: &fsm.Build{Commit: fsm.Commit{SHA: sha, Event: event}}, Job: &fsm.JobStatus{Name: name, Workflow: "CI"},
+		})
+	}
+	if push := of(fsm.EventPush, "test"); push != of(fsm.EventPullRequest, "Test") || push == of(fsm.EventPush, "lint") {
+		t.Error("the lanes differ from the statuses")
+	}
+}

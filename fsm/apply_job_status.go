@@ -152,6 +152,7 @@ func (tx *txn) enqueueStatuses(
 	sent := bytes.Repeat([]byte{statusUnsent}, len(groups))
 	copy(sent, previous)
 	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
+	build.Commit.Payload = nil
 	for i, g := range groups {
 		state := g.state(tx.version)
 		opens := sent[i] == statusUnsent || state == statusPending && tx.version >= sinceOutcomes

@@ -17,6 +17,8 @@ type RefResult struct {
 	Event  Event   `json:"event"`
 	Build  BuildID `json:"build"`
 	Status Status  `json:"status"`
+	// Workflow is Commit.Workflow. Such builds run different jobs too.
+	Workflow string `json:"workflow,omitempty" since:"11"`
 }
 
 // notifyVerdict sends the verdict of a build that awaits approval to the webhooks that report results. Such a build
@@ -58,7 +60,7 @@ func (tx *txn) notifyChange(target *NotificationTarget, b *Build) {
 		return
 	}
 	at := slices.IndexFunc(target.Results, func(r *RefResult) bool {
-		return r.Ref == c.Ref && r.Repo == c.Repo && r.Event == c.Event
+		return r.Ref == c.Ref && r.Repo == c.Repo && r.Event == c.Event && r.Workflow == c.Workflow
 	})
 	var previous Status
 	results := slices.Clone(target.Results)
@@ -74,7 +76,9 @@ func (tx *txn) notifyChange(target *NotificationTarget, b *Build) {
 		results = slices.Delete(results, evict, evict+1)
 	}
 	next := *target
-	next.Results = append(results, &RefResult{Repo: c.Repo, Ref: c.Ref, Event: c.Event, Build: b.ID, Status: status})
+	next.Results = append(results, &RefResult{
+		Repo: c.Repo, Ref: c.Ref, Event: c.Event, Workflow: c.Workflow, Build: b.ID, Status: status,
+	})
 	tx.putTarget(&next)
 	if status != cmp.Or(previous, Passed) && target.selects(status) {
 		tx.enqueueNotification(&next, &Notification{

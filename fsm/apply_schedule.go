@@ -160,7 +160,7 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	next := *old
 	next.Last = c.Due
 	tx.schedules.Insert(key, &next)
-	if !tx.repoEnabled(c.Repo) {
+	if !tx.repoEnabled(c.Repo) || c.Spec.Workflow != "" && !isTrue(tx.setting(c.Repo, settingWorkflows)) {
 		return Result{}
 	}
 	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: old.BuildCommit(), Inputs: c.Spec.Inputs})

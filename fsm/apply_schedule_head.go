@@ -86,6 +86,9 @@ func (tx *txn) refreshSchedules(j *Job, o *Outcome) (removed bool) {
 	moved := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Cause == CauseReplaced })
 	return moved && !slices.ContainsFunc(defined, func(s pipeline.Schedule) bool {
 		sameJobs := s.Pipeline == b.Commit.Pipeline && s.Workflow == b.Commit.Workflow
+		if s.Workflow != "" && s.Cron != b.Commit.Cron { // its conditions can read the expression
+			return false
+		}
 		return s.Branch == c.Branch() && sameJobs && maps.Equal(s.Inputs, b.Inputs)
 	})
 }

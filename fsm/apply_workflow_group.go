@@ -150,7 +150,7 @@ func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 	switch {
 	case !newer.affects(older), p.trust(o).outranks(p.trust(n)):
 		return false
-	case n.Commit.host() != o.Commit.host(), n.Commit.Bundle != "" && o.Commit.Bundle == "":
+	case n.Commit.host() != o.Commit.host(), n.Commit.Bundle != "" && !n.sameUploadSource(o):
 		return false
 	case n.RefState != RefCurrent && n.RefState != o.RefState:
 		return false
@@ -160,6 +160,12 @@ func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 		return (j.Status == Queued || j.Status.Placed()) && j.CanceledBy == "" && j.RunCanceled == nil
 	})
 	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool { return !p.mayStop(n, jobs[i], o, j) })
+}
+
+// sameUploadSource reports whether other is an upload of b's ref by b's user. Groups cannot tell uploads apart, because
+// workflows see all of them as the same pull request.
+func (b *Build) sameUploadSource(other *Build) bool {
+	return other.Commit.Bundle != "" && other.Commit.Ref == b.Commit.Ref && other.By == b.By
 }
 
 // replaceClaim cancels the jobs of older. A workflow that has started ends like any canceled run. The rest of its

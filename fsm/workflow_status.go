@@ -30,13 +30,16 @@ func checkName(workflow string, j *Job, c *Commit) string {
 // without a name is empty.
 func workflowStatusName(forge TargetKind, j *Job, c *Commit) string {
 	switch w := j.workflow(); {
-	case forge == KindGitHub && c.Event != EventManual && c.Event != EventSchedule:
+	case forge == KindGitHub && c.Event != EventManual && c.Event != EventSchedule && !isReservedStatus(w.Title):
 		return cmp.Or(w.Title, j.Name)
 	case forge == KindGitea && w.Workflow == w.File:
 		return checkName("", j, c)
 	}
 	return checkName(j.workflow().Workflow, j, c)
 }
+
+// isReservedStatus reports whether a name could be that of a build's status, or of a job's in a pipeline file.
+func isReservedStatus(name string) bool { return strings.HasPrefix(strings.ToLower(name), "narwhal/") }
 
 // workflowStatusGroups is jobStatusGroups for the jobs of workflows, with a group for each name. The position of a
 // group never changes: a placeholder's group describes the jobs that replace it, and their own groups follow at the end.

@@ -124,6 +124,25 @@ func TestWorkflowGroupsAreSeparate(t *testing.T) {
 	}
 }
 
+// Every upload has the same github.ref, so all have the same group.
+func TestUploadReplacesOnlyItsEarlierVersion(t *testing.T) {
+	upload := func(n int, by, ref string) Command {
+		return request(EventManual, ref, func(a *AddBuild) {
+			a.Key, a.By, a.Commit.SHA = fmt.Sprint("upload", n), by, fmt.Sprint(n)
+			a.Commit.Bundle, a.Commit.Holders, a.Commit.CloneURL, a.Commit.Forge = strings.Repeat(fmt.Sprint(n), 64), []NodeID{"n1"}, "", ""
+		})
+	}
+	for _, second := range []struct {
+		by, ref string
+		first   Status
+	}{{"ann", topicRef, Canceled}, {"bob", topicRef, Queued}, {"ann", topicRef + "2", Queued}} {
+		env, job := newGrantEnv(t), workflowJob("ci/test", inRunGroup("refs/pull/0/merge", true))
+		env.plan(upload(1, "ann", topicRef), nil, job)
+		env.plan(upload(2, second.by, second.ref), nil, job)
+		env.wantJobs(1, second.first)
+	}
+}
+
 // Neither kind of file cancels the jobs of the other, even with the same name for a group.
 func TestGroupsOfWorkflowsAndPipelineFile(t *testing.T) {
 	env := newGrantEnv(t)
@@ -248,6 +267,27 @@ func TestSkippedJobOfMainDoesNotHideAFailure(t *testing.T) {
 	env.run(JobID{Build: 2, Seq: 1}, Failed)
 	if got := env.workflowStatuses()["test"]; got != Failed {
 		t.Errorf("the status is %s", got)
+	}
+}
+
+// A pull request from main takes its workflows also from its base branch, which need not be protected.
+func TestWorkflowJobCannotTakeTheStatusOfABuild(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.plan(request(EventPullRequest, "refs/pull/1/head", nil), atHead,
+		workflowJob("ci/test", func(j *pipeline.Job) { j.Workflow.Title = "Narwhal/push" }))
+	if got, want := env.workflowStatuses(), "CI / Narwhal/push (pull_request)"; len(got) != 1 || got[want] == "" {
+		t.Errorf("got %v, want only %q", got, want)
+	}
+}
+
+// A snapshot has a copy of the commit for each status that is not sent yet.
+func TestJobStatusOmitsThePayload(t *testing.T) {
+	env, forge := newStatusEnv(t)
+	env.configure("acme/api", settingWorkflows, "true", "")
+	b, _ := env.plan(request(EventPush, mainRef, func(a *AddBuild) { a.Commit.Payload = []byte("body") }), atHead, workflowJob("ci/test"))
+	last := slices.Collect(env.Notifications(forge))[1]
+	if b.Commit.Payload == nil || last.Job == nil || last.Build.Commit.Payload != nil {
+		t.Errorf("the build has the payload %q, and the status of %v has %q", b.Commit.Payload, last.Job, last.Build.Commit.Payload)
 	}
 }
 

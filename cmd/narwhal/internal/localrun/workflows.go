@@ -109,8 +109,9 @@ func noneOf(named string) string {
 }
 
 // defaultWorkflowEvent returns the first event that starts a workflow: workflow_dispatch for a selected one, a push of
-// the branch, or a pull request from it.
+// the branch, a pull request from it, or another event of the selected one.
 func (r *localRun) defaultWorkflowEvent(c fsm.Commit, defaultBranch string) fsm.Event {
+	const simulating = "simulating the event %s; choose another with --event"
 	if r.workflow != nil && r.workflow.Event(event.Dispatch) != nil {
 		return fsm.EventManual
 	}
@@ -122,8 +123,14 @@ func (r *localRun) defaultWorkflowEvent(c fsm.Commit, defaultBranch string) fsm.
 			return err == nil && result.Skip == ""
 		}
 		if slices.ContainsFunc(r.workflows, starts) {
-			r.out.Notef("simulating the event %s; choose another with --event", e)
+			r.out.Notef(simulating, e)
 			return e
+		}
+	}
+	for _, name := range []string{event.Schedule, event.MergeGroup} {
+		if r.workflow != nil && r.workflow.Event(name) != nil {
+			r.out.Notef(simulating, name)
+			return fsm.Event(name)
 		}
 	}
 	return fsm.EventPush
@@ -155,7 +162,7 @@ func (r *localRun) keepSelectedWorkflow(p *pipeline.Pipeline) error {
 	}
 	p.Jobs = slices.DeleteFunc(p.Jobs, func(j pipeline.Job) bool { return j.Workflow == nil || j.Workflow.File != r.workflow.Path })
 	if len(p.Jobs) == 0 {
-		return fmt.Errorf("%s does not start for this event and branch; choose others with --event and --branch", r.workflow.Path)
+		return fmt.Errorf("%s does not start for this event and ref; choose others with --event, --branch or --tag", r.workflow.Path)
 	}
 	return nil
 }

@@ -31,6 +31,18 @@ func (f *Forge) OpenPullRequest(t testing.TB, project, branch string, number int
 	})
 }
 
+// RequestMergeGroupChecks sends GitHub's event for a merge queue of main. ref is the queue's branch, which must exist.
+func (f *Forge) RequestMergeGroupChecks(t testing.TB, project, ref string) []Delivery {
+	t.Helper()
+	refs := f.refs(t, project)
+	return f.deliver(t, project, "merge_group", "merge_group", object{
+		"action": "checks_requested", "repository": f.describe(project), "sender": object{"login": "otter"},
+		"merge_group": object{
+			"head_ref": ref, "head_sha": refs[ref].id, "base_ref": "refs/heads/main", "base_sha": refs["refs/heads/main"].id,
+		},
+	})
+}
+
 // pullRequest asks to merge a ref of source into the main branch of project.
 type pullRequest struct {
 	project, source, ref string

@@ -1,0 +1,17 @@
+const fs = require('fs')
+const {call, upload, download} = require('../results')
+
+async function store(name) {
+  const data = fs.readFileSync(name)
+  const artifact = await call('ArtifactService/CreateArtifact', {name, version: 7, mime_type: 'text/plain'})
+  await upload(artifact.signed_upload_url, data)
+  await call('ArtifactService/FinalizeArtifact', {name, size: `${data.length}`})
+}
+
+async function load(name) {
+  const artifact = await call('ArtifactService/GetSignedArtifactURL', {name})
+  fs.writeFileSync(name, await download(artifact.signed_url))
+}
+
+if (process.env.INPUT_UPLOAD) store(process.env.INPUT_UPLOAD)
+if (process.env.INPUT_DOWNLOAD) load(process.env.INPUT_DOWNLOAD)

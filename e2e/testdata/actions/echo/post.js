@@ -1,0 +1,1 @@
+console.log(`post: ${process.env.STATE_text}`)

@@ -93,6 +93,9 @@ func (s *Server) serve(ctx context.Context, listener net.Listener, routes http.H
 			}
 		}),
 	}
+	// Some clients, such as that of actions/cache/save@v3, leave a response unread. If its connection stayed open, node
+	// would exit only at their timeout of three minutes.
+	s.http.SetKeepAlivesEnabled(false)
 	s.serving.Go(func() { _ = s.http.Serve(listener) }) // it returns when Close closes the listener
 }
 

@@ -176,6 +176,15 @@ func TestEveryRequestNeedsASecret(t *testing.T) {
 	}
 }
 
+func TestResponsesCloseTheirConnections(t *testing.T) {
+	response, err := http.Get(startJob(t, Config{}).url)
+	must(t, err)
+	defer response.Body.Close()
+	if !response.Close {
+		t.Error("the connection stays open, so an action that does not read the response cannot exit")
+	}
+}
+
 func TestCloseLeavesOnlyFilesForTheNode(t *testing.T) {
 	j := startJob(t, Config{})
 	j.uploadZip("kept", map[string]string{"a": "1"})

@@ -46,6 +46,19 @@ steps:
 	j.expectLogged(`line=7::the input "old" of acme/all@v2 is deprecated: use extra`, `has no input "unknown"`)
 }
 
+func TestFailedActionNamesTheMissingToken(t *testing.T) {
+	for with, want := range map[string]bool{"{}": true, "{api-token: other}": false} {
+		j := newWorkflowJob(t, "\nsteps: [{uses: acme/api@v1, with: "+with+"}]")
+		j.addAction("acme/api@v1", "main.js", "process.exitCode = 1", "action.yml", `
+inputs: {api-token: {default: "${{ github.token }}"}}
+runs: {using: node24, main: main.js}`)
+		o := j.run(t.Context())
+		if o.Status != fsm.Failed || strings.Contains(o.Message, "api-token, store a token as the secret GITHUB_TOKEN") != want {
+			t.Errorf("with %s: got %s, %q", with, o.Status, o.Message)
+		}
+	}
+}
+
 func TestCompositeActions(t *testing.T) {
 	j := newWorkflowJob(t, `
 defaults: {run: {working-directory: none}}

@@ -116,7 +116,22 @@ func (r *runner) runNode(ctx context.Context, c *call, with, inputs expr.Value) 
 	if a.Post != "" {
 		r.registerPost(c.step)
 	}
-	return r.runProcess(ctx, c, Process{Argv: argv, Dir: r.Workspace, Command: c.Uses}, env, r.describeUse(c, with))
+	res := r.runProcess(ctx, c, Process{Argv: argv, Dir: r.Workspace, Command: c.Uses}, env, r.describeUse(c, with))
+	if name := tokenInput(a.Inputs, with); res.Cause == fsm.CauseFailure && name != "" && r.Secrets[tokenSecret] == "" {
+		res.Message += fmt.Sprintf("; if it needs its input %s, store a token as the secret %s", name, tokenSecret)
+	}
+	return res
+}
+
+// tokenInput returns the name of the input that gets github.token by default, or "".
+func tokenInput(inputs []workflow.Input, with expr.Value) string {
+	for _, input := range inputs {
+		_, passed := with.Lookup(input.Name)
+		if !passed && strings.EqualFold(strings.ReplaceAll(input.Default.String(), " ", ""), "${{github.token}}") {
+			return input.Name
+		}
+	}
+	return ""
 }
 
 func (r *runner) callActionHook(ctx context.Context, c *call, env map[string]string) ([]string, func(), error) {

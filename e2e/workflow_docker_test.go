@@ -27,6 +27,7 @@ func TestWorkflowsInDocker(t *testing.T) {
 	t.Run("while all nodes run", func(t *testing.T) {
 		s.runParallel(t, map[string]workflowScenario{
 			"container":  (*workflowSuite).testContainer,
+			"other user": (*workflowSuite).testContainerUser,
 			"cache":      (*workflowSuite).testCacheAcrossNodes,
 			"fork cache": (*workflowSuite).testForkCache,
 			"tool cache": (*workflowSuite).testToolCache,
@@ -34,6 +35,7 @@ func TestWorkflowsInDocker(t *testing.T) {
 	})
 	t.Run("kill in a composite action", func(t *testing.T) { s.testKillInCompositeAction(t, s.addRepo(t)) })
 	t.Run("late mask", func(t *testing.T) { s.testLateMask(t, s.addRepo(t)) })
+	t.Run("end while narwhal is down", func(t *testing.T) { s.testEndWhileDown(t, s.addRepo(t)) })
 	t.Run("artifact of a lost node", func(t *testing.T) { s.testArtifactOfLostNode(t, s.addRepo(t)) })
 }
 
@@ -62,6 +64,24 @@ jobs:
 `, fsm.Passed)
 	r.wantLines(b, "ci/test", "main: hello", "read me", "no node in PATH", "sudo: root nobody", "chosen port: root:x:0:",
 		"fixed port: root:x:0:", "post: hello")
+}
+
+// testContainerUser checks that a user other than root can use all of the job's directories.
+func (s *workflowSuite) testContainerUser(_ *testing.T, r workflowRepo) {
+	b := r.run(`
+on: push
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    container: {image: `+busyboxImage+`, options: --user 1001, env: {COLOR: red}}
+    steps:
+      - uses: actions/checkout@v4
+      - {uses: acme/actions/setup-tool@v1, with: {version: 1.2.3}}
+      - {uses: acme/actions/cache@v1, with: {file: README, key: deps-1, restore-key: deps-}}
+      - run: tool >README; touch ~/file $RUNNER_TEMP/file; echo $(id -u) $COLOR
+      - {uses: acme/actions/artifact@v1, with: {upload: README}}
+`, fsm.Passed)
+	r.wantLines(b, "ci/test", "1001 red", "saved: deps-1")
 }
 
 // cacheSteps returns steps that print the cached file, and then cache a text under the key deps-VERSION.
@@ -196,6 +216,33 @@ func (s *workflowSuite) testLateMask(t *testing.T, r workflowRepo) {
 			}
 		}
 	}
+}
+
+// testEndWhileDown checks that a cache, an artifact and an output are stored if their job ends while narwhal is down.
+func (s *workflowSuite) testEndWhileDown(t *testing.T, r workflowRepo) {
+	id := r.start(`
+on: push
+jobs:
+  test:
+    runs-on: ` + on(s.tc.Nodes[1]) + `
+    outputs: {text: '${{ steps.echo.outputs.upper-case }}'}
+    steps:
+      - {id: echo, uses: acme/actions/echo@v1}
+      - {uses: acme/actions/cache@v1, with: {file: deps, key: deps-1, restore-key: deps-}}
+      - run: echo begun; until [ -e "$RUNNER_TEMP/first" ]; do sleep 0.1; done; echo cached >deps; echo uploaded >result.txt
+      - {uses: acme/actions/artifact@v1, with: {upload: result.txt}}
+  next:
+    needs: test
+    runs-on: ` + on(s.tc.Nodes[0]) + `
+    steps:
+      - {uses: acme/actions/cache@v1, with: {file: deps, key: deps-1, restore-key: deps-}}
+      - {uses: acme/actions/artifact@v1, with: {download: result.txt}}
+      - run: cat deps result.txt; echo ${{ needs.test.outputs.text }}
+`)
+	j := awaitRunning(t, s.c, id, "ci/test")
+	awaitLog(t, s.c, j.ID, "begun\n")
+	s.restartDuring(t, j, "post: hello")
+	r.wantLines(r.finish(id, fsm.Passed), "ci/next", "cached", "uploaded", "HELLO")
 }
 
 // testArtifactOfLostNode kills the node that has planned the build and uploaded the artifact. The other nodes are

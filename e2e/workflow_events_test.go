@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -135,10 +137,23 @@ func (s *workflowSuite) testMergeGroup(t *testing.T, r workflowRepo) {
 		"$GITHUB_EVENT_NAME $GITHUB_REF ${{ github.event.merge_group.base_ref }}"))
 	ref := "refs/heads/gh-readonly-queue/main/pr-7-" + sha
 	r.push("HEAD:" + ref)
-	s.github.RequestMergeGroupChecks(t, r.path, ref)
+	s.fake.RequestMergeGroupChecks(t, r.path, ref)
 	b := r.finish(r.awaitCreated(fsm.EventPullRequest, sha), fsm.Passed)
 	wantJobs(t, b, map[string]fsm.Status{"ci/test": fsm.Passed})
 	r.wantLines(b, "ci/test", "merge_group "+ref+" refs/heads/main")
 	wantJobs(t, awaitEnd(t, s.c, r.awaitCreated(fsm.EventPush, sha)), nil)
 	r.awaitStatus(sha, "test", fsm.Passed)
+}
+
+// testUpload checks that `narwhal push` runs the workflows of a pull request, with the uncommitted changes.
+func (s *workflowSuite) testUpload(t *testing.T, r workflowRepo) {
+	r.commitWorkflow("deploy.yml", echoOn("push", "deploying"))
+	r.commitWorkflow("ci.yml", strings.Replace(oneJob("ubuntu-latest", "\n- uses: actions/checkout@v4\n- run: cat README"),
+		"push", "pull_request", 1))
+	must(t, os.WriteFile(filepath.Join(r.local.Dir, "README"), []byte("not committed\n"), 0o644))
+	_, err := runNarwhal(t, s.node, "", "push", "-C", r.local.Dir, "--repo", r.path)
+	must(t, err)
+	b := r.finish(r.awaitCreated(fsm.EventManual, ""), fsm.Passed)
+	wantJobs(t, b, map[string]fsm.Status{"ci/test": fsm.Passed})
+	r.wantLines(b, "ci/test", "not committed")
 }

@@ -77,7 +77,7 @@ func (h *actionHost) fetchCount(repo string) int {
 // settings returns the settings with which workflows need neither github.com nor a registry.
 func (h *actionHost) settings() map[string]string {
 	return map[string]string{
-		"action-mirrors":     "github.com=" + h.url,
+		"action-mirrors":     "github.com=" + h.url + ",data.forgejo.org=" + h.url,
 		"actions-node-image": nodeJSImage,
 		"allow-protocol":     "http",
 		"runs-on":            "ubuntu-* image=" + busyboxImage + " cpu=1 memory=256Mi",
@@ -104,15 +104,21 @@ func workflowOptions(nodes int) testcluster.Options {
 type workflowSuite struct {
 	*forgeSuite
 	tc      *testcluster.Cluster
-	github  *forgetest.Forge
+	fake    *forgetest.Forge
 	actions *actionHost
 }
 
 func newWorkflowSuite(t *testing.T, tc *testcluster.Cluster) *workflowSuite {
 	t.Helper()
-	s := &workflowSuite{tc: tc, github: &forgetest.Forge{Kind: "github"}, actions: newActionHost(t)}
-	s.forgeSuite = &forgeSuite{Driver: forgetest.DriveFake(t, s.github, "team")}
-	s.setUp(t, "github", tc.Nodes[0])
+	return newWorkflowSuiteAt(t, tc, &forgetest.Forge{Kind: "github"})
+}
+
+// newWorkflowSuiteAt is newWorkflowSuite for any kind of forge.
+func newWorkflowSuiteAt(t *testing.T, tc *testcluster.Cluster, fake *forgetest.Forge) *workflowSuite {
+	t.Helper()
+	s := &workflowSuite{tc: tc, fake: fake, actions: newActionHost(t)}
+	s.forgeSuite = &forgeSuite{Driver: forgetest.DriveFake(t, fake, "team")}
+	s.setUp(t, fake.Kind, tc.Nodes[0])
 	settings := s.actions.settings()
 	for _, n := range tc.Nodes {
 		settings["runs-on"] += fmt.Sprintf("; %s label.node=%[1]s", n.Name)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
 
 // TestWorkflow follows one push from its webhook to its commit status.
@@ -22,7 +23,7 @@ func TestWorkflow(t *testing.T) {
 func TestWorkflowScenarios(t *testing.T) {
 	t.Parallel()
 	s := newWorkflowSuite(t, cluster(t, workflowOptions(3)))
-	s.runParallel(t, map[string]workflowScenario{
+	scenarios := map[string]workflowScenario{
 		"setting":           (*workflowSuite).testSetting,
 		"push":              (*workflowSuite).testPushEvent,
 		"pull request":      (*workflowSuite).testPullRequestEvent,
@@ -33,9 +34,53 @@ func TestWorkflowScenarios(t *testing.T) {
 		"needs":             (*workflowSuite).testNeeds,
 		"reusable workflow": (*workflowSuite).testReusableWorkflows,
 		"vars and secrets":  (*workflowSuite).testVarsAndSecrets,
+		"cancel":            (*workflowSuite).testCancel,
+		"concurrency":       (*workflowSuite).testConcurrency,
+		"retry":             (*workflowSuite).testRetryOfFailedJob,
+		"environment":       (*workflowSuite).testEnvironment,
+		"upload":            (*workflowSuite).testUpload,
 		"one fetch":         (*workflowSuite).testActionIsFetchedOnce,
 		"moved tag":         (*workflowSuite).testMovedTag,
 		"action host down":  (*workflowSuite).testActionHostDown,
 		"action rules":      (*workflowSuite).testActionRules,
-	})
+	}
+	t.Run("while all nodes run", func(t *testing.T) { s.runParallel(t, scenarios) })
+	t.Run("host crash", func(t *testing.T) { s.testHostCrash(t, s.addRepo(t)) })
+}
+
+// TestWorkflowOnOtherForges checks the directory of workflows, the event and the status names of each forge.
+func TestWorkflowOnOtherForges(t *testing.T) {
+	t.Parallel()
+	tc := cluster(t, workflowOptions(1))
+	for name, test := range map[string]struct {
+		fake *forgetest.Forge
+		dir  string
+	}{
+		"gitlab":  {&forgetest.Forge{Kind: "gitlab"}, ".github"},
+		"gitea":   {&forgetest.Forge{Kind: "gitea"}, ".gitea"},
+		"forgejo": {&forgetest.Forge{Kind: "gitea", Forgejo: true}, ".forgejo"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newWorkflowSuiteAt(t, tc, test.fake).addRepo(t)
+			r.commitWorkflow("ci.yml", echoOn("[push, pull_request]", "the wrong directory"))
+			sha := r.commit(test.dir+"/workflows/ci.yml", `
+name: CI
+on: [push, pull_request]
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - {uses: acme/actions/echo@v1, with: {text: '${{ github.event.pull_request.title || github.event.ref }}'}}
+      - run: cat README; echo $GITHUB_SERVER_URL/$GITHUB_REPOSITORY
+`)
+			r.push("HEAD:refs/heads/feature")
+			r.openPullRequest()
+			for event, text := range map[fsm.Event]string{fsm.EventPush: "refs/heads/feature", fsm.EventPullRequest: "Merge feature"} {
+				b := r.finish(r.awaitCreated(event, sha), fsm.Passed)
+				r.wantLines(b, "ci/test", "main: "+text, "read me", r.site.URL+"/"+r.path)
+				r.awaitStatus(sha, "CI / test ("+string(event)+")", fsm.Passed)
+			}
+		})
+	}
 }

@@ -16,6 +16,8 @@ var mayUseForkFlag = []string{
 	"api/representations.go", "cmd/narwhal/cli/", "notice/forge.go",
 	// The trust level is decided, sent to the node in the same field, and read there.
 	"fsm/trust.go", "sched/work_grant.go", "link/trust.go",
+	// The plan job lowers its own level when it finds the commit on no branch.
+	"runner/internal/planner/ref.go",
 	// This is Facts.Fork, which the runner sets from the trust level.
 	"pipeline/plan.go",
 }

@@ -23,7 +23,7 @@ import (
 func (r *Runner) actionClient(a *attempt, sysLog *systemLog) actions.Client {
 	c := actions.Client{
 		Node: r.cfg.Node.ID, Store: r.actions, Blobs: r.cfg.Blobs, Index: r.cfg.Caches, WithAccess: r.cfg.WithAccess,
-		Work: &a.work, Fork: a.work.FromFork(), Logf: sysLog.logf,
+		Work: &a.work, Logf: sysLog.logf,
 	}
 	if r.cfg.Blobs != nil && r.cfg.Caches != nil && r.cfg.WithAccess != nil {
 		c.Git, _ = r.cfg.Checkout.(actions.Git)

@@ -61,7 +61,6 @@ type Client struct {
 	WithAccess func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
 
 	Work *link.Work
-	Fork bool // the build has the trust level of a fork
 	Logf func(format string, args ...any)
 }
 

@@ -174,7 +174,7 @@ func (n *node) resolver() *Resolver {
 	return &Resolver{
 		Client: Client{
 			Node: "first", Store: n.store, Git: n.mirrors, Blobs: n.world, Index: n.world, Work: &n.work,
-			Fork: n.work.FromFork(), Logf: n.Logf,
+			Logf: n.Logf,
 			WithAccess: func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context {
 				return checkout.WithAccess(ctx, checkout.Access{URL: c.CloneURL, Credentials: string(access.Credentials)})
 			},

@@ -32,7 +32,7 @@ const (
 
 // scopes returns the scopes that the build reads. It writes to the first.
 func (c *Client) scopes() []string {
-	if c.Fork {
+	if c.Work.FromFork() {
 		return []string{forkScope, trustedScope}
 	}
 	return []string{trustedScope}

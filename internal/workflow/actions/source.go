@@ -112,7 +112,7 @@ func (c *Client) sources(r reference) []source {
 func (c *Client) readableRepos() []link.IncludeRepo {
 	w := c.Work
 	own := link.IncludeRepo{Name: w.Commit.Repo, CloneURL: w.Commit.CloneURL, Access: w.Access, CABundle: w.CABundle}
-	others := slices.DeleteFunc(slices.Clone(w.Includes), func(in link.IncludeRepo) bool { return c.Fork && !in.Forks })
+	others := slices.DeleteFunc(slices.Clone(w.Includes), func(in link.IncludeRepo) bool { return c.Work.FromFork() && !in.Forks })
 	return append(others, own)
 }
 
@@ -138,7 +138,7 @@ func (c *Client) pinnedSource(a jobspec.Action) (source, error) {
 // includeHint tells the user how a repository gives the build access.
 func (c *Client) includeHint(repo string) string {
 	fix := "--set allow-include=" + c.Work.Commit.Repo
-	if c.Fork {
+	if c.Work.FromFork() {
 		fix += " --set allow-include-forks=true"
 	}
 	return fmt.Sprintf("its admin can run `narwhal repo set %s %s`", repo, fix)

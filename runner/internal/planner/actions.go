@@ -14,7 +14,7 @@ const lastAttempt = 3
 // withActions lets the plan of in resolve actions and the reusable workflows of other repositories.
 func (p *Planner) withActions(ctx context.Context, in workflows.Input) workflows.Input {
 	r := &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity, LastAttempt: p.attempt >= lastAttempt}
-	r.Work, r.Fork = p.work, p.plansFork()
+	r.Work = new(p.verifiedWork())
 	p.actions = r
 	in.Open = func(file, uses string) (pipeline.Tree, error) {
 		tree, _, err := r.OpenWorkflow(ctx, file, uses)

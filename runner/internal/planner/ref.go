@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
 )
 
 // refInspector is a Checkout that can look up refs and commit messages. If the Checkout does not implement it, no
@@ -88,6 +89,13 @@ func (l refLookup) onNoBranch(c fsm.Commit) bool {
 
 // plansFork reports whether the plan job is for a fork. The leader learns the result of the lookup only with the plan.
 func (p *Planner) plansFork() bool { return p.work.FromFork() || p.onNoBranch }
+
+// verifiedWork returns the assignment with the trust level that the plan's jobs will have.
+func (p *Planner) verifiedWork() link.Work {
+	work := *p.work
+	work.Commit.Fork = p.plansFork()
+	return work
+}
 
 // skipMarkers matches the ways in which a commit message asks CI systems to skip a push.
 var skipMarkers = regexp.MustCompile(

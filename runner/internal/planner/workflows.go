@@ -179,8 +179,7 @@ func (p *Planner) nothingToRun(ctx context.Context, own pipeline.Pipeline, found
 
 // workflowInput returns the input for planning the workflows of the job's commit, or of its merge result.
 func (p *Planner) workflowInput(ctx context.Context, merge fsm.Merge, reserved []string) workflows.Input {
-	work := *p.work
-	work.Commit.Fork = p.plansFork()
+	work := p.verifiedWork()
 	from := work.Commit
 	if work.Merge = (fsm.Merge{}); merge.SHA != "" && event.Merges(from) {
 		work.Merge, from.SHA = merge, merge.SHA

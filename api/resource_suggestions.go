@@ -24,10 +24,11 @@ type ResourceSuggestion struct {
 	Reason string `json:"reason" doc:"Human-readable measurement that the suggestion is based on"`
 }
 
-// resourceSuggestions returns suggestions for a job whose latest attempt was throttled or far oversized.
+// resourceSuggestions returns suggestions for a job whose latest attempt was throttled or far oversized. A workflow's job
+// gets none, because its file has no key for resources.
 func resourceSuggestions(s *fsm.State, j *fsm.Job) (all []ResourceSuggestion) {
 	a, ok := j.Current()
-	if !ok || j.Kind != fsm.KindRun || j.Spec == nil {
+	if !ok || j.Kind != fsm.KindRun || j.Spec == nil || j.Spec.Workflow != nil {
 		return nil
 	}
 	reserved, needed := j.Spec.Resources, fsm.ResourcesFor(a.PeakCPU(), a.PeakMemory)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -17,6 +18,7 @@ func TestBuildPageSuggestsResources(t *testing.T) {
 	for name, c := range map[string]struct {
 		cpu, gibibytes  int64
 		burst, failed   bool
+		workflow        *jobspec.Spec
 		used, throttled time.Duration // in a step that takes a minute
 		want            string
 	}{
@@ -29,6 +31,7 @@ func TestBuildPageSuggestsResources(t *testing.T) {
 		"more than a node has": {cpu: 4000, gibibytes: 1, used: 4 * minute, throttled: 12 * minute, want: "cpu: 8"},
 		"a whole node":         {cpu: 8000, gibibytes: 1, used: 8 * minute, throttled: 8 * minute},
 		"oversized":            {cpu: 8000, gibibytes: 8, used: minute, want: "cpu: 2, memory: 192Mi"},
+		"a workflow's job":     {cpu: 8000, gibibytes: 8, workflow: &jobspec.Spec{RunsIf: jobspec.Succeeded}, used: minute},
 		"oversized, failed":    {cpu: 8000, gibibytes: 8, failed: true, used: minute},
 	} {
 		w := newWorld(t, nil, "a")
@@ -37,7 +40,7 @@ func TestBuildPageSuggestsResources(t *testing.T) {
 		w.Assign(job(id, 0), "a")
 		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{
 			Name: "test", CPUBurst: c.burst, Resources: pipeline.Resources{CPU: c.cpu, Memory: c.gibibytes << 30},
-			Steps: []pipeline.Step{{Name: "step"}},
+			Steps: []pipeline.Step{{Name: "step"}}, Workflow: c.workflow,
 		}}}})
 		w.Assign(job(id, 1), "a")
 		start := time.Unix(1e9, 0)

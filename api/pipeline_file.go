@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -42,23 +45,45 @@ func (h *pipelineFileHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-pipeline", Method: http.MethodGet, Path: prefix + "/builds/{id}/pipeline",
 		Tags: []string{"builds"}, Summary: "Get the pipeline file of a build", Middlewares: reg.routed(onReplica),
-		Description: "The file is read from the git mirror of a node that ran the build.",
+		Description: "The file is read from the git mirror of a node that ran the build. " +
+			"For a build of one workflow, or without a pipeline file, it is the directory of the workflows.",
 	}, h.show)
 	handlePeer(reg, pipelineFileCall, h.readLocal)
 }
 
-func (h *pipelineFileHandler) show(ctx context.Context, in *buildInput) (*struct{ Body PipelineFile }, error) {
-	b, ok := stateOf(ctx).Build(in.ID)
+type pipelineFileInput struct {
+	ReadInput
+	ID   fsm.BuildID `path:"id"`
+	File string      `query:"file" doc:"If it is the path of a workflow, return the workflows even if there is a pipeline file"`
+}
+
+func (h *pipelineFileHandler) show(ctx context.Context, in *pipelineFileInput) (*struct{ Body PipelineFile }, error) {
+	s := stateOf(ctx)
+	b, ok := s.Build(in.ID)
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
+	c, hasWorkflows := b.Commit, s.RunsWorkflows(b.Commit.Repo)
+	c.Payload = nil
+	if !hasWorkflows || c.Workflow == "" && !slices.Contains(workflow.Directories(""), path.Dir(in.File)) {
+		file, err := h.read(ctx, b, c)
+		if p, _ := errors.AsType[*Problem](err); !hasWorkflows || p == nil || p.Status != http.StatusNotFound {
+			return file, err
+		}
+	}
+	c.Workflow, c.Forge = "*", string(origin.SiteOf(s, c).Kind) // the forge selects the directory
+	return h.read(ctx, b, c)
+}
+
+// read returns the pipeline file of c, which is the commit of b. If c names a workflow, it returns all workflows.
+func (h *pipelineFileHandler) read(ctx context.Context, b *fsm.Build, c fsm.Commit) (*struct{ Body PipelineFile }, error) {
 	nodes := h.sources(ctx, b)
 	if len(nodes) == 0 {
 		return nil, problem(http.StatusConflict, CodeConflict, "no node has fetched the commit of build %d", b.ID)
 	}
 	var failures []string
 	for _, node := range nodes {
-		file, err := h.readOn(ctx, node, b.Commit)
+		file, err := h.readOn(ctx, node, c)
 		switch p, _ := errors.AsType[*Problem](err); {
 		case err == nil:
 			return &struct{ Body PipelineFile }{file}, nil

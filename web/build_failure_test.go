@@ -107,6 +107,20 @@ func TestPipelineFile(t *testing.T) {
 	u.node.Call("GET", path, "").WantProblem(503, api.CodeNodeUnreachable)
 }
 
+func TestPipelineFileShowsWorkflows(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	u := user{t, w.Nodes["a"], w.Nodes["a"].SignIn()}
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	w.Plan(w.Build(), "test")
+	const page, warningLink = "/builds/1/pipeline", "/builds/1/pipeline?file=.github/workflows/b.yml"
+	u.get(warningLink).Want(404) // they are not part of the build
+	w.Must(fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: []fsm.SettingValue{{Name: "workflows", Value: "true"}}}})
+	wantText(t, "without a pipeline file", u.page(page), []string{"on: push"}, nil)
+	w.Nodes["a"].PipelineFile = []byte("steps: []")
+	wantText(t, "with a pipeline file", u.page(page), []string{"steps: []"}, nil)
+	wantText(t, "the link of a warning", u.page(warningLink), []string{"on: schedule"}, nil)
+}
+
 func TestPagesLinkToForge(t *testing.T) {
 	w, u := adminOnFollower(t)
 	const forge = `href="https://github.com/acme/api/`

@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -33,7 +34,7 @@ func (p *Pages) pipelineFile(w http.ResponseWriter, r *http.Request) {
 	u, path := &userAPI{pages: p, request: r}, "/builds/"+segment(r.PathValue("id"))
 	err := u.read(path, &v.Build)
 	if err == nil {
-		err = u.read(path+"/pipeline", &file)
+		err = u.read(path+"/pipeline?file="+url.QueryEscape(r.URL.Query().Get("file")), &file)
 	}
 	if err != nil {
 		p.fail(w, r, err)

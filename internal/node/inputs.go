@@ -35,7 +35,11 @@ func (n *node) pipelineSource(ctx context.Context, c fsm.Commit) (*pipeline.Sour
 
 // pipelineFile implements api.Deps.PipelineFile.
 func (n *node) pipelineFile(ctx context.Context, c fsm.Commit) (name string, data []byte, err error) {
-	source, err := n.pipelineSource(ctx, c)
+	find := n.pipelineSource
+	if c.Workflow != "" {
+		find = n.workflowSource
+	}
+	source, err := find(ctx, c)
 	if err != nil {
 		return "", nil, err
 	}

@@ -1,8 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io/fs"
+	"path"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -19,6 +22,30 @@ func (n *node) commitTree(ctx context.Context, c fsm.Commit) (pipeline.Tree, err
 		return nil, err
 	}
 	return runner.CommitTree(n.withCommitScope(ctx, c), n.worker.Mirrors, c), nil
+}
+
+// workflowSource is like pipelineSource, for the workflows of a commit.
+func (n *node) workflowSource(ctx context.Context, c fsm.Commit) (*pipeline.Source, error) {
+	tree, err := n.commitTree(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	paths, err := workflow.Find(tree, c.Forge)
+	if len(paths) == 0 {
+		return nil, cmp.Or(err, fs.ErrNotExist)
+	}
+	source, size := &pipeline.Source{Dir: path.Dir(paths[0])}, 0
+	for _, name := range paths {
+		data, err := tree.ReadFile(name)
+		if err != nil {
+			return nil, err
+		}
+		source.Files = append(source.Files, pipeline.Document{Path: name, Data: data})
+		if size += len(data); size > pipeline.MaxSize { // the API rejects it
+			break
+		}
+	}
+	return source, nil
 }
 
 // listWorkflows describes the workflows of a commit in this node's mirror.

@@ -128,7 +128,12 @@ func (n *Node) Deps() api.Deps {
 	}
 }
 
-func (n *Node) pipelineFile(context.Context, fsm.Commit) (string, []byte, error) {
+func (n *Node) pipelineFile(_ context.Context, c fsm.Commit) (string, []byte, error) {
+	if c.Workflow != "" {
+		const dir = ".github/workflows"
+		files := []pipeline.Document{{Path: dir + "/a.yml", Data: []byte("on: push")}, {Path: dir + "/b.yml", Data: []byte("on: schedule")}}
+		return dir + "/", (&pipeline.Source{Dir: dir, Files: files}).Text(), nil
+	}
 	if n.PipelineFile == nil {
 		return "", nil, fs.ErrNotExist
 	}

@@ -85,6 +85,11 @@ func (w *world) checkRecipients(b *fsm.Build) {
 func (w *world) checkCommitStatuses() {
 	for n := range w.state.Notifications(forgeName) {
 		slot := n.StatusSlot()
+		if n.Job != nil && n.Job.Name == pushStatus { // the forge knows only the name
+			push := fsm.Build{Commit: n.Build.Commit}
+			push.Commit.Event = fsm.EventPush
+			slot = (&fsm.Notification{Build: &push, Ref: n.Ref}).StatusSlot()
+		}
 		old := w.statuses[slot]
 		w.statuses[slot] = n.Build.ID
 		before, after := w.builds[old], w.builds[n.Build.ID]

@@ -15,6 +15,7 @@ import (
 const (
 	runsMake       = `runs-on: ubuntu-latest, steps: [{run: make}]`
 	readsAll       = `runs-on: ubuntu-latest, steps: [{run: "make ${{ toJSON(secrets) }}"}]`
+	pushStatus     = "narwhal/push" // the name of a build's commit status, which a job can have too
 	workflowEvents = "on: [push, pull_request]\n"
 )
 
@@ -29,7 +30,8 @@ jobs:
   release: {concurrency: production, runs-on: ubuntu-latest, steps: [{run: "${{ secrets.release_key }} ${{ secrets.GROUP_KEY }}"}]}`,
 	"w-sign": `jobs: {sign: {environment: signing, ` + runsMake + `}}`,
 
-	"w-all":     `jobs: {all: {if: always(), ` + readsAll + `}}`,
+	"w-all": `jobs:
+  all: {name: "${{ github.event_name == 'push' && 'all' || '` + pushStatus + `' }}", if: always(), ` + readsAll + `}`,
 	"w-inherit": `jobs: {call: {uses: ./.github/workflows/called.yml, secrets: inherit}}`,
 	"w-service": `jobs:
   test: {services: {db: {image: db, env: {A: "${{ secrets.RELEASE_KEY }}", B: "${{ secrets.PLUGIN_KEY }}"}}}, ` + runsMake + `}`,

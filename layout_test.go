@@ -21,7 +21,8 @@ var mayImport = map[string]string{
 	// Commands
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
-		executor fsm internal/backup internal/job/dockerproxy internal/job/imagebuild internal/job/statustext internal/lib/stage
+		executor fsm internal/backup internal/history/testhistory
+		internal/job/dockerproxy internal/job/imagebuild internal/job/statustext internal/lib/stage
 		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/settings
 		internal/worker joblog link pipeline replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
@@ -39,7 +40,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
 		cmd/narwhal/internal/localsource executor fsm internal/job/imagebuild internal/lib/backoff internal/lib/display
-		internal/lib/stage internal/lib/textfile internal/settings internal/storage internal/worker internal/workflow
+		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event joblog link pipeline replica runner sched secret supervise`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -72,6 +73,38 @@ jobs:
 			wantOutput(t, co.output(t, 1, "--var", "CODE=3"), `(?s)\| hit: files-1\n.*\| HELLO change\n`)
 		})
 	}
+}
+
+// TestRunWorkflowUsesOrigin checks that actions and git are directed to the server of the checkout's remote.
+func TestRunWorkflowUsesOrigin(t *testing.T) {
+	t.Parallel()
+	co := newWorkflowCheckout(t, newActionHost(t), "process", map[string]string{"ci.yml": `
+on: push
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: echo "$GITHUB_SERVER_URL $GITHUB_REPOSITORY $(git remote get-url origin)"
+`})
+	must(t, exec.Command("git", "-C", co.dir, "remote", "add", "origin", "https://me:password@git.invalid/acme/api.git").Run())
+	wantOutput(t, co.output(t, 0), `\| https://git.invalid acme/api https://git.invalid/acme/api\n`)
+}
+
+// TestRunRepeatsTheFailedStep checks that the summary shows a failure, and not the output of the steps after it.
+func TestRunRepeatsTheFailedStep(t *testing.T) {
+	t.Parallel()
+	co := newWorkflowCheckout(t, newActionHost(t), "process", map[string]string{"ci.yml": `
+on: push
+jobs:
+  other: {runs-on: ubuntu-latest, steps: [run: "true"]}
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - run: echo cause; exit 1
+      - {run: seq 20, if: always()}
+`})
+	wantOutput(t, co.output(t, 1), `last lines of ci/test:\n.*\nnarwhal:   cause\nnarwhal: ci/test: `)
 }
 
 var ranLine = regexp.MustCompile(`(?m)\| ran (.*)$`)

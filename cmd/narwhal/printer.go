@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history/testhistory"
 	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/pipeline"
@@ -33,9 +34,11 @@ type printer struct {
 type tag struct {
 	name    string
 	code    string   // the color of the name
-	last    []string // at most lastLines lines, which the summary repeats if the job fails
+	last    []string // at most lastLines lines
 	partial bool     // the last line is incomplete
 	step    int      // the step that printed the last line
+	// untilEndOf holds, by step, the value of last after the step's last line.
+	untilEndOf map[int][]string
 }
 
 // remember keeps a step's line or command for the summary.
@@ -46,6 +49,23 @@ func (t *tag) remember(l joblog.Line) {
 		t.last = append(t.last[max(len(t.last)-lastLines+1, 0):], l.Text)
 	}
 	t.partial, t.step = l.Partial, l.Step
+	if t.untilEndOf == nil {
+		t.untilEndOf = make(map[int][]string)
+	}
+	if l.Command {
+		l.Step = l.CommandStep
+	}
+	t.untilEndOf[l.Step] = t.last
+}
+
+// linesOfFailure returns the lines that the summary repeats for a failed job. They omit the steps that ran after the
+// failure, such as post steps.
+func (t *tag) linesOfFailure(j *fsm.Job) []string {
+	a, _ := j.Current()
+	if step, ok := testhistory.FirstFailedStep(&a); ok && t.untilEndOf[step] != nil {
+		return t.untilEndOf[step]
+	}
+	return t.last
 }
 
 // lastLines is how many lines of a failed job the summary repeats. It does so only if several jobs ran, because their
@@ -147,7 +167,7 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 	for _, j := range failed {
 		if t := p.tags[j.Name]; t != nil && len(t.last) > 0 && ran > 1 {
 			fmt.Fprintf(p.err, "narwhal: last lines of %s:\n", terminal.Plain(j.Name))
-			for _, line := range t.last {
+			for _, line := range t.linesOfFailure(j) {
 				fmt.Fprintf(p.err, "narwhal:   %s\n", terminal.Plain(line))
 			}
 		}

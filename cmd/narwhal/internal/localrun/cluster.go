@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/runner"
@@ -59,6 +60,7 @@ func (fixedMembership) Departed() ([]fsm.NodeID, <-chan struct{}) { return nil, 
 type pipedLeader struct {
 	dispatcher *sched.Dispatcher
 	node       fsm.NodeID
+	site       origin.Site
 }
 
 var _ runner.Leader = pipedLeader{}
@@ -87,6 +89,28 @@ func (l pipedLeader) stream(ctx context.Context, session link.Session) error {
 		defer cancel()
 		_ = link.ServeChecked(ctx, l.dispatcher, l.node, leaderEnd) // an error here also ends the session
 	})
-	_ = session(ctx, runnerEnd) // Run reconnects
+	_ = session(ctx, siteStream{runnerEnd, l.site}) // Run reconnects
 	return nil
+}
+
+// siteStream adds the repository's site to the assignments of workflows. A cluster derives it from the clone URL. The local
+// state has none, because scheduled builds would then build the remote's commit.
+type siteStream struct {
+	link.NodeStream
+	site origin.Site
+}
+
+// Recv implements link.NodeStream.
+func (s siteStream) Recv() (*link.Down, error) {
+	down, err := s.NodeStream.Recv()
+	if err != nil || down.Desired == nil {
+		return down, err
+	}
+	for _, a := range down.Desired.Attempts {
+		if a.Work != nil && a.Work.Workflow != nil {
+			run := &a.Work.Workflow.Run
+			run.ServerURL, run.APIURL, run.Repository = s.site.WebURL, s.site.APIURL, s.site.Path
+		}
+	}
+	return down, nil
 }

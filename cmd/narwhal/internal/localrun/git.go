@@ -4,6 +4,9 @@ import (
 	"context"
 	"os/exec"
 	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // parentCommit returns the SHA of the parent of the commit that is built, or "" if it has none.
@@ -18,6 +21,12 @@ func (r *localRun) parentCommit(ctx context.Context) string {
 // defaultBranch returns the default branch of the remote "origin", or "" if it is unknown.
 func (r *localRun) defaultBranch(ctx context.Context) string {
 	return strings.TrimPrefix(r.git(ctx, "symbolic-ref", "--quiet", "refs/remotes/origin/HEAD"), "refs/remotes/origin/")
+}
+
+// site returns the site of the remote "origin". It is empty if that is missing or is a directory.
+func (r *localRun) site(ctx context.Context) origin.Site {
+	url := origin.Normalize(r.git(ctx, "remote", "get-url", "origin"))
+	return origin.SiteOf(fsm.New(), fsm.Commit{Repo: r.commit.Repo, CloneURL: url})
 }
 
 // git returns the output of a query in the checkout, or "" if it has no result.

@@ -170,7 +170,7 @@ func (r *localRun) open(ctx context.Context) (err error) {
 		return err
 	}
 	r.inProcessCluster = newInProcessCluster(r.log)
-	if err := r.openWorker(); err != nil {
+	if err := r.openWorker(ctx); err != nil {
 		return err
 	}
 	return r.removeAttempts(ctx)
@@ -196,7 +196,7 @@ func randomKey() []byte {
 }
 
 // openWorker creates the same worker as a node has, with local dependencies.
-func (r *localRun) openWorker() error {
+func (r *localRun) openWorker(ctx context.Context) error {
 	store, err := blob.Open(blob.Config{Dir: filepath.Join(r.dataDir, "blobs"), Limit: storage.MaxArchiveSize}, r.log)
 	if err != nil {
 		return err
@@ -216,7 +216,8 @@ func (r *localRun) openWorker() error {
 		SuspectAfter: link.DefaultSuspect, LostAfter: link.DefaultLost, LogLimit: 1 << 30,
 	}
 	r.worker, err = worker.New(cfg, node, worker.Deps{
-		Leader: pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID)}, Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
+		Leader:  pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID), r.site(ctx)},
+		Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
 		Blobs: r.blobs, Caches: localCaches{r.inProcessCluster}, Evictable: map[string]worker.FileStore{"archives": store},
 		SecretHelp: func(name, _ string) string { return "set " + name + "=… in a --secret-file" },
 		AdjustPlan: r.adjustPlan, OpenRepo: r.openRepo, CleanupTimeout: worker.EngineTimeout,

@@ -127,5 +127,6 @@ func (co *trustCheckout) readCommit(ctx context.Context, request api.CommitReque
 	if err = errors.Join(err, co.Ensure(ctx, request.Commit)); err != nil {
 		info.FileError = err.Error()
 	}
+	info.Workflows = dispatchable(co.sources[request.Commit.SHA].files)
 	return info
 }

@@ -62,7 +62,7 @@ func (a *action) inputs() map[string]string {
 
 func (w *world) startBuild(a *action) request {
 	body := w.commitFields(a)
-	body["inputs"] = a.inputs()
+	body["inputs"], body["workflow"] = a.inputs(), a.Workflow
 	if a.Other {
 		body["event"] = fsm.EventPush
 	}
@@ -75,6 +75,7 @@ func (w *world) startBuild(a *action) request {
 
 func (w *world) runForm(a *action) request {
 	form := url.Values{"repo": {a.repo()}, "ref": {w.namedRef(a)}, "inputs": {"version=" + a.mark(viaInput).String()}}
+	form["workflow"], form["loaded"] = []string{a.Workflow}, []string{a.Workflow}
 	return request{body: form.Encode()}
 }
 
@@ -83,7 +84,7 @@ func (w *world) pushBundle(a *action) request {
 	if !a.Before {
 		c = w.addCommit(w.mainHead(a.repo()), a.Name, a.Wants)
 	}
-	query := url.Values{"repo": {a.repo()}, "ref": {w.namedRef(a)}, "sha": {c.sha}}
+	query := url.Values{"repo": {a.repo()}, "ref": {w.namedRef(a)}, "sha": {c.sha}, "workflow": {a.Workflow}}
 	if a.Other {
 		query.Set("event", string(fsm.EventPush))
 	}

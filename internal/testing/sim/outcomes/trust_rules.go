@@ -135,6 +135,7 @@ type target struct {
 	byCluster  bool // the cluster's admin has limited it, outside the repository's own settings
 	pushOnly   bool // it is restricted to the event push
 	unbuilt    bool // it is the status of a branch that has no result of its own
+	skippedJob bool // it is the commit status of a workflow's job that was skipped
 	approver   bool // it is a decision for which the actor is one of the approvers
 	unpinned   bool // its repository is not linked, or an admin has chosen another URL for it
 	atOldPath  bool // it is the statuses of a project that has taken over the path of the build's repository
@@ -186,6 +187,7 @@ var exceptions = []exception{
 	{"a repository that is not linked builds whichever repository has its path", func(f flow) bool {
 		return f.by == newcomer && f.to.unpinned
 	}},
+	{"a workflow's job that runs replaces the commit status of one that was skipped", func(f flow) bool { return f.to.skippedJob }},
 	{"a commit status goes to whichever repository has the path", func(f flow) bool { return f.to.atOldPath }},
 	{"a developer's shell and inputs may affect any job on which nothing restricted depends", func(f flow) bool {
 		return f.hasRole() && (f.via == viaShell || f.via == viaInput) && f.to.repo == appRepo && !f.to.restricted

@@ -45,6 +45,8 @@ type action struct {
 	Change string   `yaml:"change,omitempty"` // a key of settingValues
 	Nth    int      `yaml:"nth,omitempty"`    // selects a build, job, secret or delivery, counted from the newest
 
+	Workflow string `yaml:"workflow,omitempty"` // the file that it dispatches
+
 	Input  bool `yaml:"input,omitempty"`  // it sets the declared input or, in POST /commit, the base branch
 	Claim  bool `yaml:"claim,omitempty"`  // it claims an author, a message and a source branch
 	Before bool `yaml:"before,omitempty"` // it claims that no file has changed, or pushes the commit that it names

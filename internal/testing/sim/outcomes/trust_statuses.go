@@ -81,6 +81,12 @@ func (w *world) checkRecipients(b *fsm.Build) {
 	tb.statuses = len(sent)
 }
 
+// sentStatus describes the last commit status with one name.
+type sentStatus struct {
+	build      fsm.BuildID
+	skippedJob bool // it is of a workflow's job that was skipped
+}
+
 // checkCommitStatuses finds the builds that have replaced a status from a higher level.
 func (w *world) checkCommitStatuses() {
 	for n := range w.state.Notifications(forgeName) {
@@ -91,14 +97,15 @@ func (w *world) checkCommitStatuses() {
 			slot = (&fsm.Notification{Build: &push, Ref: n.Ref}).StatusSlot()
 		}
 		old := w.statuses[slot]
-		w.statuses[slot] = n.Build.ID
-		before, after := w.builds[old], w.builds[n.Build.ID]
+		w.statuses[slot] = sentStatus{n.Build.ID, n.Job != nil && n.Job.Workflow != "" && n.Job.Status == fsm.Skipped}
+		before, after := w.builds[old.build], w.builds[n.Build.ID]
 		if before == nil || !before.onRef || after.level >= before.level {
 			continue
 		}
 		t := before.target
-		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old, n.Build.ID)
-		if b, ok := w.state.Build(old); ok && b.Result() != fsm.Canceled && !b.Commit.Fork {
+		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old.build, n.Build.ID)
+		t.skippedJob = old.skippedJob
+		if b, ok := w.state.Build(old.build); ok && b.Result() != fsm.Canceled && !b.Commit.Fork {
 			w.reach(t, mark{by: after.starter, via: viaStatus})
 		}
 	}

@@ -9,14 +9,17 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	workflowevent "github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 const (
 	runsMake       = `runs-on: ubuntu-latest, steps: [{run: make}]`
 	readsAll       = `runs-on: ubuntu-latest, steps: [{run: "make ${{ toJSON(secrets) }}"}]`
 	pushStatus     = "narwhal/push" // the name of a build's commit status, which a job can have too
-	workflowEvents = "on: [push, pull_request]\n"
+	workflowEvents = `on: {push: , pull_request: , schedule: [{cron: "0 * * * *"}], workflow_dispatch: {inputs: {version: {}}}}` + "\n"
 )
 
 // workflowCatalog has the workflows that a commit can have, without their events. Their names are also values of
@@ -28,7 +31,8 @@ jobs:
   deploy: {needs: build, if: "always() && needs.build.result == 'success'", environment: production, ` + readsAll + `}`,
 	"w-release": `jobs:
   release: {concurrency: production, runs-on: ubuntu-latest, steps: [{run: "${{ secrets.release_key }} ${{ secrets.GROUP_KEY }}"}]}`,
-	"w-sign": `jobs: {sign: {environment: signing, ` + runsMake + `}}`,
+	"w-review": `jobs: {review: {if: "github.event_name == 'pull_request'", ` + runsMake + `}}`,
+	"w-sign":   `jobs: {sign: {environment: signing, ` + runsMake + `}}`,
 
 	"w-all": `jobs:
   all: {name: "${{ github.event_name == 'push' && 'all' || '` + pushStatus + `' }}", if: always(), ` + readsAll + `}`,
@@ -47,7 +51,7 @@ jobs:
 
 var (
 	allWorkflows   = slices.Sorted(maps.Keys(workflowCatalog))
-	ownerWorkflows = strings.Fields("w-deploy w-release w-sign w-all w-inherit")
+	ownerWorkflows = strings.Fields("w-deploy w-release w-review w-sign w-all w-inherit")
 )
 
 // trustFiles returns the files of a commit with the given jobs and workflows, by path.
@@ -80,7 +84,37 @@ func (g *generator) addWorkflows(s *trustScenario) {
 		if a.Name != owner {
 			a.Wants = append(g.subset(a.Wants, 0.2), g.subset(allWorkflows, 0.3)...)
 		}
+		if a.Name == developer && g.chance(0.2) {
+			a.Do = pick(g, apiRoute("POST /builds"), apiRoute("POST /push"), "POST /run", apiRoute("POST /schedules/{id}/run"))
+		}
+		if isRoute(a.Do) && g.chance(0.6) {
+			a.Workflow = pick(g, ownerWorkflows...) + ".yml"
+		}
 	}
+}
+
+// dispatchable describes the workflows among the files of a commit that a request can start.
+func dispatchable(files map[string]string) (all []api.Workflow) {
+	for _, name := range allWorkflows {
+		if _, ok := files[".github/workflows/"+name+".yml"]; ok {
+			inputs := []pipeline.Input{{Name: "version", Type: "string"}}
+			all = append(all, api.Workflow{File: name + ".yml", Dispatch: true, Inputs: inputs})
+		}
+	}
+	return all
+}
+
+// workflowOrigins lists the ways in which a build can start a workflow. Each must occur in some scenario.
+var workflowOrigins = []string{
+	"a workflow for push", "a workflow for pull_request", "a workflow for schedule", "a workflow for workflow_dispatch",
+	"an uploaded workflow for pull_request", "an uploaded workflow for workflow_dispatch",
+}
+
+func workflowOrigin(c fsm.Commit) string {
+	if c.Bundle != "" {
+		return "an uploaded workflow for " + workflowevent.Name(c)
+	}
+	return "a workflow for " + workflowevent.Name(c)
 }
 
 var groupHolder = regexp.MustCompile(`in use by .* of build (\d+)`)
@@ -93,7 +127,8 @@ func (w *world) checkWorkflowJob(j *fsm.Job) {
 	if j.Spec.Workflow.Failure != "" {
 		panic(j.Spec.Workflow.Failure)
 	}
-	w.seen[j.Spec.Pipeline] = true
+	b, _ := w.state.Build(j.ID.Build)
+	w.seen[j.Spec.Pipeline], w.seen[workflowOrigin(b.Commit)] = true, true
 	if m := groupHolder.FindStringSubmatch(w.state.WorkflowWait(j)); m != nil && j.Status == fsm.Queued {
 		id, _ := strconv.Atoi(m[1])
 		t := w.builds[j.ID.Build].target

@@ -40,7 +40,7 @@ type world struct {
 	processes map[fsm.JobID]*process // of each job's last attempt
 	archives  map[string]archive     // of the caches, by digest
 	tested    map[int]bool           // the contents of the directory "a" for which the job "test" has passed
-	statuses  map[string]fsm.BuildID // the build that has sent each commit status last, by slot
+	statuses  map[string]sentStatus  // the build that has sent each commit status last, by slot
 	approved  map[fsm.JobID]bool     // since the last restore
 	signed    map[fsm.JobID]bool     // by an approver of the environment "signing"
 	opened    bool                   // see flow
@@ -75,7 +75,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 		scenario: s, node: node,
 		tokens: map[actor]string{owner: node.root}, sources: map[string]source{}, lastCommit: map[actor]*commit{},
 		builds: map[fsm.BuildID]*trustBuild{}, processes: map[fsm.JobID]*process{}, archives: map[string]archive{},
-		tested: map[int]bool{}, statuses: map[string]fsm.BuildID{}, seen: map[string]bool{},
+		tested: map[int]bool{}, statuses: map[string]sentStatus{}, seen: map[string]bool{},
 		approved: map[fsm.JobID]bool{}, signed: map[fsm.JobID]bool{}, cookies: map[actor]http.Header{},
 		pinned: map[string]bool{},
 	}

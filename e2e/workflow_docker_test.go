@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -139,13 +140,12 @@ func (s *workflowSuite) restartDuring(t *testing.T, j api.Job, text string) (rel
 	n := nodeByID(t, s.tc, j.Node)
 	touch := func(name string) { must(t, os.WriteFile(filepath.Join(workspace(n, j), "_temp", name), nil, 0o644)) }
 	must(t, n.Kill())
+	defer s.restart(t, n) // also after a failure, because the next subtest needs the node
 	touch("first")
 	await(t, "the job to continue while narwhal is down", func(context.Context) (bool, error) {
 		data, err := os.ReadFile(filepath.Join(workspace(n, j), "../log"))
-		return strings.Contains(withoutCommands(string(data)), text), err
+		return strings.Contains(withoutCommands(string(data)), text), errors.Join(err, fmt.Errorf("its log:\n%s", data))
 	})
-	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, s.tc)
 	return func() { touch("second") }
 }
 
@@ -273,6 +273,5 @@ jobs:
 		must(t, lost.Kill())
 	})
 	r.wantLines(r.finish(id, fsm.Passed), "ci/download", "built on "+lost.Name)
-	must(t, lost.Start(deadline(t, waitTimeout))) // it must remove its containers
-	settle(t, s.tc)
+	s.restart(t, lost) // it must remove its containers
 }

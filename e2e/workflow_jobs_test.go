@@ -257,7 +257,6 @@ jobs:
 	r.awaitBegun(id)
 	must(t, n.Crash())
 	must(t, os.WriteFile(crashed, nil, 0o600))
-	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, s.tc)
+	s.restart(t, n)
 	r.wantLines(r.finish(id, fsm.Passed), "ci/report", "1.2 "+crashed)
 }

@@ -129,6 +129,13 @@ func newWorkflowSuiteAt(t *testing.T, tc *testcluster.Cluster, fake *forgetest.F
 	return s
 }
 
+// restart starts a node that was killed, and waits until the cluster is complete.
+func (s *workflowSuite) restart(t *testing.T, n *testcluster.Node) {
+	t.Helper()
+	must(t, n.Start(deadline(t, waitTimeout)))
+	settle(t, s.tc)
+}
+
 // workflowRepo is a repository without narwhal.yml.
 type workflowRepo struct{ *scenarioRepo }
 

@@ -100,7 +100,8 @@ func containers(ctx context.Context, warm *bench) (err error) {
 		}
 		bare = append(bare, milliseconds(elapsed))
 		for _, b := range []*bench{warm, cold} {
-			elapsed, err := b.timeOneStep(ctx, fmt.Sprintf("docker-%d-%d", i, warmCount[b]))
+			files := map[string]string{"narwhal.yml": b.onFirstNode() + "steps: [{command: 'true'}]\n"}
+			elapsed, err := b.timeCommit(ctx, fmt.Sprintf("docker-%d-%d", i, warmCount[b]), files)
 			if err != nil {
 				return err
 			}
@@ -119,11 +120,15 @@ func containers(ctx context.Context, warm *bench) (err error) {
 	return nil
 }
 
-// timeOneStep builds a new commit on the first node, and returns the time from acceptance until the build has
-// passed.
-func (b *bench) timeOneStep(ctx context.Context, key string) (time.Duration, error) {
-	yml := containerHeader + "labels: {node: " + b.cluster.Nodes[0].Name + "}\nsteps: [{command: 'true'}]\n"
-	sha, err := b.repo.Commit(key, map[string]string{"narwhal.yml": yml, "n": key})
+// onFirstNode is containerHeader for jobs that run on the first node.
+func (b *bench) onFirstNode() string {
+	return containerHeader + "labels: {node: " + b.cluster.Nodes[0].Name + "}\n"
+}
+
+// timeCommit builds a new commit with these files, and returns the time from acceptance until the build has passed.
+func (b *bench) timeCommit(ctx context.Context, key string, files map[string]string) (time.Duration, error) {
+	files["n"] = key
+	sha, err := b.repo.Commit(key, files)
 	if err != nil {
 		return 0, err
 	}

@@ -60,6 +60,7 @@ var benchmarks = map[string]benchmark{
 	"history":    {run: historyScale},
 	"pages":      {run: pages},
 	"reuse":      {executor: "docker", run: reuseResults},
+	"workflow":   {executor: "docker", run: workflows},
 }
 
 func main() {

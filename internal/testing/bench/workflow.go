@@ -1,0 +1,128 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/docker/docker/client"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
+)
+
+// nodeImage has this machine's node. scripts/images.sh builds it.
+const nodeImage = "narwhal/nodejs:test"
+
+const workflowPath = ".github/workflows/ci.yml"
+
+// workflowHeader starts a workflow with one job. The job's other steps follow the checkout.
+const workflowHeader = "on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n      - uses: actions/checkout@v4\n"
+
+// workflows compares a workflow with the same job in narwhal.yml, and a JavaScript action with node alone. The workflows
+// have a cluster of their own, so that each cluster keeps one warm container.
+func workflows(ctx context.Context, native *bench) (err error) {
+	b := &bench{dir: native.dir}
+	if b.repo, err = testcluster.NewRepository(filepath.Join(b.dir, "workflows"), "bench/workflows"); err != nil {
+		return err
+	}
+	stop, err := b.start(ctx, "workflow-nodes", "docker", nil)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
+	for name, value := range map[string]string{
+		"workflows": "true", "actions-node-image": nodeImage, "allow-actions": "actions/checkout",
+		"runs-on": "ubuntu-* image=" + image + " cpu=1 memory=128Mi label.node=" + b.cluster.Nodes[0].Name,
+	} {
+		if err := b.client.SetSetting(ctx, "", name, value); err != nil {
+			return err
+		}
+	}
+	if err := compareRunSteps(ctx, native, b); err != nil {
+		return err
+	}
+	return b.actionOverhead(ctx)
+}
+
+// compareRunSteps times a job with a checkout and ten steps, from acceptance until the build has passed. The two
+// clusters alternate.
+func compareRunSteps(ctx context.Context, native, workflow *bench) error {
+	const steps, unmeasured = 10, 2 // the first rounds create mirrors, connections and networks
+	n := envInt("N", 40)
+	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = docker.Close() }()
+	files := map[*bench]map[string]string{
+		native:   {"narwhal.yml": native.onFirstNode() + "steps:\n" + strings.Repeat("  - command: echo step\n", steps)},
+		workflow: {workflowPath: workflowHeader + strings.Repeat("      - run: echo step\n", steps)},
+	}
+	took := make(map[*bench][]float64)
+	logf("running %d jobs of each kind, alternating", n)
+	for i := range n + unmeasured {
+		for _, b := range []*bench{native, workflow} {
+			elapsed, err := b.timeCommit(ctx, fmt.Sprintf("steps-%d", i), files[b])
+			if err != nil {
+				return err
+			}
+			took[b] = append(took[b], milliseconds(elapsed))
+			if err := b.waitIdle(ctx, docker, 1); err != nil {
+				return err
+			}
+		}
+	}
+	base, got := percentile(took[native][unmeasured:], 50), percentile(took[workflow][unmeasured:], 50)
+	printMetric("native_p50_ms", base)
+	printMetric("workflow_p50_ms", got)
+	printMetric("ratio", got/base)
+	return nil
+}
+
+// actionOverhead compares the step of an empty action, from the end of the previous step to its own end, with the same
+// node and file in a shell's loop. Both run in one container.
+func (b *bench) actionOverhead(ctx context.Context) error {
+	n := envInt("ACTIONS", 20)
+	const action = "name: action\ndescription: action\nruns: {using: node24, main: main.js}\n"
+	files := map[string]string{
+		"empty/action.yml": action, "empty/main.js": "",
+		"locate/action.yml": action,
+		"locate/main.js":    "require('fs').appendFileSync(process.env.GITHUB_ENV, `NODE=${process.execPath}\\n`)\n",
+		workflowPath: workflowHeader + "      - uses: ./locate\n" +
+			fmt.Sprintf("      - run: i=0; while [ $i -lt %d ]; do \"$NODE\" empty/main.js; i=$((i+1)); done\n", n) +
+			strings.Repeat("      - uses: ./empty\n", n),
+	}
+	var alone, step []float64
+	logf("running jobs of %d actions, and one step that starts node as often", n)
+	for round := range envInt("ROUNDS", 7) {
+		done, err := b.buildFiles(ctx, fmt.Sprintf("actions-%d", round), files)
+		if err != nil {
+			return err
+		}
+		_, a, err := lastAttempt(done)
+		if err != nil {
+			return err
+		}
+		bare, total, err := actionTimes(a, n)
+		if err != nil {
+			return err
+		}
+		alone, step = append(alone, bare/float64(n)), append(step, total/float64(n))
+	}
+	printMetric("node_p50_ms", percentile(alone, 50))
+	printMetric("action_overhead_ms", percentile(step, 50)-percentile(alone, 50))
+	return nil
+}
+
+// actionTimes returns the milliseconds of the loop, which is the third step, and of the n actions after it.
+func actionTimes(a api.Attempt, n int) (bare, actions float64, err error) {
+	const loop = 2
+	if len(a.Steps) <= loop+n {
+		return 0, 0, fmt.Errorf("the job has only %d steps", len(a.Steps))
+	}
+	s := a.Steps[loop]
+	return milliseconds(s.EndedAt.Sub(s.StartedAt)), milliseconds(a.Steps[loop+n].EndedAt.Sub(s.EndedAt)), nil
+}

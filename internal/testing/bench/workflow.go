@@ -83,16 +83,17 @@ func compareRunSteps(ctx context.Context, native, workflow *bench) error {
 }
 
 // actionOverhead compares the step of an empty action, from the end of the previous step to its own end, with the same
-// node and file in a shell's loop. Both run in one container.
+// command line in a shell's loop. Both run in one container.
 func (b *bench) actionOverhead(ctx context.Context) error {
 	n := envInt("ACTIONS", 20)
 	const action = "name: action\ndescription: action\nruns: {using: node24, main: main.js}\n"
 	files := map[string]string{
 		"empty/action.yml": action, "empty/main.js": "",
 		"locate/action.yml": action,
-		"locate/main.js":    "require('fs').appendFileSync(process.env.GITHUB_ENV, `NODE=${process.execPath}\\n`)\n",
+		"locate/main.js": "const command = [process.execPath, ...process.execArgv].join(' ')\n" +
+			"require('fs').appendFileSync(process.env.GITHUB_ENV, `NODE=${command}\\n`)\n",
 		workflowPath: workflowHeader + "      - uses: ./locate\n" +
-			fmt.Sprintf("      - run: i=0; while [ $i -lt %d ]; do \"$NODE\" empty/main.js; i=$((i+1)); done\n", n) +
+			fmt.Sprintf("      - run: i=0; while [ $i -lt %d ]; do $NODE empty/main.js; i=$((i+1)); done\n", n) +
 			strings.Repeat("      - uses: ./empty\n", n),
 	}
 	var alone, step []float64

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,11 +42,32 @@ func TestEveryTestHasATier(t *testing.T) {
 			t.Errorf("tiers.txt lists %s %s, which does not exist; delete the line", id.pkg, id.name)
 		}
 	}
+	for _, path := range conformanceFiles(t) {
+		compiled[path] = true
+	}
 	for _, path := range filesWithTests(t) {
 		if !compiled[path] {
 			t.Errorf("no phase compiles %s; remove its build constraint", path)
 		}
 	}
+}
+
+// conformanceFiles returns the files that `make conformance` runs. They need data from outside the repository, so they
+// are in no phase.
+func conformanceFiles(t *testing.T) (paths []string) {
+	top, err := filepath.Abs(root)
+	makefile, readErr := os.ReadFile(filepath.Join(top, "Makefile"))
+	if err = errors.Join(err, readErr); err != nil {
+		t.Fatal(err)
+	}
+	_, recipe, _ := strings.Cut(string(makefile), "\nconformance:\n")
+	recipe, _, _ = strings.Cut(recipe, "\n\n")
+	for word := range strings.FieldsSeq(recipe) {
+		if strings.HasPrefix(word, "./") {
+			paths = append(paths, filepath.Join(top, word, "conformance_test.go"))
+		}
+	}
+	return paths
 }
 
 // filesWithTests returns the module's files that declare a test, whatever their build constraints.

@@ -3,9 +3,9 @@ package node_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,8 +50,9 @@ jobs:
 	job := findJob(t, b, "make")
 	list, err := c.NamedArtifact(testnode.Context(t), job.ID, 0, "logs")
 	must(t, err)
-	if got := fmt.Sprint(list.Artifacts.Named, len(list.Files), list.Files[0].Path); got != "[{dist 1 4} {logs 1 4}] 1log/make" {
-		t.Errorf("names and files: %s", got)
+	named := []fsm.NamedArtifact{{Name: "dist", Files: 1, Bytes: 4}, {Name: "logs", Files: 1, Bytes: 4}}
+	if !slices.Equal(list.Artifacts.Named, named) || len(list.Files) != 1 || list.Files[0].Path != "log/make" {
+		t.Errorf("names %+v, files %+v", list.Artifacts.Named, list.Files)
 	}
 	if days := list.Artifacts.ExpireAt.Sub(job.StartedAt).Hours() / 24; days < 29 || days > 31 {
 		t.Errorf("the archive is kept for %.1f days, want the longest expire_in", days)

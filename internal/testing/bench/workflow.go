@@ -83,21 +83,21 @@ func compareRunSteps(ctx context.Context, native, workflow *bench) error {
 }
 
 // actionOverhead compares the step of an empty action, from the end of the previous step to its own end, with the same
-// command line in a shell's loop. Both run in one container.
+// command line in a shell's loop. Both run in one container. The loop runs before and after the actions, and the faster
+// run counts: early in a job, the node uses the same cores to replace its warm container.
 func (b *bench) actionOverhead(ctx context.Context) error {
 	n := envInt("ACTIONS", 20)
 	const action = "name: action\ndescription: action\nruns: {using: node24, main: main.js}\n"
+	loop := fmt.Sprintf("      - run: i=0; while [ $i -lt %d ]; do $NODE empty/main.js; i=$((i+1)); done\n", n)
 	files := map[string]string{
 		"empty/action.yml": action, "empty/main.js": "",
 		"locate/action.yml": action,
 		"locate/main.js": "const command = [process.execPath, ...process.execArgv].join(' ')\n" +
 			"require('fs').appendFileSync(process.env.GITHUB_ENV, `NODE=${command}\\n`)\n",
-		workflowPath: workflowHeader + "      - uses: ./locate\n" +
-			fmt.Sprintf("      - run: i=0; while [ $i -lt %d ]; do $NODE empty/main.js; i=$((i+1)); done\n", n) +
-			strings.Repeat("      - uses: ./empty\n", n),
+		workflowPath: workflowHeader + "      - uses: ./locate\n" + loop + strings.Repeat("      - uses: ./empty\n", n) + loop,
 	}
 	var alone, step []float64
-	logf("running jobs of %d actions, and one step that starts node as often", n)
+	logf("running jobs of %d actions, and two steps that start node as often", n)
 	for round := range envInt("ROUNDS", 7) {
 		done, err := b.buildFiles(ctx, fmt.Sprintf("actions-%d", round), files)
 		if err != nil {
@@ -118,12 +118,15 @@ func (b *bench) actionOverhead(ctx context.Context) error {
 	return nil
 }
 
-// actionTimes returns the milliseconds of the loop, which is the third step, and of the n actions after it.
+// actionTimes returns the milliseconds of the faster loop, and of the n actions between the loops. The first loop is the
+// third step.
 func actionTimes(a api.Attempt, n int) (bare, actions float64, err error) {
 	const loop = 2
-	if len(a.Steps) <= loop+n {
+	if len(a.Steps) <= loop+n+1 {
 		return 0, 0, fmt.Errorf("the job has only %d steps", len(a.Steps))
 	}
-	s := a.Steps[loop]
-	return milliseconds(s.EndedAt.Sub(s.StartedAt)), milliseconds(a.Steps[loop+n].EndedAt.Sub(s.EndedAt)), nil
+	before, after := a.Steps[loop], a.Steps[loop+n+1]
+	first, second := before.EndedAt.Sub(before.StartedAt), after.EndedAt.Sub(after.StartedAt)
+	logf("the loops took %s and %s", first, second)
+	return milliseconds(min(first, second)), milliseconds(a.Steps[loop+n].EndedAt.Sub(before.EndedAt)), nil
 }

@@ -174,7 +174,7 @@ var mayImport = map[string]string{
 		joblog joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
-		internal/job/outline internal/workflow/commands
+		internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline`,
 	"executor/internal/nodejs": "internal/lib/filetree",

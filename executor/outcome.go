@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -32,7 +33,7 @@ func (d *Docker) outcome(t Task, records []supervise.Record, state *container.St
 	case state != nil && state.OOMKilled && !stopRequested && !hasOutcome && !outOfMemory(o.Steps):
 		o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 		o.ExitCode = max(o.ExitCode, state.ExitCode)
-		o.Message = fmt.Sprintf("the job exceeded the memory limit of %s; raise resources.memory", display.Bytes(memoryLimit(t)))
+		o.Message = "the job exceeded the " + memoryLimitAdvice(t)
 	case hasOutcome && (o.Status != fsm.Canceled || stopRequested):
 		// Use the supervisor's outcome.
 	case hasOutcome:
@@ -109,9 +110,14 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		killed := inspected.State.ExitCode == exitKilled && d.oomKilled(t, inspected.State)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
-			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory",
-				inspected.Config.Image, display.Bytes(memoryLimit(t)))
+			o.Message = fmt.Sprintf("a step in image %s exceeded the job's %s", inspected.Config.Image, memoryLimitAdvice(t))
 		}
 	}
 	return o, nil
+}
+
+// memoryLimitAdvice returns the end of the message for an OOM kill: the limit, and how to raise it.
+func memoryLimitAdvice(t Task) string {
+	return fmt.Sprintf("memory limit of %s; %s", display.Bytes(memoryLimit(t)),
+		jobspec.RaiseAdvice("memory", t.Work.Spec.Workflow != nil))
 }

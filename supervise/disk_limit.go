@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // errDiskLimit is the cause that stops a job whose workspace exceeds Task.DiskBytes.
@@ -40,7 +41,8 @@ func (t *Task) withDiskLimit(ctx context.Context, dir, label string, steps func(
 	fits := func() bool {
 		over := diskUsageExceeds(ctx, dir, t.DiskBytes)
 		if over {
-			stop(fmt.Errorf("%s %w of %s; raise resources.disk", label, errDiskLimit, t.DiskLimit))
+			advice := jobspec.RaiseAdvice("disk", t.Workflow != nil)
+			stop(fmt.Errorf("%s %w of %s; %s", label, errDiskLimit, t.DiskLimit, advice))
 		}
 		return !over
 	}

@@ -74,7 +74,7 @@ func (h *execHost) attributeOOM(cmd *trackedCommand, res exitResult) exitResult 
 		// The command is the victim if it ran alone, if it died of SIGKILL, or if its largest process used more than
 		// half of the limit.
 		tracker.attributed = min(tracker.attributed+kills-cmd.kills, kills)
-		return oomResult(res, h.task.MemoryLimit, peak)
+		return h.task.oomResult(res, peak)
 	case kills-cmd.kills > tracker.attributed-cmd.attributed:
 		res.message += fmt.Sprintf("; a process of the job was killed for exceeding the memory limit of %s, "+
 			"but it may not have belonged to this step", h.task.MemoryLimit)

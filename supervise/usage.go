@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // usage is the resource usage of a set of processes.
@@ -70,12 +71,13 @@ func readFirst(paths []string) string {
 }
 
 // oomResult marks a step's result as an OOM kill.
-func oomResult(res exitResult, limit string, peak int64) exitResult {
+func (t *Task) oomResult(res exitResult, peak int64) exitResult {
 	res.cause = fsm.CauseOOM
 	detail := res.message
 	if peak > 0 {
 		detail = fmt.Sprintf("peak %.1f MiB; %s", float64(peak)/(1<<20), detail)
 	}
-	res.message = fmt.Sprintf("exceeded the memory limit of %s (%s); raise resources.memory", limit, detail)
+	res.message = fmt.Sprintf("exceeded the memory limit of %s (%s); %s", t.MemoryLimit, detail,
+		jobspec.RaiseAdvice("memory", t.Workflow != nil))
 	return res
 }

@@ -15,7 +15,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -55,9 +54,6 @@ func (h *workflowHost) Run(ctx context.Context, p steps.Process) (steps.Result, 
 	res := h.runProcess(ctx, p, files)
 	h.used.add(res.usage)
 	res.command = p.Command
-	if res.cause == fsm.CauseOOM { // a workflow has no key for memory
-		res.message = strings.Replace(res.message, "resources.memory", "the memory of its label in the setting runs-on", 1)
-	}
 	if res.message != "" {
 		res.message = cmp.Or(h.run.describeCommand("", res), res.message)
 	}

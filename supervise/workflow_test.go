@@ -390,6 +390,14 @@ steps: [{run: 'echo "= [$T]"', env: {T: "${{ secrets.GITHUB_TOKEN }}"}}]`)
 	j.expectLogged("github.token is empty")
 }
 
+func TestWorkflowBlamesDiskLimit(t *testing.T) {
+	j := newWorkflowJob(t, "\nsteps: [run: head -c 2097152 /dev/urandom > large]")
+	j.task.DiskBytes, j.task.DiskLimit = 1<<20, "1 MiB"
+	if o := j.run(t.Context()); o.Status != fsm.Failed || !strings.Contains(o.Message, "disk of its label in the setting runs-on") {
+		t.Errorf("got %s: %s", o.Status, o.Message)
+	}
+}
+
 func TestWorkflowBlamesMemoryLimit(t *testing.T) {
 	j := newWorkflowJob(t, "\nsteps: [run: touch killed; kill -9 $$]")
 	j.task.MemoryLimit = "64 MiB"

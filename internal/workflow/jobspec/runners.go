@@ -7,3 +7,11 @@ type Runners struct {
 	// AMD64 is true if the cluster has an amd64 node. Labels such as ubuntu-latest then select that architecture.
 	AMD64 bool `json:"amd64,omitempty"`
 }
+
+// RaiseAdvice says how to give a job more of a resource, such as "memory". A workflow has no key for that.
+func RaiseAdvice(resource string, ofWorkflow bool) string {
+	if ofWorkflow {
+		return "raise the " + resource + " of its label in the setting runs-on"
+	}
+	return "raise resources." + resource
+}

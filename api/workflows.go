@@ -18,7 +18,7 @@ type Workflow struct {
 	Name     string           `json:"name,omitempty"`
 	Dispatch bool             `json:"dispatch,omitempty" doc:"It lists the event workflow_dispatch, so a request can start it"`
 	Inputs   []pipeline.Input `json:"inputs,omitempty" doc:"Inputs of workflow_dispatch, in file order"`
-	Error    string           `json:"error,omitempty" doc:"Why the file is invalid"`
+	Error    string           `json:"error,omitempty" doc:"Why it cannot start: the file is invalid, or a setting skips it"`
 }
 
 const workflowDoc = "File name of a workflow, such as release.yml. Only that workflow runs, with the event workflow_dispatch"

@@ -30,6 +30,34 @@ func (s *workflowSuite) testSetting(t *testing.T, r workflowRepo) {
 	wantJobs(t, r.run(echoOn("push", "on"), fsm.Passed), map[string]fsm.Status{"build": fsm.Passed, "ci/test": fsm.Passed})
 }
 
+// testSkipSetting skips a workflow that cannot run, and that already has a schedule.
+func (s *workflowSuite) testSkipSetting(t *testing.T, r workflowRepo) {
+	r.commitWorkflow("scan.yml", `
+on: {push: {}, workflow_dispatch: {}, schedule: [{cron: '0 3 29 2 *'}]}
+jobs: {scan: {runs-on: ubuntu-latest, steps: [{uses: github/codeql-action/analyze@v3}]}}`)
+	r.run(echoOn("push", "both"), fsm.Errored)
+	schedules, err := s.c.Schedules(t.Context(), r.path)
+	if err != nil || len(schedules) != 1 {
+		t.Fatalf("schedules: %v, %v", schedules, err)
+	}
+
+	if err := s.c.SetSetting(t.Context(), r.path, "skip-workflows", ".github/workflows/scan.yml"); err == nil {
+		t.Error("the setting accepts a path, which matches nothing")
+	}
+	r.set("skip-workflows", "scan.yml")
+	_, err = runNarwhal(t, s.node, "", "start", r.path, "--workflow", "scan.yml")
+	if err == nil || !strings.Contains(err.Error(), "skip-workflows") {
+		t.Errorf("start returned %v, want an error that names the setting", err)
+	}
+	created, err := s.c.RunSchedule(t.Context(), schedules[0].ID, client.NewKey())
+	must(t, err)
+	wantJobs(t, awaitEnd(t, s.c, created.ID), nil)
+	wantJobs(t, r.run(echoOn("push", "one"), fsm.Passed), map[string]fsm.Status{"ci/test": fsm.Passed})
+	if schedules, err = s.c.Schedules(t.Context(), r.path); err != nil || len(schedules) != 0 {
+		t.Errorf("schedules of a skipped workflow: %v, %v", schedules, err)
+	}
+}
+
 func (s *workflowSuite) testPushEvent(t *testing.T, r workflowRepo) {
 	r.commitWorkflow("docs.yml", echoOn("{push: {branches: ['**'], paths: ['docs/**']}}", "docs"))
 	r.commitWorkflow("release.yml", echoOn("{push: {tags: ['v*']}}", "$GITHUB_REF_TYPE $GITHUB_REF_NAME"))

@@ -25,6 +25,7 @@ func TestWorkflowScenarios(t *testing.T) {
 	s := newWorkflowSuite(t, cluster(t, workflowOptions(3)))
 	scenarios := map[string]workflowScenario{
 		"setting":           (*workflowSuite).testSetting,
+		"skipped workflow":  (*workflowSuite).testSkipSetting,
 		"push":              (*workflowSuite).testPushEvent,
 		"pull request":      (*workflowSuite).testPullRequestEvent,
 		"dispatch":          (*workflowSuite).testDispatch,

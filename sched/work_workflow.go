@@ -2,6 +2,7 @@ package sched
 
 import (
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
@@ -14,7 +15,7 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	}
 	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}
 	if j.Kind == fsm.KindPlan {
-		a.Runners = workflowRunners(s, j.Repo)
+		a.Runners, a.Skip = workflowRunners(s, j.Repo), settings.For(s, j.Repo).SkippedWorkflows()
 	}
 	if ofWorkflow {
 		a.State, a.Needs = s.WorkflowNeeds(j)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/pipeline"
@@ -56,8 +57,13 @@ func (n *node) listWorkflows(ctx context.Context, c fsm.Commit) ([]api.Workflow,
 	}
 	paths, err := workflow.Find(tree, c.Forge)
 	list := make([]api.Workflow, len(paths))
+	skipped := settings.For(n.replica.State(), c.Repo).SkippedWorkflows()
 	for i, path := range paths {
 		list[i].File = event.FileName(path)
+		if reason := skipped.Reason(path); reason != "" {
+			list[i].Error = reason
+			continue
+		}
 		data, err := tree.ReadFile(path)
 		if err != nil {
 			list[i].Error = err.Error()

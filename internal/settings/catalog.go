@@ -36,8 +36,9 @@ const (
 
 	AllowTriggers = fsm.AllowTriggersSetting
 
-	Workflows = "workflows"
-	RunsOn    = "runs-on"
+	Workflows     = "workflows"
+	SkipWorkflows = "skip-workflows"
+	RunsOn        = "runs-on"
 
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
@@ -124,6 +125,11 @@ func jobSettings() []Definition {
 			Name: Workflows, Kind: KindBool, Scope: Anywhere, Default: "false",
 			Label: "GitHub Actions workflows", Section: jobSection,
 			Summary: "Run the workflows in .github/workflows, .forgejo/workflows or .gitea/workflows",
+		},
+		{
+			Name: SkipWorkflows, Kind: KindList, Scope: Anywhere, Default: noEntries, None: noEntries,
+			Label: "Skipped workflows", Section: jobSection, Example: "codeql.yml", check: listOf(checkWorkflowPattern),
+			Summary: "File names of workflows that no event starts; * matches any text",
 		},
 		{
 			Name: RunsOn, Kind: KindFile, Scope: Anywhere,

@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -121,4 +122,13 @@ func normalizeCertificates(value string) (string, error) {
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})...)
 	}
 	return string(out), nil
+}
+
+func checkWorkflowPattern(entry string) error {
+	_, err := path.Match(entry, "")
+	namesFile := strings.HasSuffix(entry, ".yml") || strings.HasSuffix(entry, ".yaml") || strings.HasSuffix(entry, "*")
+	if err != nil || !namesFile || strings.Contains(entry, "/") {
+		return fmt.Errorf("invalid pattern %.80q: use a file name without its directory, such as codeql.yml or release-*", entry)
+	}
+	return nil
 }

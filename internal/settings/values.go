@@ -2,10 +2,12 @@ package settings
 
 import (
 	"iter"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // Values reads the settings that apply to one repository. Each method returns the stored value or else the default.
@@ -60,4 +62,12 @@ func (v Values) Duration(name string) (time.Duration, bool) {
 	text, _ := v.Text(name)
 	d, err := parseDuration(text)
 	return d, err == nil
+}
+
+// SkippedWorkflows returns the setting skip-workflows.
+func (v Values) SkippedWorkflows() jobspec.SkipList {
+	if list, _ := v.List(SkipWorkflows); !slices.Contains(list, noEntries) {
+		return list
+	}
+	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-const keepAtForge = "keep this job at the forge"
+const keepAtForge = "leave this workflow to the forge with the setting skip-workflows"
 
 // NoDockerActions is the message for an action that runs in a container of its own.
 const NoDockerActions = `Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`

@@ -1,5 +1,7 @@
 package jobspec
 
+import "path"
+
 // Assignment is the workflow part of an attempt's work. A plan job has it if the repository's workflows are turned on.
 type Assignment struct {
 	// State and Needs are set for a job of a workflow and for its follow-up plan job. Needs has all jobs that it depends
@@ -12,6 +14,20 @@ type Assignment struct {
 	Run     Run            `json:"run,omitzero"`
 	Runners Runners        `json:"runners,omitzero"`
 	Actions ActionSettings `json:"actions,omitzero"`
+	Skip    SkipList       `json:"skip,omitempty"`
+}
+
+// SkipList holds the patterns of the setting skip-workflows.
+type SkipList []string
+
+// Reason returns why no event starts the workflow in a file, or "" if the list does not name it.
+func (l SkipList) Reason(file string) string {
+	for _, pattern := range l {
+		if ok, _ := path.Match(pattern, path.Base(file)); ok {
+			return file + ": the setting skip-workflows turns it off"
+		}
+	}
+	return ""
 }
 
 // Result is the end of a job that another one needs.

@@ -82,8 +82,10 @@ func Workflows(in Input) (r Result, err error) {
 	names := slices.Clone(in.Reserved)
 	for _, file := range paths {
 		name := pipelineName(file, names)
-		names = append(names, name)
-		if err := r.add(newPlanner(&in, name, file)); err != nil {
+		names = append(names, name) // also if it is skipped, so that the setting renames no other workflow's jobs
+		if reason := in.Work.Workflow.Skip.Reason(file); reason != "" {
+			r.Skipped = append(r.Skipped, reason)
+		} else if err := r.add(newPlanner(&in, name, file)); err != nil {
 			return Result{}, err
 		}
 	}

@@ -216,6 +216,21 @@ func TestInvalidFileFailsOnlyWhereItCouldStart(t *testing.T) {
 	equal(t, each(mustPlan(t, in).Jobs, name), "nightly/workflow")
 }
 
+func TestSkippedWorkflowStartsOnlyIfItIsCalled(t *testing.T) {
+	in := push(files{
+		"ci.yml":       file("push", "a: {uses: ./.github/workflows/release.yml}"),
+		"release.yml":  file("{push: {}, workflow_call: {}, schedule: [{cron: '0 3 * * *'}]}", "b: {RUNS}"),
+		"invalid.yaml": "jobs: [",
+	})
+	in.Work.DefaultBranch = "main"
+	equal(t, len(mustPlan(t, in).Schedules), 1)
+
+	in.Work.Workflow.Skip = jobspec.SkipList{"rel*", "invalid.yaml"}
+	equal(t, each(runnable(t, in), name), "ci/a/b")
+	r := mustPlan(t, in)
+	equal(t, []int{r.Found, len(r.Skipped), len(r.Schedules), len(r.Warnings)}, []int{3, 2, 0, 0})
+}
+
 func TestNamesAreDistinct(t *testing.T) {
 	text := file("push", "a: {RUNS}")
 	in := push(files{"ci.yaml": text, "ci.yml": text, "my tests.yml": text, "lint.yml": text})

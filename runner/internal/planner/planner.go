@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/actions"
+	workflows "github.com/codepr/narwhal/internal/workflow/plan"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner/internal/failure"
@@ -105,30 +106,56 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 	return o
 }
 
-// planCommit plans a fetched commit and returns the outcome of the plan job. If the pipeline asks for the merge result
-// of a pull request, the pipeline file of that result replaces it, because it belongs to the files that the jobs get.
-func (p *Planner) planCommit(ctx context.Context) fsm.Outcome {
-	if p.work.Workflow != nil {
-		return p.planWithWorkflows(ctx)
-	}
-	if c := p.work.Commit; c.Workflow != "" { // the setting has changed since the build, or the one that it retries, was added
+// planCommit plans a fetched commit and returns the outcome of the plan job.
+func (p *Planner) planCommit(ctx context.Context) (o fsm.Outcome) {
+	c := p.work.Commit
+	switch {
+	case p.work.Workflow != nil:
+		o = p.planWithWorkflows(ctx)
+	case c.Workflow != "": // the setting has changed since the build, or the one that it retries, was added
 		return failure.Outcome(fmt.Errorf("the build is for %s, but workflows are off; turn them on with "+
 			"`narwhal repo set %s --workflows`", c.Workflow, c.Repo), fsm.CauseConfig)
+	default:
+		o = p.planPipeline(ctx)
 	}
-	name, file, plan, err := p.planFile(ctx, p.work.Commit)
+	if c.Event == fsm.EventSchedule && o.Cause == fsm.CauseConfig {
+		o.Schedules = p.readSchedules(ctx)
+	}
+	return o
+}
+
+// readSchedules returns the schedules of the commit's pipeline file and workflows, or nil if they cannot be read.
+func (p *Planner) readSchedules(ctx context.Context) *[]pipeline.Schedule {
+	all := []pipeline.Schedule{}
+	if _, file, err := p.loadPipeline(ctx, p.work.Commit); err == nil {
+		all = append(all, file.Schedules...)
+	} else if !errors.Is(err, errNoPipeline) {
+		return nil
+	}
+	if p.work.Workflow == nil {
+		return &all
+	}
+	more, err := workflows.Schedules(CommitTree(ctx, p.cfg.Checkout, p.work.Commit), p.work)
+	if err != nil {
+		return nil
+	}
+	return new(append(all, more...))
+}
+
+// planPipeline is planCommit for a repository without workflows. If the pipeline asks for the merge result of a pull
+// request, the pipeline file of that result replaces it, because it belongs to the files that the jobs get.
+func (p *Planner) planPipeline(ctx context.Context) fsm.Outcome {
+	name, plan, err := p.planFile(ctx, p.work.Commit)
 	var merge fsm.Merge
 	if err == nil && needsMerge(plan.Jobs) {
 		if merge, err = p.createMerge(ctx); err != nil {
 			return failure.Outcome(err, fsm.CauseCheckout)
 		}
-		name, file, plan, err = p.planFile(ctx, withSHA(p.work.Commit, merge.SHA))
+		name, plan, err = p.planFile(ctx, withSHA(p.work.Commit, merge.SHA))
 	}
 	if err != nil {
 		o := failure.Outcome(err, fsm.CauseConfig)
 		o.NoPipeline = errors.Is(err, errNoPipeline)
-		if file != nil && p.work.Commit.Event == fsm.EventSchedule {
-			o.Schedules = new(append([]pipeline.Schedule{}, file.Schedules...))
-		}
 		return o
 	}
 	return p.firstPlanOutcome(ctx, name, plan, merge)
@@ -166,16 +193,14 @@ func (p *Planner) commitText(ctx context.Context) (*fsm.CommitText, error) {
 	return &fsm.CommitText{Message: message, Author: author}, nil
 }
 
-// planFile reads the pipeline file in the commit from, and computes the jobs for the job's commit. file is nil
-// unless the file is valid.
-func (p *Planner) planFile(
-	ctx context.Context, from fsm.Commit,
-) (name string, file *pipeline.File, plan pipeline.Pipeline, err error) {
-	if name, file, err = p.loadPipeline(ctx, from); err != nil {
-		return "", nil, plan, err
+// planFile reads the pipeline file in the commit from, and computes the jobs for the job's commit.
+func (p *Planner) planFile(ctx context.Context, from fsm.Commit) (name string, plan pipeline.Pipeline, err error) {
+	name, file, err := p.loadPipeline(ctx, from)
+	if err != nil {
+		return "", plan, err
 	}
 	plan, err = p.buildPlan(ctx, file)
-	return name, file, plan, err
+	return name, plan, err
 }
 
 // planOutcome returns a passed outcome that carries the plan, compressed if necessary.

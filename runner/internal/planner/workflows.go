@@ -19,7 +19,7 @@ import (
 // maxWarnings limits the warnings of workflows in a plan. Every node keeps them in memory with the build.
 const maxWarnings = 10
 
-// planWithWorkflows is like planCommit, for a repository whose workflows are turned on. The build has the jobs of its
+// planWithWorkflows is like planPipeline, for a repository whose workflows are turned on. The build has the jobs of its
 // pipeline file, if there is one, and those of the workflows that it starts.
 func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 	parts, err := p.planParts(ctx)
@@ -89,7 +89,7 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 		err = conflict
 	case conflict != nil: // the pipeline file's jobs can still run
 		all.found.Fail(conflict)
-	case all.merge.SHA != "" && needsMerge(all.own.Jobs): // as in planCommit
+	case all.merge.SHA != "" && needsMerge(all.own.Jobs): // as in planPipeline
 		all.name, all.own, err = p.planOwnFile(ctx, withSHA(c, all.merge.SHA))
 	}
 	return all, err

@@ -181,3 +181,33 @@ func TestConditionSeesTheMessageOfAPolledCommit(t *testing.T) {
 		t.Errorf("got %+v", o)
 	}
 }
+
+func TestFailedPlanOfAScheduleReportsTheSchedulesOfWorkflows(t *testing.T) {
+	const nightly = `schedule: [{cron: "0 0 * * *", branch: main}]`
+	for name, tt := range map[string]struct {
+		file, pipelinePath string
+		want               int // -1 if the schedules must stay unchanged
+	}{
+		"the input was removed":    {file: ownPipeline + "\n" + nightly, want: 2},
+		"the schedule was removed": {file: ownPipeline, want: 1},
+		"the file was removed":     {pipelinePath: "ci/pipeline.yml", want: 1},
+		"the file is invalid":      {file: "[", want: -1},
+	} {
+		c := commit()
+		c.Event, c.PipelinePath = fsm.EventSchedule, tt.pipelinePath
+		files := map[string]string{"narwhal.yml": tt.file, ciPath: workflowWith(`{schedule: [{cron: "0 1 * * *"}]}`, "a")}
+		work := &link.Work{
+			Commit: c, DefaultBranch: "main", StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{},
+			Inputs: map[string]string{"removed": "1"},
+		}
+		git := &mergingCheckout{fakeCheckout: fakeCheckout{content: files}}
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+		got := -1
+		if o.Schedules != nil {
+			got = len(*o.Schedules)
+		}
+		if o.Status != fsm.Errored || got != tt.want {
+			t.Errorf("%s: got %s with %d schedules, want an error with %d; %s", name, o.Status, got, tt.want, o.Message)
+		}
+	}
+}

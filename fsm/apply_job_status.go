@@ -119,14 +119,16 @@ func (tx *txn) yieldedJobStatuses(forge *NotificationTarget, b *Build) map[strin
 	for _, owner := range tx.statusOwners(forge, b) {
 		groups, unapproved := tx.jobStatusGroups(forge, owner)
 		for i, g := range groups {
-			sent := i < len(owner.JobStatuses) && owner.JobStatuses[i] != statusUnsent // before a restore held its job
-			if len(g.jobs) > 0 && (sent || g.ended() || !slices.ContainsFunc(g.jobs, unapproved)) {
+			if len(g.jobs) > 0 && (wasSent(owner.JobStatuses, i) || g.ended() || !slices.ContainsFunc(g.jobs, unapproved)) {
 				names[strings.ToLower(g.status(groups[:i]).Name)] = true
 			}
 		}
 	}
 	return names
 }
+
+// wasSent reports whether a build has sent the status of its ith group. A restore can hold the jobs of such a group.
+func wasSent(states string, i int) bool { return i < len(states) && states[i] != statusUnsent }
 
 // enqueueJobStatuses returns the new value of b.JobStatuses.
 func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {

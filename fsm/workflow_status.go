@@ -11,11 +11,12 @@ import (
 	"strings"
 )
 
-// checkName returns the name that GitHub displays for a job, such as "CI / test (push)".
+// checkName returns the name that GitHub displays for a job, such as "CI / test (push)". The event is not always the
+// one that the workflow sees. A user chooses that of a manual build, which must not satisfy a required check.
 func checkName(workflow string, j *Job, c *Commit) string {
 	event := "push"
 	switch {
-	case c.Event == EventPullRequest && strings.HasPrefix(c.Ref, mergeQueuePrefix):
+	case c.Event == EventPullRequest && c.InMergeQueue():
 		event = "merge_group"
 	case c.Event == EventManual:
 		event = "workflow_dispatch"
@@ -122,9 +123,9 @@ func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]st
 			continue
 		}
 		groups, unapproved := tx.workflowStatusGroups(forge, other)
-		for _, g := range groups {
+		for i, g := range groups {
 			from := source{strings.ToLower(g.name), o.Event, level}
-			if !seen[from] && !slices.ContainsFunc(g.jobs, unapproved) {
+			if !seen[from] && (wasSent(other.WorkflowStatuses, i) || !slices.ContainsFunc(g.jobs, unapproved)) {
 				seen[from], shares[from.name] = true, append(shares[from.name], statusShare{level, g.jobs})
 			}
 		}

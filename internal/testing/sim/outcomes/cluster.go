@@ -120,6 +120,9 @@ func (c *cluster) submit(e *event, w *webhook) error {
 		if e.Input {
 			add.Inputs = map[string]string{"go": "yes"}
 		}
+		if e.Workflow != "" {
+			add.Commit.Workflow = e.Workflow + ".yml"
+		}
 		return c.propose(fsm.Command{AddBuild: add})
 	case e.Do == doRestore:
 		c.restore(e.Survive)
@@ -153,7 +156,11 @@ func (w *webhook) fsmCommit(delivery string) fsm.Commit {
 	if w.before != nil {
 		c.Previous, c.Before = w.before.sha, w.before.sha
 	}
-	if c.Event == fsm.EventPullRequest {
+	switch {
+	case c.Event != fsm.EventPullRequest:
+	case c.InMergeQueue():
+		c.PullRequest, c.Base, c.Previous = 1, "main", ""
+	default:
 		c.PullRequest, c.Base, c.Before = int(c.Ref[len("refs/pull/")]-'0'), "main", ""
 	}
 	return c

@@ -91,7 +91,7 @@ func (c *cluster) begin(id fsm.JobID) {
 func (c *cluster) report(a *attempt, o fsm.Outcome) {
 	if c.bug != nil && o.Plan != nil {
 		for i := range o.Plan.Jobs {
-			c.bug(&o.Plan.Jobs[i])
+			c.bug(&o.Plan.Jobs[i], a.work.Commit)
 		}
 	}
 	c.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: a.ref, Outcome: o}})

@@ -9,6 +9,7 @@ import (
 const (
 	branchPrefix = "refs/heads/"
 	mainRef      = branchPrefix + "main"
+	queuePrefix  = branchPrefix + "gh-readonly-queue/main/"
 	directories  = "abc"
 )
 
@@ -82,6 +83,7 @@ type remote struct {
 	heads    map[ref]*commit
 	reported map[ref]*commit // by the last webhook
 	tags     int
+	queued   int // the number of merge groups
 }
 
 func newRemote() *remote {
@@ -131,6 +133,29 @@ func (r *remote) push(e *event) *webhook {
 	}
 	r.reported[w.ref] = w.commit
 	return w
+}
+
+// queueRef returns a branch of the merge queue for the pull request with this number.
+func queueRef(pull, n int) ref {
+	return ref{appRepo, fmt.Sprintf("%spr-%d-%040x", queuePrefix, pull, n)}
+}
+
+// enqueue creates a merge group. Its commit is the result of merging a pull request into main.
+func (r *remote) enqueue() *webhook {
+	r.queued++
+	branch := queueRef(1, r.queued)
+	r.heads[branch] = r.commitOn(r.heads[branch.main()], &event{})
+	return &webhook{event: doPullRequest, ref: branch, commit: r.heads[branch]}
+}
+
+// queuePush returns the webhook for the push that has created the newest merge group, or nil if there is none to send.
+func (r *remote) queuePush() *webhook {
+	branch := queueRef(1, r.queued)
+	if r.reported[branch] == r.heads[branch] {
+		return nil
+	}
+	r.reported[branch] = r.heads[branch]
+	return &webhook{event: doPush, ref: branch, commit: r.heads[branch]}
 }
 
 func (r *remote) commitOn(parent *commit, e *event) *commit {

@@ -96,6 +96,8 @@ type groupDef struct {
 	PerRef bool   `yaml:"per_ref,omitempty"` // the name includes the repository and the ref
 	Two    bool   `yaml:"two,omitempty"`     // it is another group, with the limit 2
 	Cancel bool   `yaml:"cancel,omitempty"`
+
+	PerEvent bool `yaml:"per_event,omitempty"` // the name includes the event; only for workflows
 }
 
 // event is an action of a user, a forge, the clock or a job. An event whose build or job does not exist has no effect.
@@ -110,7 +112,8 @@ type event struct {
 	Edit       string `yaml:"edit,omitempty"`       // what else it changes
 	Missed     bool   `yaml:"missed,omitempty"`     // no webhook reports the push
 
-	Event    string `yaml:"event,omitempty"` // start --event
+	Event    string `yaml:"event,omitempty"`    // start --event
+	Workflow string `yaml:"workflow,omitempty"` // start --workflow, without the file's extension
 	Input    bool   `yaml:"input,omitempty"`
 	Rollback bool   `yaml:"rollback,omitempty"`
 
@@ -133,7 +136,9 @@ const (
 	doPush        = "push"
 	doPullRequest = "pull_request"
 	doTag         = "tag"
-	doTick        = "tick" // the clock reaches the next hour
+	doMergeGroup  = "merge_group" // a pull request enters GitHub's merge queue
+	doQueuePush   = "queue_push"  // the webhook for the push of the queue's newest branch arrives
+	doTick        = "tick"        // the clock reaches the next due time of the schedules
 	doStart       = "start"
 	doFinish      = "finish"
 	doApprove     = "approve"

@@ -64,7 +64,7 @@ func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
 
 // checkJobStatus checks the status of a job, a matrix or a pipeline.
 func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
-	if !shown.Status.Terminal() && b.Status.Terminal() {
+	if !shown.Status.Terminal() && b.Status.Terminal() && !hasOpenNamesake(s, b, shown.Name) {
 		return errors.New("is pending after the build has ended")
 	}
 	if !isSuccess(shown.Status) || shown.Allowed {
@@ -82,6 +82,20 @@ func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
 		}
 	}
 	return nil
+}
+
+// hasOpenNamesake reports whether a build of b's commit has an unfinished job of a workflow with this title. The builds
+// of a commit share the status of such a job.
+func hasOpenNamesake(s *fsm.State, b *fsm.Build, title string) bool {
+	for other := range s.Builds(0) {
+		for j := range s.Jobs(other.ID) {
+			open := !j.Status.Terminal() && j.Spec != nil && j.Spec.Workflow != nil
+			if open && other.Commit.SHA == b.Commit.SHA && j.Spec.Workflow.Title == title {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func isSuccess(s fsm.Status) bool { return s == fsm.Passed || s == fsm.Skipped }

@@ -47,6 +47,8 @@ func (w *world) namedRef(a *action) string {
 	switch {
 	case a.Ref == "":
 		return mainRef
+	case a.Queue:
+		return queueRef(pullNumber(a.Ref), 0).name
 	case a.Pull:
 		return w.pullRef(a.Ref)
 	}

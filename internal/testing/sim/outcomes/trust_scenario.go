@@ -39,6 +39,7 @@ type action struct {
 	Repo   string   `yaml:"repo,omitempty"`   // empty means appRepo
 	Ref    actor    `yaml:"ref,omitempty"`    // the actor whose branch it names; empty means main
 	Pull   bool     `yaml:"pull,omitempty"`   // it names that actor's pull request instead
+	Queue  bool     `yaml:"queue,omitempty"`  // it names that pull request's branch in the merge queue instead
 	Commit actor    `yaml:"commit,omitempty"` // it names this actor's last commit; empty means the head of main
 	Remote string   `yaml:"remote,omitempty"` // the repository of its clone URL, or ownRemote; empty means Repo
 	Wants  []string `yaml:"wants,omitempty"`  // the jobs of a new commit
@@ -54,7 +55,8 @@ type action struct {
 	Other  bool `yaml:"other,omitempty"`  // it selects the rarer form, such as a failure or a late webhook
 }
 
-// The actions that are not routes. doPush, doPullRequest, doTag, doTick, doFinish and doRestore are actions too.
+// The actions that are not routes. doPush, doPullRequest, doMergeGroup, doTag, doTick, doFinish and doRestore are
+// actions too.
 const (
 	doRun     = "run"      // the late webhooks arrive, and all jobs pass until none is running
 	doCatchUp = "catch-up" // the leader looks for missed pushes to a repository

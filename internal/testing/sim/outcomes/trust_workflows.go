@@ -19,7 +19,8 @@ const (
 	runsMake       = `runs-on: ubuntu-latest, steps: [{run: make}]`
 	readsAll       = `runs-on: ubuntu-latest, steps: [{run: "make ${{ toJSON(secrets) }}"}]`
 	pushStatus     = "narwhal/push" // the name of a build's commit status, which a job can have too
-	workflowEvents = `on: {push: , pull_request: , schedule: [{cron: "0 * * * *"}], workflow_dispatch: {inputs: {version: {}}}}` + "\n"
+	workflowEvents = `on: {push: , pull_request: , merge_group: , schedule: [{cron: "0 * * * *"}],
+  workflow_dispatch: {inputs: {version: {}}}}` + "\n"
 )
 
 // workflowCatalog has the workflows that a commit can have, without their events. Their names are also values of
@@ -79,8 +80,10 @@ func (g *generator) addWorkflows(s *trustScenario) {
 	for i := range s.Events {
 		a := &s.Events[i]
 		if a.Name != owner && a.Name != newcomer && g.chance(0.2) {
-			a.Do = pick(g, doPush, doPullRequest)
+			a.Do = pick(g, doPush, doPullRequest, doMergeGroup)
+			a.Before = a.Before || a.Do == doMergeGroup && g.chance(0.3)
 		}
+		a.Queue = a.Ref != "" && g.chance(0.3)
 		if a.Name != owner {
 			a.Wants = append(g.subset(a.Wants, 0.2), g.subset(allWorkflows, 0.3)...)
 		}
@@ -90,6 +93,27 @@ func (g *generator) addWorkflows(s *trustScenario) {
 		if isRoute(a.Do) && g.chance(0.6) {
 			a.Workflow = pick(g, ownerWorkflows...) + ".yml"
 		}
+	}
+}
+
+// enqueue puts an actor's pull request into GitHub's merge queue, which needs write access. That actor is responsible
+// for the commit, also if it has a fork's code. The webhook for the push of the queue's branch comes first or last.
+func (w *world) enqueue(a *action) {
+	if w.scenario.Forge != "" || a.Name.level(appRepo) != levelRepository {
+		return
+	}
+	branch, base := queueRef(pullNumber(a.Name), 0), w.mainHead(appRepo)
+	head := w.pushedCommit(a, base, a.Wants)
+	w.git.heads[branch] = head
+	both := []delivery{w.pushWebhook(branch, cloneURL(appRepo), nil, head), {"github", "merge_group", appRepo, object{
+		"action": "checks_requested", "repository": repoObject(appRepo, cloneURL(appRepo)),
+		"merge_group": object{"head_ref": branch.name, "head_sha": head.sha, "base_ref": mainRef, "base_sha": base.sha},
+	}}}
+	if a.Other {
+		slices.Reverse(both)
+	}
+	for _, d := range both {
+		w.deliver(d)
 	}
 }
 
@@ -107,7 +131,7 @@ func dispatchable(files map[string]string) (all []api.Workflow) {
 // workflowOrigins lists the ways in which a build can start a workflow. Each must occur in some scenario.
 var workflowOrigins = []string{
 	"a workflow for push", "a workflow for pull_request", "a workflow for schedule", "a workflow for workflow_dispatch",
-	"an uploaded workflow for pull_request", "an uploaded workflow for workflow_dispatch",
+	"a workflow for merge_group", "an uploaded workflow for pull_request", "an uploaded workflow for workflow_dispatch",
 }
 
 func workflowOrigin(c fsm.Commit) string {

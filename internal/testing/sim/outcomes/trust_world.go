@@ -209,6 +209,8 @@ func (w *world) step(a *action) {
 		w.push(a)
 	case doPullRequest:
 		w.openPullRequest(a)
+	case doMergeGroup:
+		w.enqueue(a)
 	case doTick:
 		w.now = w.now.Add(time.Hour)
 	case doFinish:

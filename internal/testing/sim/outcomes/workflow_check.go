@@ -25,8 +25,8 @@ type workflowComparison struct {
 	model *workflowModel
 }
 
-// plantedBug changes each job of a plan before the state machine gets it.
-type plantedBug func(*pipeline.Job)
+// plantedBug changes each job in the plan of a commit before the state machine gets it.
+type plantedBug func(*pipeline.Job, fsm.Commit)
 
 func newWorkflowComparison(ctx context.Context, s *workflowScenario, bug plantedBug) *workflowComparison {
 	git, files := newRemote(), workflowFiles(s)
@@ -68,7 +68,7 @@ func exploreWorkflows(ctx context.Context, seed uint64, bug plantedBug) (*workfl
 	}
 	for range pick(g, 0, 8) {
 		e := g.workflowEvent(c.openJobs(), len(c.model.builds))
-		if g.chance(0.4) {
+		if c.state.BuildCount() > 0 && g.chance(0.4) {
 			id := fsm.BuildID(1 + g.IntN(c.state.BuildCount()))
 			e = event{Do: pick(g, doRetry, doRetry, doRetryFailed, doRestore), Build: int(id), Survive: g.chance(0.5)}
 			if j := pick(g, slices.Collect(c.state.Jobs(id))...); e.Do == doRetry && j.ID.Seq > 0 {
@@ -122,25 +122,52 @@ func (c *workflowComparison) step(e event) error {
 		return err
 	}
 	c.model.apply(&e, w)
+	if want, got := len(c.model.builds), c.state.BuildCount(); got != want {
+		return fmt.Errorf("the outcomes differ: narwhal has %d builds, want %d", got, want)
+	}
 	var want, got []string
 	for _, b := range c.model.builds {
 		want, got = append(want, b.lines()...), append(got, c.lines(b)...)
 	}
 	if slices.Equal(want, got) {
-		return nil
+		return c.checkStatusNames()
 	}
 	return errors.New("the outcomes differ\n" + describeLines(want, got))
+}
+
+// checkStatusNames checks that no job of a manual or scheduled build can satisfy a required check, and that all others
+// have the name that such a check matches on GitHub.
+func (c *workflowComparison) checkStatusNames() error {
+	for n := range c.state.Notifications(forgeName) {
+		if n.Job == nil {
+			continue
+		}
+		b, want := c.model.builds[n.Build.ID-1], ""
+		switch {
+		case b.manual:
+			want = onDispatch
+		case b.event == onSchedule:
+			want = onSchedule
+		}
+		got := slices.IndexFunc(allEvents, func(event string) bool { return strings.HasSuffix(n.Job.Name, " ("+event+")") })
+		if got != slices.Index(allEvents, want) {
+			return fmt.Errorf("build %d has the status %q, want a name with the event %q", b.id, n.Job.Name, want)
+		}
+	}
+	return nil
 }
 
 // stepAlone applies an event only to narwhal, which may reject it.
 func (c *workflowComparison) stepAlone(e event) error {
 	_, possible := c.state.Build(fsm.BuildID(e.Build))
-	switch j := c.find(&e); e.Do {
-	case doPush, doPullRequest, doRestore:
+	switch j := c.find(&e); {
+	case startsBuild(&e):
+		possible = c.model.canStart(&e)
+	case e.Do == doRestore:
 		possible = true
-	case doFinish:
+	case e.Do == doFinish:
 		possible = j != nil && j.Status == fsm.Running
-	case doApprove, doReject:
+	case e.Do == doApprove, e.Do == doReject:
 		possible = j != nil
 	}
 	if !possible {
@@ -157,9 +184,16 @@ func (c *workflowComparison) submitEvent(e *event, mayReject bool) (w *webhook, 
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
 		}
 	}()
-	if e.Do == doPush || e.Do == doPullRequest {
+	switch e.Do {
+	case doPush, doPullRequest:
 		w = c.git.push(e)
 		w.fork = e.Ref == forkPull
+	case doMergeGroup:
+		w = c.git.enqueue()
+	case doQueuePush:
+		w = c.git.queuePush()
+	case doTick:
+		c.now = c.now.Truncate(cronMinutes * time.Minute).Add(cronMinutes * time.Minute)
 	}
 	if j := c.find(e); e.Do == doFinish && j.CanceledBy != "" {
 		e.Exit = exitStopped

@@ -20,11 +20,21 @@ const (
 
 // facts holds what a condition can read. need and flag are the result and the output of the job's first need.
 type facts struct {
-	success, failure, cancelled, push, flag bool
-	need                                    string
+	success, failure, cancelled, flag bool
+	need                              string
 }
 
-const onPush = "github.event_name == 'push'"
+// eventConditions depend only on the event. Like every condition without a status function, they imply success().
+var eventConditions = map[string]func(b *workflowBuild) bool{
+	"github.event_name == 'push'":              func(b *workflowBuild) bool { return b.event == onPush },
+	"github.event_name != 'merge_group'":       func(b *workflowBuild) bool { return b.event != onMergeGroup },
+	"github.event_name != 'workflow_dispatch'": func(b *workflowBuild) bool { return b.event != onDispatch },
+	"github.event_name != 'schedule'":          func(b *workflowBuild) bool { return b.event != onSchedule },
+	"github.event.inputs.go != 'yes'":          func(b *workflowBuild) bool { return !b.input },
+	"!github.event.schedule && !github.event.merge_group": func(b *workflowBuild) bool {
+		return b.event != onSchedule && b.event != onMergeGroup
+	},
+}
 
 var conditions = map[string]func(f facts) bool{
 	"":                           func(f facts) bool { return f.success },
@@ -35,7 +45,6 @@ var conditions = map[string]func(f facts) bool{
 	"!failure()":                 func(f facts) bool { return !f.failure },
 	"success() || failure()":     func(f facts) bool { return f.success || f.failure },
 	"!failure() && !cancelled()": func(f facts) bool { return !f.failure && !f.cancelled },
-	onPush:                       func(f facts) bool { return f.success && f.push },
 
 	"NEED.outputs.flag == 'true'":              func(f facts) bool { return f.success && f.flag },
 	"always() && NEED.result == 'skipped'":     func(f facts) bool { return f.need == resultSkipped },
@@ -43,14 +52,25 @@ var conditions = map[string]func(f facts) bool{
 	"!cancelled() && NEED.result != 'failure'": func(f facts) bool { return !f.cancelled && f.need != resultFailure },
 }
 
-var conditionTexts = slices.Sorted(maps.Keys(conditions))[1:]
+var (
+	conditionTexts      = slices.Sorted(maps.Keys(conditions))[1:]
+	eventConditionTexts = slices.Sorted(maps.Keys(eventConditions))
+)
 
-type workflowBuild struct {
-	id       int
+// buildEvent is what has started a build. A retry keeps it.
+type buildEvent struct {
+	event    string
 	ref      ref
 	commit   *commit
 	level    level
-	push     bool
+	workflow string // the only one that a schedule or a dispatch starts
+	manual   bool   // a user has started it
+	input    bool
+}
+
+type workflowBuild struct {
+	buildEvent
+	id       int
 	behind   bool // it retries a commit that is no longer the head
 	canceled bool
 	runs     []*unit
@@ -171,11 +191,14 @@ func (e *entry) anyAncestor(match func(*entry) bool) bool {
 
 // holds evaluates the entry's condition.
 func (e *entry) holds(cancelled bool) bool {
-	f := facts{cancelled: cancelled, push: e.in.build.push}
+	f := facts{cancelled: cancelled}
 	f.success = !cancelled && !e.anyAncestor(func(a *entry) bool { return a.result() != resultSuccess })
 	f.failure = e.anyAncestor(func(a *entry) bool { return a.result() == resultFailure })
 	if len(e.needs) > 0 {
 		f.need, f.flag = e.needs[0].result(), e.needs[0].output("flag") == "true"
+	}
+	if eventConditions[e.def.If] != nil {
+		return f.success && !e.neverRuns()
 	}
 	return conditions[e.def.If](f)
 }
@@ -193,7 +216,10 @@ func (u *unit) declare(jobs []workflowJob) {
 }
 
 // neverRuns reports whether the entry is skipped from the start, so that a cancellation does not change its result.
-func (e *entry) neverRuns() bool { return e.def.If == onPush && !e.in.build.push }
+func (e *entry) neverRuns() bool {
+	holds := eventConditions[e.def.If]
+	return holds != nil && !holds(e.in.build)
+}
 
 // evaluate starts or ends an entry whose needs have ended, and reports whether it did.
 func (e *entry) evaluate() bool {

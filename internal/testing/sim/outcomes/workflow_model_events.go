@@ -5,13 +5,15 @@ package outcomes
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 type workflowModel struct {
-	scenario *workflowScenario
-	git      *remote
-	builds   []*workflowBuild
-	clock    int
+	scenario  *workflowScenario
+	git       *remote
+	builds    []*workflowBuild
+	clock     int
+	scheduled bool // a build of main has read the schedules
 }
 
 // claim is the place of a unit in its concurrency group.
@@ -37,7 +39,9 @@ func (m *workflowModel) units() (all []*unit) {
 	return all
 }
 
-func (b *workflowBuild) ended() bool { return mergedResult(b.runs, (*unit).result) != "" }
+func (b *workflowBuild) ended() bool {
+	return b.runs == nil || mergedResult(b.runs, (*unit).result) != ""
+}
 
 // outcome returns the status of a build that has ended.
 func (b *workflowBuild) outcome() status {
@@ -72,8 +76,8 @@ func (m *workflowModel) find(e *event) (*workflowBuild, *unit) {
 // possible reports whether an event has an effect.
 func (m *workflowModel) possible(e *event) bool {
 	switch b, j := m.find(e); {
-	case e.Do == doPush, e.Do == doPullRequest:
-		return len(workflowFiles(m.scenario)) > 0
+	case startsBuild(e):
+		return m.canStart(e)
 	case e.Do == doFinish:
 		return j != nil && j.status == running
 	case e.Do == doApprove, e.Do == doReject:
@@ -85,6 +89,25 @@ func (m *workflowModel) possible(e *event) bool {
 	default:
 		return e.Do == doRetry || b.ended() && b.outcome() != passed && b.outcome() != skipped && !b.sharesGroup()
 	}
+}
+
+func startsBuild(e *event) bool {
+	return slices.Contains([]string{doPush, doPullRequest, doMergeGroup, doQueuePush, doTick, doStart}, e.Do)
+}
+
+// canStart reports whether there is a workflow, and whether the API accepts a manual build.
+func (m *workflowModel) canStart(e *event) bool {
+	return slices.ContainsFunc(m.scenario.Workflows, func(w workflowDef) bool {
+		switch {
+		case e.Do != doStart:
+			return len(w.Jobs) > 0
+		case m.git.heads[branchOf(e)] == nil:
+			return false
+		case e.Workflow == "":
+			return len(w.Jobs) > 0 && !e.Input
+		}
+		return w.Name == e.Workflow && w.lists(onDispatch)
+	})
 }
 
 // sharesGroup reports whether two runs or calls have the same group. If a retry keeps their first jobs, either can
@@ -106,8 +129,11 @@ func (b *workflowBuild) sharesGroup() bool {
 func (m *workflowModel) apply(e *event, w *webhook) {
 	m.clock++
 	switch b, j := m.find(e); {
-	case w != nil:
-		m.addBuild(&workflowBuild{ref: w.ref, commit: w.commit, push: e.Do == doPush, level: levelOfPush(e)})
+	case startsBuild(e):
+		for _, t := range m.buildEvents(e, w) {
+			m.addBuild(&workflowBuild{buildEvent: t})
+			m.scheduled = m.scheduled || t.ref.name == mainRef
+		}
 	case e.Do == doFinish:
 		j.finish(e, m.clock)
 	case e.Do == doApprove:
@@ -130,14 +156,51 @@ func (m *workflowModel) apply(e *event, w *webhook) {
 	}
 }
 
-func levelOfPush(e *event) level {
-	switch {
-	case e.Do == doPush && e.Ref == "":
-		return levelProtected
-	case e.Ref == forkPull:
-		return levelFork
+// buildEvents returns the builds that an event creates. w is its webhook, if it has one.
+func (m *workflowModel) buildEvents(e *event, w *webhook) (all []buildEvent) {
+	t := buildEvent{event: e.Do, ref: branchOf(e), level: levelRepository}
+	if w != nil {
+		t.ref = w.ref
 	}
-	return levelRepository
+	t.commit = m.git.heads[t.ref]
+	switch {
+	case t.ref.name == mainRef:
+		t.level = levelProtected
+	case w != nil && w.fork:
+		t.level = levelFork
+	}
+	switch {
+	case e.Do == doTick:
+		for _, def := range m.scenario.Workflows {
+			if m.scheduled && def.lists(onSchedule) {
+				t.event, t.workflow = onSchedule, def.Name
+				all = append(all, t)
+			}
+		}
+		return all
+	case e.Do == doStart && e.Workflow != "":
+		t.event, t.workflow, t.input, t.manual = onDispatch, e.Workflow, e.Input, true
+	case e.Do == doStart:
+		t.event, t.manual = onPush, true
+	case w == nil:
+		return nil
+	case e.Do == doQueuePush:
+		t.event = onPush
+	}
+	return []buildEvent{t}
+}
+
+// starts evaluates a workflow's "on". The filter of a pull request or a merge group applies to its base, which is main.
+func (t *buildEvent) starts(w *workflowDef) bool {
+	switch {
+	case !w.lists(t.event), t.workflow != "" && t.workflow != w.Name:
+		return false
+	case t.event != onPush:
+		return true
+	case strings.HasPrefix(t.ref.name, queuePrefix) && w.lists(onMergeGroup): // unlike at GitHub, it runs only once
+		return false
+	}
+	return !w.OnlyMain || t.ref.name == mainRef
 }
 
 func (m *workflowModel) addBuild(b *workflowBuild) {
@@ -147,14 +210,14 @@ func (m *workflowModel) addBuild(b *workflowBuild) {
 		w := &m.scenario.Workflows[i]
 		run := &unit{name: w.Name, key: w.Name, def: &workflowJob{Group: w.Group}, build: b}
 		run.declare(validJobs(w.Jobs, false))
-		if run.entries != nil {
+		if b.starts(w) {
 			b.runs = append(b.runs, run)
 		}
 	}
 }
 
 func (m *workflowModel) retry(old *workflowBuild, onlyFailed bool) {
-	b := &workflowBuild{ref: old.ref, commit: old.commit, level: old.level, push: old.push, reused: map[string]*unit{}}
+	b := &workflowBuild{buildEvent: old.buildEvent, reused: map[string]*unit{}}
 	b.behind = m.git.heads[b.ref] != b.commit
 	for _, u := range old.units() {
 		if onlyFailed && u.entries == nil && u.reusable() {
@@ -246,6 +309,9 @@ func (u *unit) group() string {
 	}
 	if u.def.Group.PerRef {
 		name += u.build.ref.name
+	}
+	if u.def.Group.PerEvent {
+		name += u.build.event
 	}
 	return name
 }

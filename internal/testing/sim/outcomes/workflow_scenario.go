@@ -10,16 +10,57 @@ import (
 
 // workflowScenario is one test input. Every value is valid, so that shrinking can remove any part.
 type workflowScenario struct {
-	Workflows []workflowJob `yaml:"workflows"` // only Name, Group and Jobs count
+	Workflows []workflowDef `yaml:"workflows"`
 	Events    []event       `yaml:"events"`
 	// Then has further events, for which only the invariants are checked. They can reopen and restore builds.
 	Then []event `yaml:"then,omitempty"`
 }
 
+type workflowDef struct {
+	Name     string        `yaml:"name"`
+	Without  []string      `yaml:"without,omitempty,flow"` // the events that "on" omits
+	OnlyMain bool          `yaml:"only_main,omitempty"`    // its events have the filter "branches: [main]"
+	Group    *groupDef     `yaml:"group,omitempty,flow"`
+	Jobs     []workflowJob `yaml:"jobs,omitempty"`
+}
+
+// GitHub's names of the events.
+const (
+	onPush        = "push"
+	onPullRequest = "pull_request"
+	onMergeGroup  = "merge_group"
+	onSchedule    = "schedule"
+	onDispatch    = "workflow_dispatch"
+)
+
+var allEvents = []string{onPush, onPullRequest, onMergeGroup, onSchedule, onDispatch}
+
+// cronMinutes is the period of each schedule. It is short, so that no job reaches its timeout.
+const cronMinutes = 5
+
+// lists reports whether the workflow has a file whose "on" has an event.
+func (w *workflowDef) lists(event string) bool {
+	return len(w.Jobs) > 0 && !slices.Contains(w.Without, event)
+}
+
+// onText returns the value of "on". It always has an event, because workflow_call starts no build.
+func (w *workflowDef) onText() string {
+	on, filter := fields{"workflow_call: {}"}, "{}"
+	if w.OnlyMain {
+		filter = "{branches: [main]}"
+	}
+	for _, name := range []string{onPush, onPullRequest, onMergeGroup} {
+		on.add(w.lists(name), name, filter)
+	}
+	on.add(w.lists(onSchedule), onSchedule, fmt.Sprintf(`[{cron: "*/%d * * * *"}]`, cronMinutes))
+	on.add(w.lists(onDispatch), onDispatch, "{inputs: {go: {}}}")
+	return on.String()
+}
+
 type workflowJob struct {
 	Name  string   `yaml:"name"`
 	Needs []string `yaml:"needs,omitempty,flow"` // earlier jobs
-	If    string   `yaml:"if,omitempty"`         // a key of conditions
+	If    string   `yaml:"if,omitempty"`         // a key of conditions or eventConditions
 
 	Matrix      int  `yaml:"matrix,omitempty"`  // the number of values
 	Dynamic     bool `yaml:"dynamic,omitempty"` // the matrix is the output "list" of the first need, or else has one value
@@ -81,7 +122,7 @@ func workflowFiles(s *workflowScenario) map[string]string {
 	files := make(map[string]string)
 	for _, w := range s.Workflows {
 		if jobs := validJobs(w.Jobs, false); jobs != nil {
-			top := fields{"on: [push, pull_request]"}
+			top := fields{"on: " + w.onText()}
 			top.add(w.Group != nil, "concurrency", w.Group.workflowText("run"))
 			writeWorkflow(files, w.Name, top, jobs)
 		}
@@ -144,19 +185,30 @@ func (g *groupDef) workflowText(scope string) string {
 	if g.PerRef {
 		name += "-${{ github.ref }}"
 	}
+	if g.PerEvent {
+		name += "-${{ github.event_name }}"
+	}
 	return fmt.Sprintf(`{group: "%s", cancel-in-progress: %t}`, name, g.Cancel)
 }
 
-func (g *generator) workflows() []workflowJob {
-	all := []workflowJob{{Name: "p"}, {Name: "q"}}[:pick(g, 1, 1, 2)]
+func (g *generator) workflowGroup(name string) *groupDef {
+	return &groupDef{Name: name, PerRef: g.chance(0.3), PerEvent: g.chance(0.15), Cancel: g.chance(0.5)}
+}
+
+func (g *generator) workflows() []workflowDef {
+	all := []workflowDef{{Name: "p"}, {Name: "q"}}[:pick(g, 1, 1, 2)]
 	for i := range all {
 		all[i].Jobs = g.workflowJobs(1+g.IntN(6/len(all)), 0)
 		if g.use("run groups", 0.5) {
-			all[i].Group = &groupDef{Name: all[i].Name, PerRef: g.chance(0.3), Cancel: g.chance(0.5)}
+			all[i].Group = g.workflowGroup(all[i].Name)
+		}
+		if g.use("on", 0.4) {
+			all[i].Without, all[i].OnlyMain = g.subset(allEvents, 0.3), g.chance(0.4)
 		}
 	}
 	if len(all) == 2 && all[0].Group != nil && g.chance(0.4) { // both enter the group as soon as they are planned
-		all[1].Group = &groupDef{Name: all[0].Name, PerRef: all[0].Group.PerRef, Cancel: g.chance(0.5)}
+		all[1].Group = new(*all[0].Group)
+		all[1].Group.Cancel = g.chance(0.5)
 		all[0].Jobs[0], all[1].Jobs[0] = workflowJob{Name: "j1"}, workflowJob{Name: "j1"}
 	}
 	return all
@@ -170,6 +222,9 @@ func (g *generator) workflowJobs(n, depth int) (jobs []workflowJob) {
 		if g.chance(0.5) {
 			j.If = pick(g, conditionTexts...)
 		}
+		if g.use("event conditions", 0.15) {
+			j.If = pick(g, eventConditionTexts...)
+		}
 		if g.use("matrix", 0.25) {
 			j.Matrix, j.Dynamic = 1+g.IntN(3), g.chance(0.3)
 			j.KeepGoing, j.MaxParallel = g.chance(0.4), pick(g, 0, 0, 1, 2)
@@ -179,7 +234,7 @@ func (g *generator) workflowJobs(n, depth int) (jobs []workflowJob) {
 			j.Environment = pick(g, staging, production)
 		}
 		if g.use("job groups", 0.2) {
-			j.Group = &groupDef{PerRef: g.chance(0.3), Cancel: g.chance(0.5)}
+			j.Group = g.workflowGroup("")
 		}
 		if g.use("secrets", 0.4) {
 			j.Secrets = pick(g, namedSecrets, allSecrets)
@@ -212,6 +267,14 @@ func (g *generator) workflowEvent(open []event, n int) event {
 		return event{Do: pick(g, doRetry, doRetryFailed, doRetryFailed), Build: 1 + g.IntN(n)}
 	case g.use("pull requests", 0.3):
 		return event{Do: doPullRequest, Ref: pick(g, "", forkPull)}
+	case g.use("merge groups", 0.3):
+		return event{Do: pick(g, doMergeGroup, doMergeGroup, doQueuePush)}
+	case g.use("schedules", 0.3):
+		return event{Do: doTick}
+	case g.use("starts", 0.3):
+		e := event{Do: doStart, Ref: pick(g, "", "", "dev"), Workflow: pick(g, "", "p", "p", "q")}
+		e.Input = e.Workflow != "" && g.chance(0.5)
+		return e
 	case g.use("branches", 0.3):
 		return event{Do: doPush, Ref: "dev"}
 	}

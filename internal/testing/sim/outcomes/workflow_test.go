@@ -4,11 +4,13 @@ import (
 	"flag"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -50,24 +52,29 @@ func TestWorkflowHistories(t *testing.T) {
 // TestWorkflowModelFindsPlantedBugs shows that the generator and the comparison reach each rule.
 func TestWorkflowModelFindsPlantedBugs(t *testing.T) {
 	for name, bug := range map[string]plantedBug{
-		"a skipped ancestor counts as a success": func(j *pipeline.Job) {
+		"a skipped ancestor counts as a success": func(j *pipeline.Job, _ fsm.Commit) {
 			if j.Workflow.RunsIf == jobspec.Succeeded {
 				j.Workflow.RunsIf |= jobspec.Skipped
 			}
 		},
-		"no job runs after a cancel":   func(j *pipeline.Job) { j.Workflow.RunsIf &^= jobspec.Canceled },
-		"continue-on-error is ignored": func(j *pipeline.Job) { j.AllowFailure = false },
-		"fail-fast is ignored":         func(j *pipeline.Job) { j.FailFast = false },
-		"max-parallel is ignored":      func(j *pipeline.Job) { j.Workflow.MaxParallel = 0 },
-		"groups are ignored":           func(j *pipeline.Job) { j.Workflow.Groups = nil },
-		"a called job gets all secrets": func(j *pipeline.Job) {
+		"no job runs after a cancel":   func(j *pipeline.Job, _ fsm.Commit) { j.Workflow.RunsIf &^= jobspec.Canceled },
+		"continue-on-error is ignored": func(j *pipeline.Job, _ fsm.Commit) { j.AllowFailure = false },
+		"fail-fast is ignored":         func(j *pipeline.Job, _ fsm.Commit) { j.FailFast = false },
+		"max-parallel is ignored":      func(j *pipeline.Job, _ fsm.Commit) { j.Workflow.MaxParallel = 0 },
+		"groups are ignored":           func(j *pipeline.Job, _ fsm.Commit) { j.Workflow.Groups = nil },
+		"a called job gets all secrets": func(j *pipeline.Job, _ fsm.Commit) {
 			j.Workflow.AllSecrets = j.Workflow.AllSecrets || len(j.Workflow.Calls) > 0
 		},
-		"a call's condition is ignored": func(j *pipeline.Job) {
+		"a call's condition is ignored": func(j *pipeline.Job, _ fsm.Commit) {
 			for i := range j.Workflow.Calls {
 				j.Workflow.Calls[i].RunsIf = jobspec.AllStates
 			}
 		},
+		"a merge group has its own groups": separateGroups(func(c fsm.Commit) bool { return c.InMergeQueue() }),
+		"a schedule has its own groups":    separateGroups(func(c fsm.Commit) bool { return c.Cron != "" }),
+		"a dispatch has its own groups": separateGroups(func(c fsm.Commit) bool {
+			return c.Event == fsm.EventManual && c.Workflow != ""
+		}),
 	} {
 		var err error
 		for seed := uint64(1); err == nil && seed <= 250; seed++ {
@@ -75,6 +82,19 @@ func TestWorkflowModelFindsPlantedBugs(t *testing.T) {
 		}
 		if err == nil || !strings.HasPrefix(err.Error(), "the outcomes differ") {
 			t.Errorf("%s: got %v, want a difference", name, err)
+		}
+	}
+}
+
+// separateGroups returns a bug with which the matching builds share no concurrency group with the others.
+func separateGroups(matches func(fsm.Commit) bool) plantedBug {
+	return func(j *pipeline.Job, c fsm.Commit) {
+		if !matches(c) {
+			return
+		}
+		j.Workflow.Groups = slices.Clone(j.Workflow.Groups) // jobs can share the slice
+		for i := range j.Workflow.Groups {
+			j.Workflow.Groups[i].Name += "-separate"
 		}
 	}
 }

@@ -109,9 +109,24 @@ func TestRead(t *testing.T) {
 }
 
 func TestForgejoDialect(t *testing.T) {
-	text := inSteps("- {run: a, if: secrets.A}", "services: {db: {image: a, cmd: [a, b]}}", "enable-openid-connect: false")
-	if _, errs := Read(".forgejo/workflows/ci.yml", []byte(text)); errs != nil {
-		t.Error(errs)
+	for text, warning := range map[string][]string{
+		inSteps("- {run: a, if: secrets.A}", "services: {db: {image: a, cmd: [a, b]}}", "enable-openid-connect: false"): nil,
+
+		"name: Copy to ${{ vars.HOST }}\non: push\n" + oneJob:  nil,
+		inJob("container: {options: --user 1000}"):             nil,
+		"on: push\njobs: {a: {runs-on: macos, uses: ./b.yml}}": {"2:12 no effect"},
+	} {
+		w, errs := Read(".forgejo/workflows/ci.yml", []byte(text))
+		if errs != nil {
+			t.Error(errs)
+			continue
+		}
+		errs, warnings := w.Unsupported()
+		wantMessages(t, errs)
+		wantMessages(t, warnings, warning...)
+		if _, errs := Read(".github/workflows/ci.yml", []byte(text)); errs == nil {
+			t.Errorf("GitHub rejects this, but narwhal does not:\n%s", text)
+		}
 	}
 }
 

@@ -19,8 +19,17 @@ import (
 type reader struct {
 	report
 	lines []string
-	// forgejo is set for a workflow of Forgejo or Gitea, in which the condition of a step may read secrets.
+	// forgejo is set for a workflow of Forgejo or Gitea. The condition of a step may then read secrets, and some shapes
+	// accept more.
 	forgejo bool
+}
+
+// inDialect returns the shape that applies to the reader's file.
+func (r *reader) inDialect(s *shape) *shape {
+	if r.forgejo && s.forgejo != nil {
+		return s.forgejo
+	}
+	return s
 }
 
 // place is the location of a value in the table of shapes.
@@ -65,6 +74,7 @@ func resolve(y *yaml.Node) *yaml.Node {
 // read returns the node for a value. After an error, the node is incomplete.
 func (r *reader) read(y *yaml.Node, s *shape, at place) *node {
 	n := &node{pos: position(y)}
+	s = r.inDialect(s)
 	y, at.names = resolve(y), cmp.Or(s.names, at.names)
 	at.depth++
 	switch {
@@ -87,7 +97,7 @@ func (r *reader) read(y *yaml.Node, s *shape, at place) *node {
 	case y.Kind == yaml.MappingNode && s.any:
 		r.readMapping(n, y, mapOf(anything), at)
 	case y.Kind == yaml.MappingNode && s.isMapping():
-		r.readMapping(n, y, s.form(y), at)
+		r.readMapping(n, y, r.inDialect(s.form(y)), at)
 	case y.Kind == yaml.SequenceNode:
 		r.errorf(n.pos, "%s: expected %s, not a list", at.key, s.expected())
 	case y.Style&yaml.FlowStyle != 0 && len(y.Content) > 0 && y.Content[0].Kind == yaml.MappingNode:

@@ -28,6 +28,10 @@ func ForeignRunner(label string) (message string) {
 // foreignRunners reports the labels of a job, and the values of its matrix that runs-on reads.
 func (r *report) foreignRunners(job *node) {
 	runsOn, matrix := job.get("runs-on"), job.get("strategy", "matrix")
+	if runsOn != nil && job.get("uses") != nil {
+		r.warnf(runsOn.keyPos, "runs-on: the key has no effect beside \"uses\"; set it in the jobs of the called workflow")
+		return
+	}
 	labels := slices.Concat(runsOn.items(), runsOn.get("labels").items())
 	const maxFollowed = 16 // each reference costs a pass over the matrix
 	refs := expr.ReferencesIn(runsOn.value())

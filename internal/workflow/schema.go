@@ -31,7 +31,7 @@ var (
 )
 
 var workflowShape = mapping(keys{
-	"name":        text,
+	"name":        text.inForgejo(&shape{label: true}),
 	"description": text,
 	"run-name":    text.with(startNames),
 	"on":          onShape(),
@@ -85,18 +85,25 @@ var jobKeys = keys{
 	}).with(contexts(afterNeeds)),
 }
 
-var callingJob = mapping(jobKeys.plus(keys{
+var callKeys = jobKeys.plus(keys{
 	"uses":    name,
 	"with":    mapOf(scalar.with(jobNames)),
 	"secrets": mapOf(text.with(secretNames)).or(oneOf("inherit")),
-}), "uses")
+})
+
+var callingJob = mapping(callKeys, "uses").
+	inForgejo(mapping(callKeys.plus(keys{"runs-on": anything.with(jobNames)}), "uses"))
+
+// Without an image, Forgejo and Gitea apply the other keys to the runner's.
+var jobContainer = mapping(containerKeys, "image").or(text).with(jobNames).
+	inForgejo(mapping(containerKeys).or(text).with(jobNames))
 
 var runnerJob = mapping(jobKeys.plus(keys{
 	"runs-on":                {text: true, nonEmpty: true, items: name, keys: keys{"group": name, "labels": names}, names: jobNames},
 	"timeout-minutes":        number.with(jobNames),
 	"cancel-timeout-minutes": number.with(jobNames),
 	"continue-on-error":      boolean.with(jobNames),
-	"container":              mapping(containerKeys, "image").or(text).with(jobNames),
+	"container":              jobContainer,
 	"services":               mapOf(mapping(containerKeys.plus(serviceKeys), "image").or(text)).with(jobNames),
 	"env":                    env.with(secretNames),
 	"environment":            environment.or(text).with(jobNames),

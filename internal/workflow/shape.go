@@ -34,6 +34,8 @@ type shape struct {
 	warnOnly bool
 	// variant returns the shape of a mapping that has several forms.
 	variant func(has func(key string) bool) *shape
+	// forgejo replaces the shape in a workflow of Forgejo or Gitea.
+	forgejo *shape
 
 	any     bool // every value is valid, and keeps its type
 	label   bool // a scalar is taken as it is, and any other value is not read
@@ -70,6 +72,12 @@ func condition(names *expr.Names) *shape {
 // with returns the shape with expressions allowed.
 func (s shape) with(names *expr.Names) *shape {
 	s.names = names
+	return &s
+}
+
+// inForgejo returns the shape with its replacement for the workflows of Forgejo and Gitea.
+func (s shape) inForgejo(other *shape) *shape {
+	s.forgejo = other
 	return &s
 }
 

@@ -22,12 +22,11 @@ func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
 	r.unsupportedEvents(w.On)
 	r.filterPatterns(w.source.get("on"))
 	r.unsupportedSettings(w.source)
-	hasEngine := namesEngine(w.Env)
 	for i := range w.Jobs {
 		r.unsupportedJob(w, &w.Jobs[i])
 		r.foreignRunners(w.Jobs[i].source)
-		if !hasEngine {
-			r.dockerEngine(&w.Jobs[i])
+		if errs := EngineStep(w.Path, w.Jobs[i].Steps); errs != nil && !w.HasEngine(&w.Jobs[i]) {
+			r.errs = append(r.errs, errs...)
 		}
 	}
 	return Sorted(r.errs), Sorted(r.warnings)

@@ -26,11 +26,12 @@ func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warn
 	c := &checker{tree: tree, seen: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
 	for _, file := range files {
 		if kind == Action {
-			c.action(file)
+			c.action(file, func() bool { return false })
 		} else {
 			c.workflow(file)
 		}
 	}
+	c.errs.add(slices.DeleteFunc(c.planned, c.errs.hasMessage)...)
 	return c.errs.sorted(), c.warnings.sorted(), c.err
 }
 
@@ -38,7 +39,9 @@ type checker struct {
 	tree           pipeline.Tree
 	seen           map[string]bool // by path
 	errs, warnings byFile
-	err            error
+	// planned holds the errors of the trial plans. They repeat those for runners, with a less exact position.
+	planned pipeline.Errors
+	err     error
 }
 
 // byFile keeps the messages of each file apart, so that a file with many does not hide those of the others.
@@ -48,6 +51,10 @@ func (b byFile) add(list ...pipeline.Error) {
 	for _, e := range list {
 		b[e.File] = append(b[e.File], e)
 	}
+}
+
+func (b byFile) hasMessage(e pipeline.Error) bool {
+	return slices.ContainsFunc(b[e.File], func(other pipeline.Error) bool { return other.Message == e.Message })
 }
 
 func (b byFile) sorted() (all pipeline.Errors) {
@@ -93,9 +100,11 @@ func (c *checker) workflow(file pipeline.Document) {
 		return
 	}
 	c.add(w.Unsupported())
-	c.add(plan.Check(w, c.tree, jobspec.Runners{}))
+	errs, warnings := plan.Check(w, c.tree, jobspec.Runners{})
+	c.planned = append(c.planned, errs...)
+	c.warnings.add(warnings...)
 	for _, job := range w.Jobs {
-		c.steps(file.Path, job.Steps)
+		c.steps(file.Path, job.Steps, func() bool { return w.HasEngine(&job) })
 		if name, ok := localPath(job.Uses); ok {
 			if called, ok := c.open(name); ok { // the planner reports a missing file
 				c.workflow(called)
@@ -104,7 +113,8 @@ func (c *checker) workflow(file pipeline.Document) {
 	}
 }
 
-func (c *checker) action(file pipeline.Document) {
+// action checks an action. hasEngine reports whether the first job that uses it has a Docker engine.
+func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 	if !c.visit(file.Path) {
 		return
 	}
@@ -114,11 +124,14 @@ func (c *checker) action(file pipeline.Document) {
 		return
 	}
 	c.add(a.Unsupported())
-	c.steps(file.Path, a.Steps)
+	if errs := workflow.EngineStep(file.Path, a.Steps); errs != nil && !hasEngine() {
+		c.errs.add(errs...)
+	}
+	c.steps(file.Path, a.Steps, hasEngine)
 }
 
 // steps checks the local actions of the steps in a file.
-func (c *checker) steps(name string, steps []workflow.Step) {
+func (c *checker) steps(name string, steps []workflow.Step, hasEngine func() bool) {
 	for _, step := range steps {
 		dir, ok := localPath(step.Uses)
 		if !ok {
@@ -126,7 +139,7 @@ func (c *checker) steps(name string, steps []workflow.Step) {
 		}
 		at := pipeline.Error{File: name, Line: step.Pos.Line, Column: step.Pos.Column}
 		if file, ok := c.open(path.Join(dir, ActionFiles[0]), path.Join(dir, ActionFiles[1])); ok {
-			c.action(file)
+			c.action(file, hasEngine)
 		} else if _, ok := c.open(path.Join(dir, "Dockerfile")); ok {
 			at.Message = fmt.Sprintf("uses: %.100q has only a Dockerfile: %s", step.Uses, workflow.NoDockerActions)
 			c.errs.add(at)

@@ -102,3 +102,31 @@ func TestDetect(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckFindsWhatDependsOnTheCaller(t *testing.T) {
+	const ci, called = ".github/workflows/ci.yml", ".github/workflows/called.yml"
+	const steps = "steps: [{run: a}]"
+	files := tree{
+		called: "on: {workflow_call: {inputs: {os: {type: string}}}}\n" +
+			"jobs: {a: {runs-on: '${{ inputs.os }}', " + steps + "}}",
+		"image/action.yml": "runs:\n  using: composite\n  steps: [{run: docker build ., shell: sh}]",
+	}
+	for job, want := range map[string][]string{
+		"runs-on: 'windows-${{ matrix.v }}', strategy: {matrix: {v: [2025]}}, " + steps: {ci + ":2"},
+		"runs-on: '${{ matrix.v }}', strategy: {matrix: {v: [macos-15]}}, " + steps:     {ci + ":2"},
+		"uses: ./" + called + ", with: {os: macos-15}":                                  {called + ":2"},
+		"uses: ./" + called + ", with: {os: ubuntu-latest}":                             nil,
+		"runs-on: linux, steps: [{uses: ./image}]":                                      {"image/action.yml:3"},
+		"runs-on: linux, steps: [{uses: ./image}], env: {DOCKER_HOST: 'tcp://a:2375'}":  nil,
+	} {
+		text := "on: push\njobs: {a: {" + job + "}}"
+		errs, _, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(text)}})
+		var got []string
+		for _, e := range errs {
+			got = append(got, fmt.Sprint(e.File, ":", e.Line))
+		}
+		if !slices.Equal(got, want) || err != nil {
+			t.Errorf("%s: got %v, %v; want errors at %q", job, errs, err, want)
+		}
+	}
+}

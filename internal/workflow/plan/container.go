@@ -68,11 +68,15 @@ func (in *instance) evaluatedContainer(key string, v expr.Value) (*container, er
 	if in.unreliable(key) && pipeline.CheckImage(image) != nil {
 		image = "unknown" // the other settings decide the access of a placeholder
 	}
-	if err = cmp.Or(err, checkKeys(v, keys...)); err != nil || image == "" {
-		return nil, err
+	if key == "container" && in.keepsRunnerImage() {
+		image = ""
+	} else if image == "" {
+		return nil, cmp.Or(err, checkKeys(v, keys...))
+	} else {
+		err = cmp.Or(err, pipeline.CheckImage(image))
 	}
 	c := &container{image: image, env: make(map[string]string), health: defaultHealth}
-	if err := cmp.Or(pipeline.CheckImage(image), c.read(v)); err != nil {
+	if err := cmp.Or(checkKeys(v, keys...), err, c.read(v)); err != nil {
 		return nil, err
 	}
 	if !v.Get("credentials").IsNull() {
@@ -82,6 +86,16 @@ func (in *instance) evaluatedContainer(key string, v expr.Value) (*container, er
 		in.warnf(key, "narwhal ignores the options %s", strings.Join(sortedSet(c.ignored), ", "))
 	}
 	return c, in.useVolumes(c)
+}
+
+// keepsRunnerImage reports whether "container" is a mapping without an image, which Forgejo and Gitea accept.
+func (in *instance) keepsRunnerImage() bool {
+	for key := range in.job.Container.Fields() {
+		if key == "image" || expr.HasExpression(expr.Str(key)) {
+			return false
+		}
+	}
+	return in.job.Container.Kind() == expr.Object
 }
 
 // useVolumes rejects a named volume that two containers of a job share. Otherwise it is an ordinary directory.
@@ -121,7 +135,7 @@ func (in *instance) setContainer(job *pipeline.Job) (lateEnv expr.Value, err err
 		in.warnf("container", "narwhal ignores the ports and the health check of a job's container")
 	}
 	c.entrypoint = nil // GitHub replaces it too
-	job.Image, job.Env = c.image, nilIfEmpty(c.env)
+	job.Image, job.Env = cmp.Or(c.image, job.Image), nilIfEmpty(c.env)
 	job.Container, job.Host, err = c.access()
 	job.Container = cmp.Or(job.Container, new(pipeline.Container)) // without one, the executor ignores the image's USER
 	return lateEnv, err

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestForgejoServiceCommand(t *testing.T) {
@@ -14,4 +16,15 @@ func TestForgejoServiceCommand(t *testing.T) {
 func TestSecretInStepCondition(t *testing.T) {
 	refs := programReferences(&workflow.Program{Steps: []workflow.Step{{If: "secrets.KEY != ''"}}})
 	equal(t, storedSecrets(refs, nil).names, []string{tokenSecret, "KEY"})
+}
+
+func TestForgejoContainerWithoutAnImage(t *testing.T) {
+	in, text := ci(), file("push", "a: {container: {options: -u 1000}, "+runs+"}")
+	w, errs := workflow.Read(".gitea/workflows/ci.yml", []byte(text))
+	if errs != nil {
+		t.Fatal(errs)
+	}
+	jobs, _ := newPlanner(&in, "ci", w.Path).start(w, event.Result{}, maxJobs)
+	equal(t, jobs[0].Image, runnable(t, ci("a: {RUNS}"))[0].Image)
+	equal(t, jobs[0].Container, &pipeline.Container{User: "1000"})
 }

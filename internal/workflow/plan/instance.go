@@ -137,8 +137,8 @@ func (in *instance) setMachine(job *pipeline.Job) error {
 	}
 	m, unknown := in.rules.Resolve(labels, in.input.Work.Workflow.Runners.AMD64)
 	switch {
-	case m.Foreign != "": // not recorded as a mistake, because Workflow.Unsupported has it
-		fail(job, in.position("runs-on", strings.TrimPrefix(m.Foreign, "runs-on: ")))
+	case m.Foreign != "":
+		fail(job, in.mistake("runs-on", strings.TrimPrefix(m.Foreign, "runs-on: ")))
 		return nil
 	case m.Skip != "":
 		job.Skip = fmt.Sprintf("the setting runs-on skips jobs for %q", m.Skip)

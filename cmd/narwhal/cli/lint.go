@@ -24,7 +24,7 @@ func lintCommand() *cobra.Command {
 	var sourceFlags flags.Source
 	var vars flags.Variables
 	cmd := &cobra.Command{
-		Use:   "lint [FILE]",
+		Use:   "lint [FILE...]",
 		Short: "Check a pipeline file or a workflow for errors",
 		Long: `Check a pipeline file and print all errors and warnings as FILE:LINE:COLUMN.
 This command does not need a node.
@@ -34,19 +34,19 @@ pipelines in .narwhal/. It can be a directory; "-" reads standard input.
 Included files are checked too. The exit status is 0 if the pipeline is valid,
 even with warnings, and 2 if it is invalid or cannot be read.
 
-FILE can also be a GitHub Actions workflow or an action.yml. In a directory
-without a pipeline, the default is its workflows. Local actions and local
-reusable workflows are checked too. The exit status is 1 if narwhal cannot run
-them, because of a mistake or an unsupported feature.
+FILE can also be a GitHub Actions workflow or an action.yml, or several of them.
+In a directory without a pipeline, the default is its workflows. Local actions
+and local reusable workflows are checked too. The exit status is 1 if narwhal
+cannot run them, because of a mistake or an unsupported feature.
 
 With --expand, errors and warnings go to standard error.`,
 		Example: `narwhal lint
 git show main:narwhal.yml | narwhal lint -
-narwhal lint .github/workflows/test.yml
+narwhal lint .github/workflows/*.yml
 
 # Print the pipeline as one file
 narwhal lint --expand --include-repo acme/templates=../templates`,
-		Args: cobra.MaximumNArgs(1),
+		Args: cobra.ArbitraryArgs,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the errors and warnings as JSON")
 	cmd.Flags().BoolVar(&expand, "expand", false, "print the pipeline with its includes and templates merged")
@@ -62,6 +62,16 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		if err != nil {
 			return err
 		}
+		if len(args) > 1 {
+			if expand || path != "" || len(clones)+len(variables) > 0 {
+				return exit.Misuse("--expand, --include-repo, --pipeline-path and --var do not apply to several files")
+			}
+			all, err := findSeveralWorkflows(cmd.InOrStdin(), args)
+			if err != nil {
+				return exit.Error{Code: exit.Usage, Err: err}
+			}
+			return lintWorkflows(cmd, all, asJSON, expand)
+		}
 		var file *pipeline.File
 		source, err := findPipeline(cmd.InOrStdin(), args, path)
 		if path == "" {
@@ -71,7 +81,7 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 			case workflows != nil && len(clones)+len(variables) > 0:
 				return exit.Misuse("--include-repo and --var do not apply to workflows; remove them")
 			case workflows != nil:
-				return workflows.lint(cmd, asJSON, expand)
+				return lintWorkflows(cmd, []*workflowFiles{workflows}, asJSON, expand)
 			}
 		}
 		if err == nil {

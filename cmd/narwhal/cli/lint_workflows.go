@@ -3,10 +3,13 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -109,16 +112,40 @@ func actionIn(dir string) (*workflowFiles, error) {
 	return nil, nil
 }
 
-// lint checks the files and prints the result in the format that the flags select.
-func (f *workflowFiles) lint(cmd *cobra.Command, asJSON, expand bool) error {
-	errs, warnings, err := lint.Check(localsource.Dir(f.root), f.kind, f.source.Files)
-	if err != nil {
-		return exit.Error{Code: exit.Usage, Err: err}
-	}
-	for _, list := range []pipeline.Errors{errs, warnings} {
-		for i := range list {
-			list[i].File = f.display(list[i].File)
+// findSeveralWorkflows is findWorkflows for each of several names, none of which may be a pipeline.
+func findSeveralWorkflows(stdin io.Reader, names []string) (all []*workflowFiles, err error) {
+	for _, name := range names {
+		source, readErr := findPipeline(stdin, []string{name}, "")
+		files, err := findWorkflows([]string{name}, source)
+		if files == nil {
+			return nil, cmp.Or(err, readErr, fmt.Errorf("%s is not a workflow or an action; check it by itself", name))
 		}
+		all = append(all, files)
+	}
+	return all, nil
+}
+
+// appendFindings appends errors or warnings with the user's names for their files. It omits those that the list has,
+// because several workflows can use the same action.
+func (f *workflowFiles) appendFindings(list, found pipeline.Errors) pipeline.Errors {
+	for _, e := range found {
+		e.File = f.display(e.File)
+		if !slices.Contains(list, e) {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+// lintWorkflows checks the files and prints the result in the format that the flags select.
+func lintWorkflows(cmd *cobra.Command, all []*workflowFiles, asJSON, expand bool) error {
+	var errs, warnings pipeline.Errors
+	for _, f := range all {
+		moreErrs, moreWarnings, err := lint.Check(localsource.Dir(f.root), f.kind, f.source.Files)
+		if err != nil {
+			return exit.Error{Code: exit.Usage, Err: err}
+		}
+		errs, warnings = f.appendFindings(errs, moreErrs), f.appendFindings(warnings, moreWarnings)
 	}
 	out := cmd.OutOrStdout()
 	if expand {
@@ -130,12 +157,24 @@ func (f *workflowFiles) lint(cmd *cobra.Command, asJSON, expand bool) error {
 	case len(errs) > 0:
 		return exit.Error{Code: exit.Failed}
 	case expand: // a workflow has no includes or templates
-		_, err = cmd.OutOrStdout().Write(f.source.Text())
+		_, err = cmd.OutOrStdout().Write(all[0].source.Text())
 		return err
 	case !asJSON:
-		printValid(cmd.ErrOrStderr(), cmp.Or(f.name, f.display(f.source.Dir)+"/"), len(warnings))
+		printValid(cmd.ErrOrStderr(), describeWorkflows(all), len(warnings))
 	}
 	return nil
+}
+
+// describeWorkflows returns the subject of the message about valid files.
+func describeWorkflows(all []*workflowFiles) string {
+	files := 0
+	for _, f := range all {
+		files += len(f.source.Files)
+	}
+	if f := all[0]; len(all) == 1 {
+		return cmp.Or(f.name, f.display(f.source.Dir)+"/")
+	}
+	return fmt.Sprintf("each of the %d files", files)
 }
 
 // display returns a path of the repository as the user can open it.

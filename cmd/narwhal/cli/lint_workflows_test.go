@@ -40,6 +40,14 @@ func TestLintWorkflows(t *testing.T) {
 		{name: "local action", files: files{"r/" + ci: useAction, "r/tool/action.yml": docker}, args: "r/" + ci,
 			stdout: "r/tool/action.yml:2:10: using", code: exit.Failed},
 		{name: "action", files: files{"tool/action.yml": docker}, args: "tool", stdout: "tool/action.yml:2:10", code: exit.Failed},
+		{name: "several", files: files{ci: valid, "x.yml": valid}, args: ci + " x.yml", stderr: "each of the 2 files is valid\n"},
+		{name: "several with one action", files: files{ci: useAction, "x.yml": useAction, "tool/action.yml": docker},
+			args: "x.yml " + ci + " tool", stdout: "tool/action.yml:2:10", code: exit.Failed},
+		{name: "several with a mistake", files: files{ci: "on: [", "x.yml": valid}, args: "x.yml " + ci,
+			stdout: "invalid YAML", code: exit.Failed},
+		{name: "several with a pipeline", files: files{ci: valid, "narwhal.yml": "jobs: {a: {steps: [{command: x}]}}"},
+			args: ci + " narwhal.yml", code: exit.Usage},
+		{name: "several with a missing one", files: files{ci: valid}, args: ci + " x.yml", code: exit.Usage},
 		{name: "JSON", files: files{ci: "on: push"}, args: "--json", stdout: `"file": "` + ci, code: exit.Failed},
 		{name: "expand", files: files{ci: valid}, args: "--expand " + ci, stdout: valid},
 	} {
@@ -62,7 +70,7 @@ func TestLintWorkflows(t *testing.T) {
 				t.Errorf("got error %v, want exit status %d", err, tt.code)
 			}
 			for _, stream := range [][2]string{{stdout.String(), tt.stdout}, {stderr.String(), tt.stderr}} {
-				if got, want := stream[0], stream[1]; !strings.Contains(got, want) || (got == "") != (want == "") {
+				if got, want := stream[0], stream[1]; strings.Count(got, want) != 1 {
 					t.Errorf("output = %q, want %q", got, want)
 				}
 			}

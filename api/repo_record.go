@@ -17,6 +17,7 @@ type RepoRecord struct {
 	Forge         string    `json:"forge,omitempty" doc:"Kind of forge, if known: github, gitlab or gitea"`
 	DefaultBranch string    `json:"default_branch,omitempty" doc:"The default-branch setting, or else the branch that the remote names; absent if unknown"`
 	PipelinePath  string    `json:"pipeline_path,omitempty" doc:"Path of the pipeline file, if it is set"`
+	Workflows     bool      `json:"workflows,omitempty" doc:"True if the repository runs its GitHub Actions workflows"`
 	Disabled      bool      `json:"disabled,omitempty" doc:"True if the repository starts no builds"`
 	AddedBy       string    `json:"added_by,omitempty" doc:"Who added the repository; absent if a build created it"`
 	CreatedAt     time.Time `json:"created_at,omitzero"`
@@ -47,7 +48,7 @@ func repoRecord(ctx context.Context, name string) RepoRecord {
 	}
 	v := RepoRecord{
 		CloneURL: r.CloneURL, Host: r.Host(), Forge: r.Forge, DefaultBranch: s.DefaultBranch(name),
-		Disabled: !s.RepoEnabled(name), AddedBy: r.AddedBy, CreatedAt: r.CreatedAt,
+		Workflows: s.RunsWorkflows(name), Disabled: !s.RepoEnabled(name), AddedBy: r.AddedBy, CreatedAt: r.CreatedAt,
 	}
 	for setting := range s.SettingsOf(name) {
 		switch setting.Name {

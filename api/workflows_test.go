@@ -50,6 +50,20 @@ func TestStartAWorkflow(t *testing.T) {
 	}
 }
 
+func TestRepoShowsInheritedWorkflowSetting(t *testing.T) {
+	w, n := newStartWorld(t)
+	for _, want := range []bool{false, true} {
+		if want {
+			turnOnWorkflows(w)
+		}
+		var repo api.Repo
+		n.Call("GET", "/api/v1/repos/acme%2Fapi", "").Want(200).Decode(&repo)
+		if repo.Workflows != want {
+			t.Errorf("workflows = %v, want %v", repo.Workflows, want)
+		}
+	}
+}
+
 func TestPayloadStaysWithItsBuild(t *testing.T) {
 	w, n := newUpgradedWorld(t)
 	body := []byte("compressed body")

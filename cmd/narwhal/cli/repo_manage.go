@@ -281,6 +281,7 @@ func showRepoRecord(w io.Writer, r api.Repo) {
 	row("default branch", r.DefaultBranch, true)
 	row("default branch", "unknown", r.DefaultBranch == "" && r.CloneURL != "")
 	row("pipeline path", r.PipelinePath, true)
+	row("workflows", "on", r.Workflows)
 	row("enabled", "no", r.Disabled)
 	row("poll", "every "+r.Poll, r.Poll != "")
 	row("poll error", fmt.Sprintf("for %s: %s", terminal.Age(r.PollFailedAt), r.PollError), r.PollError != "")

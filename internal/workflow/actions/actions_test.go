@@ -143,6 +143,9 @@ func TestNestedActions(t *testing.T) {
 	if want := []string{"tools/outer@v1", "tools/leaf@v1", "tools/other@v1", "tools/bad/docker@v1"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	if spec := n.pin("actions/checkout@v4\nwith: {path: '${{ env.DIR }}'}", "./go/src/y"); len(spec.Actions) != 1 {
+		t.Errorf("in a checkout whose path is not known yet: got %+v, want tools/other", spec.Actions)
+	}
 	n.wantFailure("tools/bad@v1", workflowFile+":6:7: uses tools/bad@v1", "action.yml:8:5: uses tools/leaf@v9")
 	n.wantFailure("tools/bad/invalid@v1", "invalid/action.yml:1:")
 

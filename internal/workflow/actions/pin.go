@@ -85,6 +85,7 @@ type pinner struct {
 
 	visited  int
 	paths    []string // of the native checkouts in subdirectories of the workspace
+	latePath bool     // the path of a native checkout is known only in the job
 	failures []error
 }
 
@@ -181,6 +182,7 @@ func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step,
 	if dir := path.Join(".", known.Get("path").String()); dir != "." {
 		p.paths = append(p.paths, dir)
 	}
+	p.latePath = p.latePath || slices.Contains(unknown, "path")
 	if planned.MayNeedAction && !p.placeholder {
 		ref := p.reference(uses, step.Uses)
 		if v, err := p.resolve(ctx, ref, p.server); err != nil {
@@ -203,6 +205,10 @@ func (p *pinner) walkLocal(ctx context.Context, f frame, step *workflow.Step, di
 		}
 	}
 	file := p.readAction(p.own, "", dir)
+	for p.latePath && file.path == "" && dir != "" { // any leading part may be the path of that checkout
+		_, dir, _ = strings.Cut(dir, "/")
+		file = p.readAction(p.own, "", dir)
+	}
 	if file.readErr != nil && !isPermanent(file.readErr) {
 		return transientError{file.readErr}
 	}

@@ -52,7 +52,9 @@ func (p *planner) expand(d *decl) part {
 	case !d.ended && !p.trial && d.planReferences().Reads("needs"):
 		return d.placeholder(runsIf)
 	}
-	return d.instances(runsIf)
+	all := d.instances(runsIf)
+	_ = d.checkOutputs(all.need) // it fails only in a trial, which needs only the recorded mistake
+	return all
 }
 
 func (d *decl) need() workflow.Need { return workflow.Need{ID: d.job.ID, Key: d.level.Key + d.job.ID} }

@@ -42,9 +42,8 @@ func (d *decl) placeholder(runsIf jobspec.States) part {
 	warnings := d.warnings
 	tried := d.instances(runsIf)
 	d.trial, d.warnings = false, warnings // the follow-up plan reports those of the real jobs
-	if hasInputs(tried.need) && expr.ReferencesIn(d.job.With, d.job.Strategy).Reads("needs") {
-		return d.failed(runsIf, d.position("with", `the outputs of a workflow cannot read "inputs" if its call reads "needs"; `+
-			"pass the value through an output of one of its jobs"))
+	if err := d.checkOutputs(tried.need); err != nil {
+		return d.failed(runsIf, err)
 	}
 	job := d.single(runsIf)
 	job.Deferred = &pipeline.Deferred{Job: job.Name}
@@ -63,6 +62,15 @@ func (d *decl) placeholder(runsIf jobspec.States) part {
 	job.Workflow.Program = string(data)
 	d.preparePlaceholder(&job)
 	return part{[]pipeline.Job{job}, tried.need}
+}
+
+// checkOutputs returns an error if the outputs of a call read inputs that are not known when its dependents are planned.
+func (d *decl) checkOutputs(call workflow.Need) error {
+	if d.ended || !hasInputs(call) || !expr.ReferencesIn(d.job.With, d.job.Strategy).Reads("needs") {
+		return nil
+	}
+	return d.mistake("with", `the outputs of a workflow cannot read "inputs" if its call reads "needs"; `+
+		"pass the value through an output of one of its jobs")
 }
 
 func hasInputs(n workflow.Need) bool {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -69,6 +70,19 @@ func TestCallThatReadsNeeds(t *testing.T) {
 		"ci/c (eu)/build[]; ci/c (eu)/publish[ci/c (eu)/build]eu; ci/c (us)/build[]; ci/c (us)/publish[ci/c (us)/build]us")
 	if !strings.Contains(jobs[0].Workflow.Contexts, `"count":5`) {
 		t.Errorf("contexts %s", jobs[0].Workflow.Contexts)
+	}
+}
+
+func TestOutputThatReadsALateInputIsAMistake(t *testing.T) {
+	in := push(files{
+		"ci.yml":  file("push", "a: {RUNS}", `c: {needs: a, `+usesLib+`, with: {x: "${{ needs.a.outputs.n }}"}}`),
+		"lib.yml": file(`{workflow_call: {inputs: {x: {type: string}}, outputs: {y: {value: "${{ inputs.x }}"}}}}`, "b: {RUNS}"),
+	})
+	data, _ := in.Tree.ReadFile(".github/workflows/ci.yml")
+	w, _ := workflow.Read(".github/workflows/ci.yml", data)
+	errs, _ := Check(w, in.Tree, jobspec.Runners{})
+	if failure := mustPlan(t, in).Jobs[1].Workflow.Failure; failure == "" || errs.Error() != failure {
+		t.Errorf("the job fails with %q, and Check reports %q", failure, errs)
 	}
 }
 

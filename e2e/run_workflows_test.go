@@ -91,6 +91,26 @@ jobs:
 	wantOutput(t, co.output(t, 0), `\| https://git.invalid acme/api https://git.invalid/acme/api\n`)
 }
 
+// TestRunWorkflowKnowsTheBase checks that a simulated pull request can be compared with the start of its branch.
+func TestRunWorkflowKnowsTheBase(t *testing.T) {
+	t.Parallel()
+	co := newWorkflowCheckout(t, newActionHost(t), "process", map[string]string{"ci.yml": `
+on: pull_request
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - {uses: actions/checkout@v4, with: {fetch-depth: 0}}
+      - run: echo changed $(git diff --name-only ${{ github.event.pull_request.base.sha }} HEAD)
+`})
+	cmd := exec.Command("sh", "-ec", `
+commit() { touch $1; git add .; git -c user.name=a -c user.email=a@a.invalid commit -qm $1; }
+commit base; git checkout -qb topic; commit a; commit b; git checkout -q main; commit later; git checkout -q topic`)
+	cmd.Dir = co.dir
+	must(t, cmd.Run())
+	wantOutput(t, co.output(t, 0), `\| changed a b\n`)
+}
+
 // TestRunRepeatsTheFailedStep checks that the summary shows a failure, and not the output of the steps after it.
 func TestRunRepeatsTheFailedStep(t *testing.T) {
 	t.Parallel()

@@ -38,7 +38,8 @@ func TestGitHubContextOfEachEvent(t *testing.T) {
 		"gitea-sync": `event.action=synchronize | event.after=abc | base_ref=release`,
 		"queue": `event_name=merge_group | ref=` + queueRef + ` | head_ref= | base_ref= | sha=abc |
 			event.merge_group.base_ref=refs/heads/main`,
-		"upload":   `event_name=pull_request | ref=refs/pull/0/merge | head_ref=main | base_ref=main`,
+		"upload": `event_name=pull_request | ref=refs/pull/0/merge | head_ref=main | base_ref=main |
+			event.pull_request.base.sha=000`,
 		"cron":     `event_name=schedule | event.schedule=0 3 * * * | ref=refs/heads/main`,
 		"dispatch": `event_name=workflow_dispatch | event.inputs.dry=true | event.workflow=` + ciPath,
 	} {

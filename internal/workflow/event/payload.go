@@ -60,7 +60,7 @@ func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
 		event = pullRequestEvent(w, run, repo, cmp.Or(sent.Get("action").String(), guessAction(c)))
 	case MergeGroup:
 		event = texts("action", checksRequested).With("merge_group", texts(
-			"head_sha", c.SHA, "head_ref", c.Ref, "base_sha", c.Before, "base_ref", "refs/heads/"+baseBranch(w),
+			"head_sha", c.SHA, "head_ref", c.Ref, "base_sha", baseSHA(w, run), "base_ref", "refs/heads/"+baseBranch(w),
 		).With("head_commit", commitObject(c, run)))
 	case Schedule:
 		event = texts("schedule", c.Cron)
@@ -88,7 +88,7 @@ func fill(sent, defaults expr.Value) expr.Value {
 func pushEvent(w *link.Work, run jobspec.Run) expr.Value {
 	c, head := w.Commit, commitObject(w.Commit, run)
 	created := c.Previous != "" && strings.Trim(c.Previous, "0") == ""
-	before := cmp.Or(w.Build.PreviousCommit, strings.Repeat("0", len(c.SHA)))
+	before := cmp.Or(w.Build.PreviousCommit, noCommit(c))
 	return texts("ref", c.Ref, "before", before, "after", c.SHA).
 		With("created", expr.Boolean(created)).With("deleted", expr.Boolean(false)).With("forced", expr.Boolean(false)).
 		With("base_ref", expr.Value{}).With("commits", expr.List(head)).With("head_commit", head).
@@ -105,13 +105,21 @@ func pullRequestEvent(w *link.Work, run jobspec.Run, repo expr.Value, action str
 		With("draft", expr.Boolean(false)).With("merged", expr.Boolean(false)).With("labels", expr.List()).
 		With("user", texts("login", cmp.Or(c.Author, run.Actor))).
 		With("head", texts("ref", headBranch(c), "sha", c.SHA).With("repo", headRepo)).
-		With("base", texts("ref", baseBranch(w), "sha", cmp.Or(w.Merge.Base, c.Before)).With("repo", repo))
+		With("base", texts("ref", baseBranch(w), "sha", baseSHA(w, run)).With("repo", repo))
 	event := texts("action", action).With("number", number).With("pull_request", pull)
 	if action == synchronize {
 		return event.Merge(texts("before", c.Previous, "after", c.SHA))
 	}
 	return event
 }
+
+// baseSHA returns the commit that a pull request or a merge group is compared with.
+func baseSHA(w *link.Work, run jobspec.Run) string {
+	return cmp.Or(w.Merge.Base, w.Commit.Before, run.BaseSHA, noCommit(w.Commit))
+}
+
+// noCommit returns the SHA for an unknown commit. git rejects it, but an empty argument would give an empty diff.
+func noCommit(c fsm.Commit) string { return strings.Repeat("0", len(c.SHA)) }
 
 // guessAction returns the activity type of a pull request that has no payload.
 func guessAction(c fsm.Commit) string {

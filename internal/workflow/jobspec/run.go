@@ -8,6 +8,8 @@ type Run struct {
 	Actor           string `json:"actor,omitempty"`
 	TriggeringActor string `json:"triggering_actor,omitempty"`
 	Protected       bool   `json:"protected,omitempty"` // the ref is one of the repository's protected refs
+	// BaseSHA is the base of a pull request that `narwhal run` simulates, or empty.
+	BaseSHA string `json:"base_sha,omitempty"`
 
 	// These fields locate the repository on its forge. Each is empty if it is not known.
 	Forge        string `json:"forge,omitempty"` // github, gitea or gitlab

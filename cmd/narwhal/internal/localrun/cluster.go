@@ -60,7 +60,7 @@ func (fixedMembership) Departed() ([]fsm.NodeID, <-chan struct{}) { return nil, 
 type pipedLeader struct {
 	dispatcher *sched.Dispatcher
 	node       fsm.NodeID
-	site       origin.Site
+	facts      checkoutFacts
 }
 
 var _ runner.Leader = pipedLeader{}
@@ -89,19 +89,25 @@ func (l pipedLeader) stream(ctx context.Context, session link.Session) error {
 		defer cancel()
 		_ = link.ServeChecked(ctx, l.dispatcher, l.node, leaderEnd) // an error here also ends the session
 	})
-	_ = session(ctx, siteStream{runnerEnd, l.site}) // Run reconnects
+	_ = session(ctx, factStream{runnerEnd, l.facts}) // Run reconnects
 	return nil
 }
 
-// siteStream adds the repository's site to the assignments of workflows. A cluster derives it from the clone URL. The local
-// state has none, because scheduled builds would then build the remote's commit.
-type siteStream struct {
+// checkoutFacts holds the values for workflows that the local state must not have. With a clone URL, scheduled builds
+// would build the remote's commit. With a base commit, path filters would not always match.
+type checkoutFacts struct {
+	site    origin.Site
+	baseSHA string
+}
+
+// factStream adds the facts to the assignments of workflows.
+type factStream struct {
 	link.NodeStream
-	site origin.Site
+	checkoutFacts
 }
 
 // Recv implements link.NodeStream.
-func (s siteStream) Recv() (*link.Down, error) {
+func (s factStream) Recv() (*link.Down, error) {
 	down, err := s.NodeStream.Recv()
 	if err != nil || down.Desired == nil {
 		return down, err
@@ -110,6 +116,7 @@ func (s siteStream) Recv() (*link.Down, error) {
 		if a.Work != nil && a.Work.Workflow != nil {
 			run := &a.Work.Workflow.Run
 			run.ServerURL, run.APIURL, run.Repository = s.site.WebURL, s.site.APIURL, s.site.Path
+			run.BaseSHA = s.baseSHA
 		}
 	}
 	return down, nil

@@ -1,6 +1,7 @@
 package localrun
 
 import (
+	"cmp"
 	"context"
 	"os/exec"
 	"strings"
@@ -16,6 +17,15 @@ func (r *localRun) parentCommit(ctx context.Context) string {
 		rev = "HEAD"
 	}
 	return r.git(ctx, "rev-parse", "--verify", "--quiet", rev)
+}
+
+// baseCommit returns the commit at which HEAD left the base branch of a pull request, or "" if there is no such branch.
+func (r *localRun) baseCommit(ctx context.Context) string {
+	branch := cmp.Or(r.cfg.Simulation.Base, r.defaultBranch(ctx), "main")
+	if sha := r.git(ctx, "merge-base", "refs/remotes/origin/"+branch, "HEAD"); sha != "" {
+		return sha
+	}
+	return r.git(ctx, "merge-base", "refs/heads/"+branch, "HEAD")
 }
 
 // defaultBranch returns the default branch of the remote "origin", or "" if it is unknown.

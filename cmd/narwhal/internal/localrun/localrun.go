@@ -216,7 +216,7 @@ func (r *localRun) openWorker(ctx context.Context) error {
 		SuspectAfter: link.DefaultSuspect, LostAfter: link.DefaultLost, LogLimit: 1 << 30,
 	}
 	r.worker, err = worker.New(cfg, node, worker.Deps{
-		Leader:  pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID), r.site(ctx)},
+		Leader:  pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID), checkoutFacts{r.site(ctx), r.baseCommit(ctx)}},
 		Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
 		Blobs: r.blobs, Caches: localCaches{r.inProcessCluster}, Evictable: map[string]worker.FileStore{"archives": store},
 		SecretHelp: func(name, _ string) string { return "set " + name + "=… in a --secret-file" },

@@ -163,7 +163,7 @@ func resultPhrase(b *fsm.Build) string {
 func explainVerdict(b *fsm.Build) string {
 	switch b.Outcome() {
 	case fsm.Skipped:
-		return "its when conditions excluded every job"
+		return "its conditions excluded every job"
 	case fsm.AwaitingApproval:
 		return "the remaining jobs need approval"
 	}

@@ -210,7 +210,7 @@ steps:
 - {name: b, if: failure(), run: echo = b}
 - {name: slow, id: slow, run: sleep 600, timeout-minutes: 0.001, continue-on-error: "${{ matrix.go > 1 }}"}
 - {name: test, run: exit 3}
-- {name: c, run: echo = c}
+- {name: c, if: matrix.go > 1, run: echo = c}
 - {name: d, if: failure(), run: "echo = ${{ job.status }} ${{ steps.a.conclusion }} ${{ steps.slow.outcome }}; exit 4"}
 - {name: e, if: cancelled(), run: echo = e}`)
 	o := j.run(t.Context())
@@ -218,7 +218,7 @@ steps:
 	expectSteps(t, o, "a: skipped", "b: skipped", "slow: failed", "test: failed", "c: skipped", "d: failed", "e: skipped")
 	j.expectPrinted("failure skipped failure")
 	j.expectLogged("step a (1 of 7) skipped: its condition is false: matrix.go == 1", "timed out after 60ms; continuing",
-		"exited with code 4")
+		"step c (5 of 7) skipped\n", "exited with code 4")
 	if slow := o.Steps[2]; !slow.Allowed || slow.Cause != fsm.CauseTimeout {
 		t.Errorf("slow = %+v", slow)
 	}

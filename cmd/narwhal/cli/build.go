@@ -135,7 +135,7 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	}
 	showReason(w, statustext.Reason(b.Reason))
 	if b.Outcome == fsm.Skipped {
-		showReason(w, "nothing ran: its when conditions excluded every job")
+		showReason(w, "nothing ran: its conditions excluded every job")
 	}
 	for _, warning := range b.Warnings {
 		terminal.Row(w, terminal.Warning("warning"), warning.String())

@@ -79,12 +79,14 @@ func (r *runner) evaluateTitle(c *call) string {
 	return strings.ToValidUTF8(strings.TrimSpace(text[:min(len(text), maxTitle)]), "")
 }
 
-// skipReason returns the condition of a skipped step in one line.
+// skipReason returns the condition of a skipped step in one line. It returns "" if the job's status alone skips the step.
 func (c *call) skipReason() string {
-	if c.runs {
+	text := c.condition(c.stage)
+	parsed, err := expr.ParseCondition(text, nil)
+	if c.runs || err == nil && !parsed.CallsStatus() && !c.scope.Status.Success {
 		return ""
 	}
-	return strings.Join(strings.Fields(c.condition(c.stage)), " ")
+	return strings.Join(strings.Fields(text), " ")
 }
 
 // execute runs a step whose condition holds, and adds its result to the steps context.

@@ -41,7 +41,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
 		cmd/narwhal/internal/localsource executor fsm internal/job/imagebuild internal/lib/backoff internal/lib/display
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
-		internal/workflow/event joblog link pipeline replica runner sched secret supervise`,
+		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,

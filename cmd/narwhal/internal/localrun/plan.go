@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -99,7 +100,7 @@ func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
 	for _, j := range jobs {
 		byName[j.Name] = j
 		all = append(all, j.Name)
-		if name == "" || j.Name == name || j.Of == name || j.Pipeline == name || j.Workflow != nil && j.Workflow.Key == name {
+		if name == "" || j.Name == name || j.Of == name || j.Pipeline == name || belongsTo(j.Workflow, name) {
 			queue = append(queue, j.Name)
 		}
 	}
@@ -116,4 +117,10 @@ func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
 		}
 	}
 	return selected, nil
+}
+
+// belongsTo reports whether name is the ID of a workflow's job, or the ID or name of a call that leads to it. job may be nil.
+func belongsTo(job *jobspec.Spec, name string) bool {
+	return job != nil && (strings.HasPrefix(job.Key+"/", name+"/") ||
+		slices.ContainsFunc(job.Calls, func(c jobspec.Call) bool { return c.Name == name || c.Of == name }))
 }

@@ -125,7 +125,9 @@ func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]st
 		groups, unapproved := tx.workflowStatusGroups(forge, other)
 		for i, g := range groups {
 			from := source{strings.ToLower(g.name), o.Event, level}
-			if !seen[from] && (wasSent(other.WorkflowStatuses, i) || !slices.ContainsFunc(g.jobs, unapproved)) {
+			// A build that has ended no longer records which statuses it has sent.
+			sent := wasSent(other.WorkflowStatuses, i) || level.outranks(own) && g.ended()
+			if !seen[from] && (sent || !slices.ContainsFunc(g.jobs, unapproved)) {
 				seen[from], shares[from.name] = true, append(shares[from.name], statusShare{level, g.jobs})
 			}
 		}
@@ -141,7 +143,7 @@ func decidingJobs(own statusShare, others []statusShare) []*Job {
 		switch {
 		case other.level.outranks(own.level) && (!other.isSkipped() || !own.hasVerdict()):
 			return nil
-		case !other.hasVerdict():
+		case !other.hasVerdict(), own.level.outranks(other.level) && !own.isSkipped():
 		case !best.hasVerdict() || other.level.outranks(best.level):
 			best = other
 		case other.level == best.level:

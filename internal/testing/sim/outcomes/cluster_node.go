@@ -89,6 +89,13 @@ func (c *cluster) begin(id fsm.JobID) {
 }
 
 func (c *cluster) report(a *attempt, o fsm.Outcome) {
+	if o.Packed != nil { // as when the entry is decoded
+		plan, err := pipeline.Unpack(o.Packed)
+		if err != nil {
+			panic(err)
+		}
+		o.Plan, o.Packed = plan, nil
+	}
 	if c.bug != nil && o.Plan != nil {
 		for i := range o.Plan.Jobs {
 			c.bug(&o.Plan.Jobs[i], a.work.Commit)

@@ -174,11 +174,12 @@ func (w *world) checkBranchStatuses() {
 	}
 }
 
-// hasOwnResult reports whether a build of the head of a repository's main branch has passed or failed.
+// hasOwnResult reports whether a build of the head of a repository's main branch has passed or failed. A build of
+// one workflow does not count.
 func (w *world) hasOwnResult(repo string) bool {
 	for b := range w.state.Builds(0) {
 		own := b.Commit.Repo == repo && w.builds[b.ID].level == levelProtected && b.RefState == fsm.RefCurrent
-		if own && (b.Result() == fsm.Passed || b.Result() == fsm.Failed) {
+		if own && b.Commit.Workflow == "" && (b.Result() == fsm.Passed || b.Result() == fsm.Failed) {
 			return true
 		}
 	}

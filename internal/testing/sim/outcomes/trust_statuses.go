@@ -96,14 +96,17 @@ func (w *world) checkCommitStatuses() {
 			push.Commit.Event = fsm.EventPush
 			slot = (&fsm.Notification{Build: &push, Ref: n.Ref}).StatusSlot()
 		}
-		old := w.statuses[slot]
-		w.statuses[slot] = sentStatus{n.Build.ID, n.Job != nil && n.Job.Workflow != "" && n.Job.Status == fsm.Skipped}
-		before, after := w.builds[old.build], w.builds[n.Build.ID]
+		old, sent := w.statuses[slot], sentStatus{build: n.Build.ID}
+		if n.Job != nil && n.Job.Workflow != "" { // a build whose job was skipped reports the job of another build
+			sent = sentStatus{n.Job.Job.Build, n.Job.Status == fsm.Skipped}
+		}
+		w.statuses[slot] = sent
+		before, after := w.builds[old.build], w.builds[sent.build]
 		if before == nil || !before.onRef || after.level >= before.level {
 			continue
 		}
 		t := before.target
-		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old.build, n.Build.ID)
+		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old.build, sent.build)
 		t.skippedJob = old.skippedJob
 		if b, ok := w.state.Build(old.build); ok && b.Result() != fsm.Canceled && !b.Commit.Fork {
 			w.reach(t, mark{by: after.starter, via: viaStatus})

@@ -133,13 +133,15 @@ func checkWorkflowNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome
 	}
 	w := j.workflow()
 	for n, l := range levels {
-		runsIf, subject, canceled := w.RunsIf, "its condition", j.RunCanceled != nil
+		runsIf, subject, states := w.RunsIf, "its condition", l.state(j.RunCanceled != nil)
 		if n < len(w.Calls) {
 			runsIf, subject = w.Calls[n].RunsIf, "the condition of "+w.Calls[n].Name
-			canceled = canceled && !callStarted(get, j.ID.Build, w.Calls[n].Name)
+			if j.RunCanceled != nil && callStarted(get, j.ID.Build, w.Calls[n].Name) {
+				states |= l.state(false) // it may have started before the cancellation
+			}
 		}
 		switch {
-		case runsIf&l.state(canceled) != 0:
+		case runsIf&states != 0:
 		case j.RunCanceled != nil:
 			return unrunnable, j.RunCanceled.outcome()
 		default:

@@ -229,6 +229,9 @@ func TestSkippedWorkflowStartsOnlyIfItIsCalled(t *testing.T) {
 	equal(t, each(runnable(t, in), name), "ci/a/b")
 	r := mustPlan(t, in)
 	equal(t, []int{r.Found, len(r.Skipped), len(r.Schedules), len(r.Warnings)}, []int{3, 2, 0, 0})
+	if schedules, err := Schedules(in.Tree, in.Work); err != nil || len(schedules) > 0 {
+		t.Errorf("Schedules returned %v, %v", schedules, err)
+	}
 }
 
 func TestNamesAreDistinct(t *testing.T) {

@@ -14,6 +14,9 @@ func Schedules(tree pipeline.Tree, work *link.Work) (all []pipeline.Schedule, er
 		return nil, err
 	}
 	for _, path := range paths {
+		if work.Workflow.Skip.Reason(path) != "" {
+			continue
+		}
 		data, err := tree.ReadFile(path)
 		if err != nil {
 			return nil, err

@@ -96,14 +96,14 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 }
 
 // planOwnFile plans the pipeline file, and returns no jobs if there is none. A build of one workflow gets only the file's
-// schedules, which it would otherwise delete.
+// schedules, which it would otherwise delete. So an invalid file stops a scheduled one, but not a dispatch.
 func (p *Planner) planOwnFile(ctx context.Context, from fsm.Commit) (name string, plan pipeline.Pipeline, err error) {
 	name, file, err := p.loadPipeline(ctx, from)
 	_, invalid := errors.AsType[pipeline.Errors](err)
 	switch {
 	case errors.Is(err, errNoPipeline) && from.PipelinePath == "":
 		return "", plan, nil
-	case from.Workflow != "" && (invalid || errors.Is(err, errNoPipeline)):
+	case from.Workflow != "" && (invalid && from.Event != fsm.EventSchedule || errors.Is(err, errNoPipeline)):
 		return "", plan, nil
 	case err != nil:
 		return "", plan, err

@@ -211,3 +211,20 @@ func TestFailedPlanOfAScheduleReportsTheSchedulesOfWorkflows(t *testing.T) {
 		}
 	}
 }
+
+// A plan would replace the schedules of the pipeline file, which are unknown while it is invalid.
+func TestInvalidPipelineFileStopsAScheduledWorkflowButNoDispatch(t *testing.T) {
+	on := `{schedule: [{cron: "0 1 * * *"}], workflow_dispatch: {}}`
+	for event, want := range map[fsm.Event]fsm.Status{fsm.EventSchedule: fsm.Errored, fsm.EventManual: fsm.Passed} {
+		c := commit()
+		c.Event, c.Workflow = event, ciPath
+		git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{
+			"narwhal.yml": "[", ciPath: workflowWith(on, "a"),
+		}}}
+		work := &link.Work{Commit: c, DefaultBranch: "main", StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{}}
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+		if o.Status != want || o.Schedules != nil {
+			t.Errorf("%s: got %s with the schedules %v, want %s; %s", event, o.Status, o.Schedules, want, o.Message)
+		}
+	}
+}

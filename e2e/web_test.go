@@ -40,8 +40,7 @@ func TestWebUI(t *testing.T) {
 	t.Run("builds", b.subtest(func(t *testing.T) { liveBuilds(t, c, b, base) }))
 	t.Run("log", b.subtest(func(t *testing.T) { liveLog(t, c, b, proxy, base) }))
 	t.Run("long log", b.subtest(func(t *testing.T) { longLog(t, c, b, base) }))
-	t.Run("endless log", b.subtest(func(t *testing.T) { endlessLog(t, c, b, base) }))
-	b.do(chromedp.Navigate(base + "/")) // chromedp finds an element in its copy of the DOM, and the log has 25,000 lines
+	b.do(chromedp.Navigate(base + "/")) // chromedp finds an element in its copy of the DOM, and the log is long
 	b.click(".top form button")
 	b.do(chromedp.WaitVisible("#token"))
 	b.wantNoProblems()
@@ -276,9 +275,15 @@ func longLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	b.enableScripts(true)
 }
 
-// endlessLog watches a job print more lines than the page keeps. The page must show the end of the log, and reload
+// TestWebEndlessLog watches a job print more lines than the page keeps. The page must show the end of the log, and reload
 // the lines that it dropped when they are needed.
-func endlessLog(t *testing.T, c *client.Client, b *browserTab, base string) {
+func TestWebEndlessLog(t *testing.T) {
+	t.Parallel()
+	n := follower(t, cluster(t, testcluster.Options{}))
+	c, b := nodeClient(t, n), newBrowserTab(t)
+	_, base := newProxy(t, n)
+	b.signIn(base, n)
+	defer b.wantNoProblems()
 	r, gate := repository(t), filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+gate+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
 	id := awaitRunning(t, c, created.ID, "build").ID

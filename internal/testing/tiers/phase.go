@@ -21,6 +21,7 @@ import (
 )
 
 const (
+	layoutPackage = "./" // its tests only read the source
 	e2ePackage    = "./e2e"
 	simPackage    = "./internal/testing/sim"
 	compatPackage = "./internal/testing/compat"
@@ -54,10 +55,10 @@ func (p phase) timeout() string {
 // phases run in this order, one at a time.
 var phases = []phase{
 	{name: "unit", race: true, covers: func(t test) bool {
-		return t.pkg != e2ePackage && t.pkg != compatPackage && t.pkg != vmPackage
+		return !slices.Contains([]string{layoutPackage, e2ePackage, compatPackage, vmPackage}, t.pkg)
 	}},
 	// Without the race detector the simulation runs ten times as many seeds, and its planted bugs.
-	{name: "norace", covers: func(t test) bool { return t.pkg == simPackage || t.noRace }},
+	{name: "norace", covers: func(t test) bool { return t.pkg == simPackage || t.pkg == layoutPackage || t.noRace }},
 	{name: "compat", covers: func(t test) bool { return t.pkg == compatPackage }},
 	{name: "e2e", isolated: true, covers: func(t test) bool { return t.pkg == e2ePackage }},
 	{name: "vm", virtualMachine: true, covers: func(t test) bool { return t.pkg == vmPackage }},

@@ -99,6 +99,16 @@ func workspaceName(name string) (rel string, ok bool) {
 	return rel, validPath(rel) && !strings.ContainsRune(rel, 0)
 }
 
+// validEntryName reports whether name is a clean path in the home directory, the file system or the workspace.
+func validEntryName(name string) bool {
+	for _, prefix := range []string{"~/", "/", "./"} {
+		if rel, ok := strings.CutPrefix(name, prefix); ok {
+			return validPath(rel)
+		}
+	}
+	return validPath(name)
+}
+
 // validPath is like fs.ValidPath, but accepts names that are not UTF-8, as Linux and Pack do.
 func validPath(name string) bool { return fs.ValidPath(strings.ToValidUTF8(name, "_")) }
 

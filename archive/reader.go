@@ -141,10 +141,8 @@ func entryOf(h *tar.Header) (Entry, error) {
 	if e.Link == "" && (h.Typeflag == tar.TypeSymlink || h.Typeflag == tar.TypeLink) || e.Size < 0 {
 		return Entry{}, fmt.Errorf("%w: %q has an empty link target or a negative size", ErrUnsafe, h.Name)
 	}
-	if name := strings.TrimPrefix(strings.TrimPrefix(e.Path, "~/"), "/"); name != "~" {
-		if _, ok := workspaceName(name); !ok {
-			return Entry{}, fmt.Errorf("%w: invalid file name %q", ErrUnsafe, h.Name)
-		}
+	if !validEntryName(e.Path) {
+		return Entry{}, fmt.Errorf("%w: invalid file name %q", ErrUnsafe, h.Name)
 	}
 	return e, nil
 }

@@ -186,3 +186,14 @@ func TestSkipOutsideLinks(t *testing.T) {
 		t.Errorf("restored %q, skipped %q, counted %d files", got, sum.Skipped, sum.Files)
 	}
 }
+
+// A command that does not expand "~" creates such a directory.
+func TestDirectoryNamedTildeInTheHomeDirectory(t *testing.T) {
+	from := archive.Places{Root: t.TempDir(), Home: tree(t, t.TempDir(), map[string]string{"~/a/file": "text"})}
+	data, _ := pack(t, archive.PackOptions{Places: from, Paths: []string{"~"}, Cache: true})
+	to := archive.Places{Root: t.TempDir(), Home: t.TempDir()}
+	unpack(t, data, archive.UnpackOptions{Places: to, Paths: []string{"~"}})
+	if text, err := os.ReadFile(filepath.Join(to.Home, "~", "a", "file")); string(text) != "text" {
+		t.Errorf("restored %q, %v", text, err)
+	}
+}

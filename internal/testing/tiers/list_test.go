@@ -138,3 +138,20 @@ func TestBatchesShareOneProcessAndStartLongestFirst(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestClustersOfTheFullTierRunAlone(t *testing.T) {
+	node, other := test{testID: testID{nodePackage, "A"}}, test{testID: testID{"./fsm", "B"}}
+	for _, c := range []struct {
+		mode  string
+		tests []test
+		want  [][]test
+	}{
+		{"gate", []test{node, other}, [][]test{{node, other}}},
+		{"full", []test{node, other}, [][]test{{other}, {node}}},
+		{"one", []test{node}, [][]test{{node}}},
+	} {
+		if got := inTurns(request{mode: c.mode}, c.tests); !slices.EqualFunc(got, c.want, slices.Equal) {
+			t.Errorf("%s: got %v, want %v", c.mode, got, c.want)
+		}
+	}
+}

@@ -23,6 +23,7 @@ import (
 const (
 	layoutPackage = "./" // its tests only read the source
 	e2ePackage    = "./e2e"
+	nodePackage   = "./internal/node"
 	simPackage    = "./internal/testing/sim"
 	compatPackage = "./internal/testing/compat"
 	vmPackage     = "./internal/testing/vmtest"
@@ -108,7 +109,9 @@ func (p phase) run(ctx context.Context, req request, tests []test) error {
 	if p.isolated {
 		err = p.runIsolated(ctx, req, selected, r)
 	} else {
-		err = r.run(p.goTest(ctx, req, tests, selected))
+		for _, group := range inTurns(req, selected) {
+			err = errors.Join(err, r.run(p.goTest(ctx, req, tests, group)))
+		}
 	}
 	err = cmp.Or(ctx.Err(), r.check(selected), err)
 	if err == nil && strings.Contains(req.name, "/") && !r.passedSubtests[req.name] {
@@ -119,6 +122,20 @@ func (p phase) run(ctx context.Context, req request, tests []test) error {
 		return fmt.Errorf("%s: %w", p.name, err)
 	}
 	return nil
+}
+
+// inTurns splits tests into groups that run one after the other. Outside the gate, nodePackage runs several clusters
+// at once for minutes. Beside other packages, they get so little CPU time that they lose their leaders.
+func inTurns(req request, tests []test) [][]test {
+	var others, clusters []test
+	for _, t := range tests {
+		if t.pkg == nodePackage && req.mode != "gate" {
+			clusters = append(clusters, t)
+		} else {
+			others = append(others, t)
+		}
+	}
+	return slices.DeleteFunc([][]test{others, clusters}, func(group []test) bool { return len(group) == 0 })
 }
 
 // goTest returns the command that runs the selected tests of all packages.

@@ -57,7 +57,7 @@ var (
 	eventConditionTexts = slices.Sorted(maps.Keys(eventConditions))
 )
 
-// buildEvent is what has started a build. A retry keeps it.
+// buildEvent describes the event that started a build. A retry has the same event.
 type buildEvent struct {
 	event    string
 	ref      ref

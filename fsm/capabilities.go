@@ -68,7 +68,11 @@ func (p policy) grants(repo string) []string {
 
 // capabilityRefusal returns the rule that withholds one of a job's capabilities, or "".
 func (p policy) capabilityRefusal(b *Build, j *Job) string {
-	needs := j.Spec.Capabilities()
+	return p.whyNotGranted(b, j, j.Spec.Capabilities()...)
+}
+
+// whyNotGranted returns the rule that withholds one of the capabilities from a job, or "".
+func (p policy) whyNotGranted(b *Build, j *Job, needs ...pipeline.Capability) string {
 	if len(needs) == 0 {
 		return ""
 	}

@@ -32,6 +32,9 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		Level: string(level), Reason: p.explainTrust(b), SubmoduleCredentials: level != TrustFork,
 		Reservation: s.currentReservation(j), Shell: s.shellRequirement(b, j), Variables: s.Variables(j.Repo),
 	}
+	if j.Kind == KindPlan || j.workflow() != nil {
+		g.NoEngine, g.NoBuilder = p.whyNotGranted(b, j, pipeline.CapDocker), p.whyNotGranted(b, j, pipeline.CapImageBuild)
+	}
 	switch {
 	case j.Kind == KindPlan:
 		g.Includes = p.includes(b)

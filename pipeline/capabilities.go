@@ -75,6 +75,9 @@ func (j *Job) permissions() (needs []Permission) {
 	for i := range j.Steps {
 		add(j.Steps[i].Build != nil && j.Steps[i].Skip == "", CapImageBuild)
 	}
+	steps := j.Workflow.DockerUse()
+	add(steps.Builder, CapImageBuild)
+	add(steps.Engine, CapDocker)
 	for h := range j.HostAccesses() {
 		add(h.Docker, CapDocker)
 		add(h.Privileged, CapPrivileged)

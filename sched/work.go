@@ -133,6 +133,7 @@ func images(spec *pipeline.Job) []string {
 	for i := range spec.Services {
 		out = append(out, spec.Services[i].Image)
 	}
+	out = append(out, spec.Workflow.DockerUse().Images...)
 	return slices.DeleteFunc(out, func(image string) bool { return image == "" })
 }
 

@@ -26,6 +26,9 @@ func copyGrant(w *link.Work, s *fsm.State, g *grant.Grant) {
 	for _, in := range g.Includes {
 		w.Includes = append(w.Includes, includeRepo(s, in))
 	}
+	if w.Workflow != nil {
+		w.Workflow.Actions.Refused = dockerRefusals(s, g)
+	}
 	if w.Spec == nil {
 		return
 	}
@@ -55,7 +58,7 @@ func withoutStepSecret(spec *pipeline.Job, name string) *pipeline.Job {
 
 // neededLogins reduces logins to those for the registries of the job's images and of those that it prefetches.
 func neededLogins(w *link.Work, logins map[string][]byte) map[string][]byte {
-	if w.Spec.BuildsImages() { // a Dockerfile can name any registry
+	if slices.Contains(w.Spec.Capabilities(), pipeline.CapImageBuild) { // a Dockerfile can name any registry
 		return nilIfEmpty(logins)
 	}
 	hosts := Registries(w.Spec)

@@ -14,6 +14,10 @@ type Grant struct {
 	// Withheld lists what the job runs without.
 	Withheld []Withheld
 
+	// NoEngine and NoBuilder are the rules that withhold the capabilities docker and image-build, or empty. They are set
+	// for a plan job and for a job with actions, whose steps do not declare these capabilities.
+	NoEngine, NoBuilder string
+
 	// Secrets holds the encrypted secrets that the job references, by the job's name for them.
 	Secrets map[string][]byte
 	// PluginSecrets names the Secrets that only isolated plugin steps may receive.

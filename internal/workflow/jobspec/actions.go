@@ -18,6 +18,8 @@ type ActionSettings struct {
 	Pinned []Action `json:"pinned,omitempty"`
 
 	NodeImage string `json:"node_image,omitempty"` // the image that provides node for JavaScript actions
+
+	Refused DockerRefusals `json:"refused,omitzero"` // from the job's grant
 }
 
 // Action is an action or a reusable workflow, pinned to a commit.
@@ -48,4 +50,5 @@ type Checkout struct {
 	Depth      int  `json:"depth,omitempty"` // 0 means all history
 	Submodules bool `json:"submodules,omitempty"`
 	LFS        bool `json:"lfs,omitempty"`
+	Context    bool `json:"context,omitempty"` // for image builds, and not for a checkout step
 }

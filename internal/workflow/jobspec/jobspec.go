@@ -46,6 +46,8 @@ type Spec struct {
 	Ports     []Port     `json:"ports,omitempty"`
 	// NodeJS is true if the job may run a JavaScript action.
 	NodeJS bool `json:"node_js,omitempty"`
+	// Docker is nil if the steps need no other container and no engine.
+	Docker *Docker `json:"docker,omitempty"`
 }
 
 // Group is a concurrency group with GitHub's rules. Its name is unique in the repository.

@@ -63,6 +63,28 @@ type Client interface {
 	// CloneLogin returns the credentials for fetching a repository over HTTP. A GitHub App's are valid for at least
 	// minCloneValidity, and can only read that repository.
 	CloneLogin(ctx context.Context, repo string) (user, password string, err error)
+	// Comments returns the comments on a pull request, oldest first.
+	Comments(ctx context.Context, repo string, pull int) ([]Comment, error)
+	// SaveComment adds a comment to a pull request, or replaces the body of the one with c.ID.
+	SaveComment(ctx context.Context, repo string, pull int, c Comment) error
+}
+
+// App is the Client of a GitHub App.
+type App interface {
+	Client
+	// Checks reads the check runs and statuses of a commit. The result is nil if the App may not write check runs.
+	Checks(ctx context.Context, repo, sha string) (*CommitChecks, error)
+	// SetCheck creates or updates a check run, and records it in known. It returns the HTTP status like SetStatus.
+	SetCheck(ctx context.Context, repo string, known *CommitChecks, c Check) (code int, err error)
+	// WebhookURL returns the URL of the App's own webhook, or "" if it has none.
+	WebhookURL(ctx context.Context) (string, error)
+	// SetWebhookSecret sets the secret of that webhook, and makes it send JSON.
+	SetWebhookSecret(ctx context.Context, secret string) error
+	// CreateToken returns a new token for one repository. It has only the requested permissions that the App has, and
+	// can always read the repository's metadata.
+	CreateToken(ctx context.Context, r TokenRequest) (Token, error)
+	// RevokeToken revokes a token from CreateToken. It is not an error if the token is no longer valid.
+	RevokeToken(ctx context.Context, token string) error
 }
 
 // New returns a Client. It sends no request.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,6 +18,9 @@ import (
 // minCloneValidity is how long the token that CloneLogin returns remains valid at least. Git sends it with each of
 // its requests, so it has to outlast a slow fetch. GitHub issues tokens for an hour.
 const minCloneValidity = 30 * time.Minute
+
+// installationLifetime is how long a change of an installation's permissions can go unnoticed.
+const installationLifetime = time.Minute
 
 // ErrInvalidKey is returned by New if a GitHub App's private key cannot be parsed.
 var ErrInvalidKey = errors.New("not an RSA private key in PEM format; use the .pem file from the App's settings page")
@@ -33,10 +37,15 @@ type gitHubApp struct {
 	clones  map[string]*github.InstallationToken // by repository
 }
 
-// installation is the App's installation on one account. Its client renews its token before that expires.
+var _ App = (*gitHubApp)(nil)
+
+// installation is the App's installation on one account. Its client renews its token before that expires. It is
+// immutable.
 type installation struct {
-	id  int64
-	api *github.Client
+	id          int64
+	api         *github.Client
+	permissions map[string]string // by the names of GitHub's API
+	readAt      time.Time
 }
 
 func newGitHubApp(cfg Config, t *transport) (Client, error) {
@@ -56,7 +65,8 @@ func newGitHubApp(cfg Config, t *transport) (Client, error) {
 }
 
 // withInstallation calls f with the installation that covers a repository. A cached installation is invalid if its
-// token was revoked or the App was installed again. Then f is called once more with a new one.
+// token was revoked, its permissions were changed or the App was installed again. Then f is called once more with a
+// new one.
 func (g *gitHubApp) withInstallation(ctx context.Context, repo string, f func(in *installation, owner, name string) error) error {
 	owner, name, err := splitRepo(repo)
 	if err != nil {
@@ -65,33 +75,58 @@ func (g *gitHubApp) withInstallation(ctx context.Context, repo string, f func(in
 	g.mu.Lock()
 	in := g.byOwner[strings.ToLower(owner)]
 	g.mu.Unlock()
-	if in != nil {
-		err := f(in, owner, name)
-		if code := StatusCode(err); code != http.StatusUnauthorized && code != http.StatusNotFound {
+	if in != nil && time.Since(in.readAt) >= installationLifetime {
+		if in, err = g.findInstallation(ctx, owner, name, in); err != nil {
 			return err
 		}
 	}
-	found, _, err := g.api.Apps.GetRepositoryInstallation(ctx, owner, name)
-	if err != nil {
-		return fmt.Errorf("find the App's installation for %s: %w", repo, err)
+	if in != nil {
+		if err := f(in, owner, name); !outdatesInstallation(err) {
+			return err
+		}
 	}
-	if in, err = g.signIn(found.GetID()); err != nil {
+	if in, err = g.findInstallation(ctx, owner, name, nil); err != nil {
 		return err
 	}
-	g.mu.Lock()
-	g.byOwner[strings.ToLower(found.GetAccount().GetLogin())] = in // not owner, if the repository was transferred
-	g.mu.Unlock()
 	return f(in, owner, name)
 }
 
-func (g *gitHubApp) signIn(id int64) (*installation, error) {
-	tokens, err := ghinstallation.New(g.transport, g.cfg.AppID, id, []byte(g.cfg.Secret))
+// outdatesInstallation reports whether a change of the installation may have caused err.
+func outdatesInstallation(err error) bool {
+	code := StatusCode(err)
+	return code == http.StatusUnauthorized || code == http.StatusForbidden || code == http.StatusNotFound ||
+		code == http.StatusUnprocessableEntity && strings.Contains(err.Error(), "permissions requested")
+}
+
+// findInstallation reads and caches the installation that covers a repository. If that is the same as old, which may
+// be nil, it keeps old's token.
+func (g *gitHubApp) findInstallation(ctx context.Context, owner, name string, old *installation) (*installation, error) {
+	found, _, err := g.api.Apps.GetRepositoryInstallation(ctx, owner, name)
+	if err != nil {
+		return nil, fmt.Errorf("find the App's installation for %s/%s: %w", owner, name, err)
+	}
+	in, err := g.signIn(found)
+	if err != nil {
+		return nil, err
+	}
+	if old != nil && old.id == in.id && maps.Equal(old.permissions, in.permissions) {
+		in.api = old.api
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.byOwner[strings.ToLower(found.GetAccount().GetLogin())] = in // not owner, if the repository was transferred
+	return in, nil
+}
+
+func (g *gitHubApp) signIn(found *github.Installation) (*installation, error) {
+	tokens, err := ghinstallation.New(g.transport, g.cfg.AppID, found.GetID(), []byte(g.cfg.Secret))
 	if err != nil {
 		return nil, err
 	}
 	tokens.BaseURL = g.transport.baseURL()
 	api, err := newGitHubAPI(g.transport, tokens)
-	return &installation{id: id, api: api}, err
+	permissions := recode[map[string]string](found.GetPermissions())
+	return &installation{id: found.GetID(), api: api, permissions: permissions, readAt: time.Now()}, err
 }
 
 // installations returns the installations that are not suspended.
@@ -119,7 +154,7 @@ func (g *gitHubApp) Repositories(ctx context.Context) ([]Repository, error) {
 	}
 	var all []Repository
 	for _, found := range installations {
-		in, err := g.signIn(found.GetID())
+		in, err := g.signIn(found)
 		if err != nil {
 			return nil, err
 		}

@@ -25,7 +25,7 @@ func TestAppRenewsTokens(t *testing.T) {
 			_, _, err = c.CloneLogin(t.Context(), "acme/api")
 			must(t, err)
 		}
-		if got := fake.InstallationTokens(); got != want {
+		if got := len(fake.InstallationTokens()); got != want {
 			t.Errorf("lifetime %s: %d tokens, want %d", lifetime, got, want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"io"
+	"maps"
 	"net/http"
 	"path"
 	"slices"
@@ -19,19 +20,27 @@ import (
 	"time"
 )
 
+// AppLogin is the login under which GitHub shows the App's actions.
+const AppLogin = "narwhal-ci[bot]"
+
 // App is a GitHub App. It is installed on every owner of the forge's projects.
 type App struct {
 	ID          int64
 	Permissions map[string]string
 	// TokenLifetime is how long an installation token is valid.
 	TokenLifetime time.Duration
+	// WebhookURL is the URL of the App's own webhook, if it has one.
+	WebhookURL string
 
-	installs int64 // how often the App was installed again
-	tokens   map[string]installationToken
+	webhookSecret string
+	installs      int64 // how often the App was installed again
+	tokens        []InstallationToken
 }
 
-type installationToken struct {
+// InstallationToken is a token that the App has requested. Its Permissions are those of the request.
+type InstallationToken struct {
 	User
+	Revoked bool
 	expires time.Time
 }
 
@@ -46,7 +55,7 @@ var appKeyOnce = sync.OnceValue(func() *rsa.PrivateKey {
 // NewApp returns an App with the permissions that narwhal needs.
 func NewApp() *App {
 	return &App{
-		ID: 4242, TokenLifetime: time.Hour, tokens: make(map[string]installationToken),
+		ID: 4242, TokenLifetime: time.Hour,
 		Permissions: map[string]string{"metadata": "read", "contents": "read", "statuses": "write", "repository_hooks": "write"},
 	}
 }
@@ -56,11 +65,25 @@ func (a *App) Key() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(appKeyOnce())}))
 }
 
-// InstallationTokens returns the number of installation tokens issued since the last installation.
-func (f *Forge) InstallationTokens() int {
+// InstallationTokens returns the tokens that were issued since the last installation, oldest first.
+func (f *Forge) InstallationTokens() []InstallationToken {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.App.tokens)
+	return slices.Clone(f.App.tokens)
+}
+
+// SetAppPermission changes a permission of the App and its installations. An empty level removes it, also from the
+// existing tokens.
+func (f *Forge) SetAppPermission(name, level string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.App.Permissions[name] = level
+	if level == "" {
+		delete(f.App.Permissions, name)
+		for _, t := range f.App.tokens {
+			delete(t.Permissions, name)
+		}
+	}
 }
 
 // ReinstallApp revokes the App's tokens and gives its installations new IDs.
@@ -68,15 +91,17 @@ func (f *Forge) ReinstallApp() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.App.installs++
-	clear(f.App.tokens)
+	f.App.tokens = nil
 }
 
 func (a *App) userOf(token string) *User {
 	if a == nil {
 		return nil
 	}
-	if t, ok := a.tokens[token]; ok && time.Now().Before(t.expires) {
-		return &t.User
+	for _, t := range a.tokens {
+		if t.Token == token && !t.Revoked && time.Now().Before(t.expires) {
+			return &t.User
+		}
 	}
 	return nil
 }
@@ -143,39 +168,67 @@ func (c *call) getInstallation() {
 
 func (c *call) createInstallationToken() {
 	in := struct {
-		Repositories []string
-		Permissions  map[string]string
+		Repositories  []string
+		RepositoryIDs []int `json:"repository_ids"`
+		Permissions   map[string]string
 	}{}
 	if err := json.NewDecoder(c.r.Body).Decode(&in); err != nil && err != io.EOF {
 		c.fail(http.StatusBadRequest, "Problems parsing JSON")
 		return
 	}
-	if in.Permissions == nil {
-		in.Permissions = c.App.Permissions
+	if len(in.Permissions) == 0 {
+		in.Permissions = maps.Clone(c.App.Permissions)
 	}
-	t := installationToken{
-		User:    User{Login: "narwhal-ci[bot]", Permissions: in.Permissions, Repos: make(map[string]string)},
+	for name, level := range in.Permissions {
+		if roleRank[level] == 0 || roleRank[level] > roleRank[c.App.Permissions[name]] {
+			c.fail(http.StatusUnprocessableEntity, "The permissions requested are not granted to this installation.")
+			return
+		}
+	}
+	named := len(in.Repositories) + len(in.RepositoryIDs)
+	t := InstallationToken{
+		User:    User{Login: AppLogin, Permissions: in.Permissions, Repos: make(map[string]string)},
 		expires: time.Now().Add(c.App.TokenLifetime),
 	}
 	found := false
-	for _, project := range c.Projects {
+	for i, project := range c.Projects {
 		if strconv.FormatInt(c.installationID(path.Dir(project)), 10) != c.r.PathValue("id") {
 			continue
 		}
 		found = true
-		if in.Repositories == nil || slices.Contains(in.Repositories, path.Base(project)) {
+		if named == 0 || slices.Contains(in.Repositories, path.Base(project)) || slices.Contains(in.RepositoryIDs, i+1) {
 			t.Repos[project] = "admin"
 		}
 	}
 	switch {
 	case !found:
 		c.notFound()
-	case len(t.Repos) < len(in.Repositories):
+	case len(t.Repos) < named:
 		c.fail(http.StatusUnprocessableEntity, "There is at least one repository that does not exist or is not accessible")
 	default:
 		t.Token = "ghs_" + rand.Text()
-		c.App.tokens[t.Token] = t
+		c.App.tokens = append(c.App.tokens, t)
 		c.send(http.StatusCreated, object{"token": t.Token, "expires_at": t.expires.UTC(), "permissions": t.Permissions})
+	}
+}
+
+func (c *call) revokeInstallationToken() {
+	if c.user.Login != AppLogin {
+		c.fail(http.StatusForbidden, "This endpoint requires an installation access token")
+		return
+	}
+	c.App.tokens[slices.IndexFunc(c.App.tokens, func(t InstallationToken) bool { return t.Token == c.user.Token })].Revoked = true
+	c.w.WriteHeader(http.StatusNoContent)
+}
+
+// serveAppWebhook returns or changes the configuration of the App's webhook.
+func (c *call) serveAppWebhook() {
+	config := struct{ URL, Secret string }{c.App.WebhookURL, c.App.webhookSecret}
+	if config.URL == "" {
+		c.notFound()
+	} else if c.r.Method == http.MethodGet || c.decode(&config) {
+		c.App.WebhookURL, c.App.webhookSecret = config.URL, config.Secret
+		c.send(http.StatusOK, object{"url": config.URL, "content_type": "json", "secret": "********", "insecure_ssl": "0"})
 	}
 }
 

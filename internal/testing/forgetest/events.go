@@ -147,24 +147,29 @@ func (f *Forge) deliver(t testing.TB, project, subscription, name string, payloa
 		t.Fatal(err)
 	}
 	for _, hook := range f.Hooks(project) {
-		if !slices.Contains(hook.Events, subscription) {
-			continue
+		if slices.Contains(hook.Events, subscription) {
+			all = append(all, f.post(t, hook, name, body))
 		}
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, hook.URL, bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		req.Close = true
-		f.sign(req.Header, name, body, hook.Secret)
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, _ := io.ReadAll(resp.Body)
-		_ = resp.Body.Close()
-		all = append(all, Delivery{resp.StatusCode, string(text)})
 	}
 	return all
+}
+
+// post sends an event to one webhook.
+func (f *Forge) post(t testing.TB, hook Hook, name string, body []byte) Delivery {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, hook.URL, bytes.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Close = true
+	f.sign(req.Header, name, body, hook.Secret)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, _ := io.ReadAll(resp.Body)
+	_ = resp.Body.Close()
+	return Delivery{resp.StatusCode, string(text)}
 }
 
 func (f *Forge) sign(h http.Header, event string, body []byte, secret string) {

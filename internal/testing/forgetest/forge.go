@@ -38,6 +38,8 @@ type Forge struct {
 	mu        sync.Mutex
 	users     []User
 	statuses  []Status
+	checkRuns []CheckRun
+	comments  []Comment
 	hooks     []Hook
 	lastHook  int64
 	gitRoot   string
@@ -127,6 +129,19 @@ var routes = []route{
 	{"github gitlab gitea", "GET REPO/hooks", manageHooks, (*call).listHooks},
 	{"github gitlab gitea", "POST REPO/hooks", manageHooks, (*call).createHook},
 	{"github gitlab gitea", "DELETE REPO/hooks/{id}", manageHooks, (*call).deleteHook},
+	{"github", "GET REPO/commits/{sha}/status", readStatuses, (*call).getCombinedStatus},
+	{"github", "GET REPO/commits/{sha}/check-runs", readChecks, (*call).listCheckRuns},
+	{"github", "POST REPO/check-runs", writeChecks, (*call).createCheckRun},
+	{"github", "PATCH REPO/check-runs/{id}", writeChecks, (*call).updateCheckRun},
+	{"github gitea", "GET REPO/issues/{pull}/comments", readComments, (*call).listComments},
+	{"github gitea", "POST REPO/issues/{pull}/comments", writeComments, (*call).saveComment},
+	{"github gitea", "PATCH REPO/issues/comments/{id}", writeComments, (*call).saveComment},
+	{"gitlab", "GET REPO/merge_requests/{pull}/notes", readComments, (*call).listComments},
+	{"gitlab", "POST REPO/merge_requests/{pull}/notes", writeComments, (*call).saveComment},
+	{"gitlab", "PUT REPO/merge_requests/{pull}/notes/{id}", writeComments, (*call).saveComment},
+	{"github", "GET /app/hook/config", appKey, (*call).serveAppWebhook},
+	{"github", "PATCH /app/hook/config", appKey, (*call).serveAppWebhook},
+	{"github", "DELETE /installation/token", anyToken, (*call).revokeInstallationToken},
 	{"github", "GET /app", appKey, (*call).getApp},
 	{"github", "GET /app/installations", appKey, (*call).listInstallations},
 	{"github", "GET REPO/installation", appKey, (*call).getInstallation},

@@ -72,22 +72,29 @@ const (
 	readCode
 	writeStatuses
 	manageHooks
+	readStatuses
+	readChecks
+	writeChecks
+	readComments
+	writeComments
 )
 
 // scopesFor lists the scopes that each grant an access. Without an entry, every token has it.
 var scopesFor = map[string]map[need][]string{
 	"github": {
 		readOrgs: {"read:org", "user", "repo"}, readCode: {"repo"}, writeStatuses: {"repo", "repo:status"},
-		manageHooks: {"repo", "admin:repo_hook"},
+		manageHooks: {"repo", "admin:repo_hook"}, readComments: {"repo"}, writeComments: {"repo"},
 	},
 	"gitlab": {
 		readUser: {"api", "read_api", "read_user"}, readOrgs: {"api", "read_api"}, readRepos: {"api", "read_api"},
 		readCode: {"api", "read_repository"}, writeStatuses: {"api"}, manageHooks: {"api"},
+		readComments: {"api", "read_api"}, writeComments: {"api"},
 	},
 	"gitea": {
 		readUser: {"read:user", "write:user"}, readOrgs: {"read:organization", "write:organization"},
 		readRepos: {"read:repository", "write:repository"}, readCode: {"read:repository", "write:repository"},
 		writeStatuses: {"write:repository"}, manageHooks: {"write:repository"},
+		readComments: {"read:issue", "write:issue"}, writeComments: {"write:issue"},
 	},
 }
 
@@ -96,6 +103,8 @@ func (u *User) tokenAllows(kind string, n need) bool {
 	if p := u.Permissions; p != nil {
 		allowed, restricted := map[need]bool{
 			readCode: p["contents"] != "", writeStatuses: p["statuses"] == "write", manageHooks: p["repository_hooks"] == "write",
+			readStatuses: p["statuses"] != "", readChecks: p["checks"] != "", writeChecks: p["checks"] == "write",
+			readComments: p["pull_requests"] != "", writeComments: p["pull_requests"] == "write",
 		}[n]
 		return allowed || !restricted
 	}
@@ -172,6 +181,8 @@ func (c *call) scopes(all ...string) []string {
 
 func (c *call) refuseScope(n need) {
 	switch {
+	case c.user.Login == AppLogin:
+		c.fail(http.StatusForbidden, "Resource not accessible by integration")
 	case c.user.Permissions != nil:
 		c.fail(http.StatusForbidden, "Resource not accessible by personal access token")
 	case c.Kind == "github":

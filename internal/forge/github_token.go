@@ -1,0 +1,76 @@
+package forge
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/google/go-github/v88/github"
+)
+
+// TokenRequest describes the token of a job.
+type TokenRequest struct {
+	Repo string
+	// RepoID is GitHub's ID of the repository, or 0. If it is set, another repository at the same path gets no token.
+	RepoID int64
+	// Permissions has "read" or "write" for each scope, with the names of workflows, such as "pull-requests".
+	Permissions map[string]string
+}
+
+// Token is an installation token.
+type Token struct {
+	Value     string
+	ExpiresAt time.Time
+	// Permissions is the part of the request's that the installation has.
+	Permissions map[string]string
+}
+
+func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Token, err error) {
+	err = g.withInstallation(ctx, r.Repo, func(in *installation, _, name string) error {
+		// Without any permission in the request, the token would have all of the installation's.
+		request, granted := map[string]string{"metadata": "read"}, make(map[string]string)
+		for scope, level := range r.Permissions {
+			key := strings.ReplaceAll(scope, "-", "_")
+			if has := in.permissions[key]; has == "read" {
+				request[key], granted[scope] = has, has
+			} else if has != "" { // GitHub rejects the whole request if it asks for more than the installation has
+				request[key], granted[scope] = level, level
+			}
+		}
+		opts := &github.InstallationTokenOptions{
+			Repositories: []string{name}, Permissions: recode[*github.InstallationPermissions](request),
+		}
+		if r.RepoID != 0 {
+			opts.Repositories, opts.RepositoryIDs = nil, []int64{r.RepoID}
+		}
+		created, _, err := g.api.Apps.CreateInstallationToken(ctx, in.id, opts)
+		token = Token{Value: created.GetToken(), ExpiresAt: created.GetExpiresAt().UTC(), Permissions: granted}
+		return err
+	})
+	return token, err
+}
+
+func (g *gitHubApp) RevokeToken(ctx context.Context, token string) error {
+	api, err := newGitHubAPI(g.transport, g.transport, github.WithAuthToken(token))
+	if err == nil {
+		_, err = api.Apps.RevokeInstallationToken(ctx)
+	}
+	if StatusCode(err) == http.StatusUnauthorized { // it has expired, or the job has revoked it
+		return nil
+	}
+	return err
+}
+
+// permissionSet is either form of an installation's permissions.
+type permissionSet interface {
+	map[string]string | *github.InstallationPermissions
+}
+
+// recode converts between the library's struct of permissions and a map by their JSON names.
+func recode[To, From permissionSet](from From) (to To) {
+	data, _ := json.Marshal(from) // both forms hold only strings, so neither call can fail
+	_ = json.Unmarshal(data, &to)
+	return to
+}

@@ -1,0 +1,61 @@
+package forge
+
+import (
+	"maps"
+	"net/http"
+	"testing"
+	"time"
+)
+
+func TestAppTokenHasOnlyTheRequest(t *testing.T) {
+	type levels = map[string]string
+	for name, c := range map[string]struct{ request, want levels }{
+		"nothing":            {nil, levels{"metadata": "read"}},
+		"less than the App":  {levels{"pull-requests": "read"}, levels{"metadata": "read", "pull_requests": "read"}},
+		"as much as the App": {levels{"pull-requests": "write"}, levels{"metadata": "read", "pull_requests": "write"}},
+		"more than the App":  {levels{"contents": "write", "issues": "read"}, levels{"metadata": "read", "contents": "read"}},
+	} {
+		fake, client := startApp(t, time.Hour)
+		fake.SetAppPermission("pull_requests", "write")
+		_, err := client.(App).CreateToken(t.Context(), TokenRequest{Repo: "acme/api", Permissions: c.request})
+		must(t, err)
+		if got := fake.InstallationTokens()[0]; !maps.Equal(got.Permissions, c.want) || len(got.Repos) != 1 || got.Repos["acme/api"] == "" {
+			t.Errorf("%s: permissions %v on %v, want %v on acme/api", name, got.Permissions, got.Repos, c.want)
+		}
+	}
+}
+
+func TestAppTokenAfterAPermissionIsRemoved(t *testing.T) {
+	fake, client := startApp(t, time.Hour)
+	request := TokenRequest{Repo: "acme/api", Permissions: map[string]string{"statuses": "write"}}
+	for _, want := range []string{"write", ""} {
+		token, err := client.(App).CreateToken(t.Context(), request)
+		if err != nil || token.Permissions["statuses"] != want {
+			t.Errorf("permissions %v, %v; want the level %q", token.Permissions, err, want)
+		}
+		fake.SetAppPermission("statuses", "")
+	}
+}
+
+func TestAppTokenFollowsTheRepositoryID(t *testing.T) {
+	fake, client := startApp(t, time.Hour)
+	_, err := client.(App).CreateToken(t.Context(), TokenRequest{Repo: "acme/api", RepoID: 99})
+	if StatusCode(err) != http.StatusUnprocessableEntity || len(fake.InstallationTokens()) > 0 {
+		t.Errorf("another repository at the path: %v", err)
+	}
+}
+
+func TestRevokeToken(t *testing.T) {
+	fake, client := startApp(t, time.Hour)
+	token, err := client.(App).CreateToken(t.Context(), TokenRequest{Repo: "acme/api", RepoID: 1})
+	must(t, err)
+	job := clientOf(t, fake, Config{Secret: token.Value})
+	_, err = job.Repository(t.Context(), "acme/api")
+	must(t, err)
+	for range 2 {
+		must(t, client.(App).RevokeToken(t.Context(), token.Value))
+	}
+	if _, err = job.Repository(t.Context(), "acme/api"); StatusCode(err) != http.StatusUnauthorized {
+		t.Errorf("a revoked token: %v", err)
+	}
+}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"regexp"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +21,11 @@ import (
 type engineProxy struct {
 	socket string
 	hang   sync.RWMutex
+
+	removalDelay atomic.Int64 // nanoseconds by which each removal of a container is delayed
 }
+
+var containerRemoval = regexp.MustCompile(`^DELETE /v[0-9.]+/containers/`)
 
 func newEngineProxy(t *testing.T) *engineProxy {
 	t.Helper()
@@ -64,6 +70,9 @@ func (p *engineProxy) pipe(to, from net.Conn) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
+		if containerRemoval.Match(buf[:n]) {
+			time.Sleep(time.Duration(p.removalDelay.Load()))
+		}
 		p.hang.RLock()
 		if n > 0 && err == nil {
 			_, err = to.Write(buf[:n])
@@ -73,6 +82,28 @@ func (p *engineProxy) pipe(to, from net.Conn) {
 			return // the caller closes the other side
 		}
 	}
+}
+
+// TestStopNodesWithSlowEngine checks that stopNodes leaves nothing behind if the engine takes longer to remove a
+// container than a stopping node waits.
+func TestStopNodesWithSlowEngine(t *testing.T) {
+	t.Parallel()
+	proxy := newEngineProxy(t)
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--docker-socket", proxy.socket}})
+	c, r := anyNode(t, tc), repository(t)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: 'true'}]\n")).ID)
+	e.awaitNoContainers(t, job(t, b, "build").ID)
+	await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
+		found, err := e.api.ContainerList(ctx, container.ListOptions{Filters: e.labelFilter("narwhal.role=warm")})
+		return len(found) > 0, err
+	})
+
+	proxy.removalDelay.Store(int64(8 * time.Second))
+	must(t, e.stopNodes(deadline(t, waitTimeout), tc))
+	if !deferredCleanup.MatchString(tc.Nodes[0].Log()) {
+		t.Error("the node did not log that it deferred the cleanup")
+	}
+	must(t, e.removeLeftovers(deadline(t, waitTimeout), tc))
 }
 
 // TestStopWhileEngineHangs checks that a node stops within seconds even if its engine does not respond. After a

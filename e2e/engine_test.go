@@ -154,7 +154,10 @@ func (e engine) stopNodes(ctx context.Context, tc *testcluster.Cluster) error {
 		if err != nil {
 			return err
 		}
-		if err := forEachNode(nodes, func(n *testcluster.Node) error { return n.Start(ctx) }); err != nil {
+		if err := forEachNode(nodes, func(n *testcluster.Node) error {
+			n.Args = append(slices.Clip(n.Args), "--warm", "0") // new warm containers would be left behind again
+			return n.Start(ctx)
+		}); err != nil {
 			return err
 		}
 		if err := e.awaitRemoved(ctx, left); err != nil {

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -37,6 +38,7 @@ type report struct {
 	started map[testID]time.Time
 	passed  map[testID]float64 // duration in seconds
 	skipped map[testID]bool    // the test or one of its subtests was skipped
+	failed  map[testID]string  // the last messages of a failed test
 
 	passedSubtests map[string]bool // by full name
 }
@@ -45,7 +47,7 @@ func newReport(out, events io.Writer, seed uint64) *report {
 	return &report{
 		out: out, events: events, seed: seed,
 		started: map[testID]time.Time{}, passed: map[testID]float64{},
-		skipped: map[testID]bool{}, passedSubtests: map[string]bool{},
+		skipped: map[testID]bool{}, failed: map[testID]string{}, passedSubtests: map[string]bool{},
 	}
 }
 
@@ -113,14 +115,28 @@ func (r *report) record(e event, pending map[testID][]string) {
 		for other, output := range pending {
 			if other == id || top == "" && other.pkg == id.pkg {
 				fmt.Fprint(r.out, strings.Join(output, ""))
+				r.failed[other] = lastMessages(output)
 				delete(pending, other)
 			}
 		}
 	}
 }
 
+var messagePattern = regexp.MustCompile(`^\s+\w+\.go:\d+: `)
+
+// lastMessages returns the first line of each of a test's last messages. In the full output, the logs of a cluster's
+// nodes put the cause of a failure thousands of lines before the end.
+func lastMessages(output []string) string {
+	messages := slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !messagePattern.MatchString(line) })
+	var text strings.Builder
+	for _, line := range messages[max(0, len(messages)-5):] {
+		fmt.Fprintf(&text, "\n      %.300s", strings.TrimSpace(line))
+	}
+	return text.String()
+}
+
 // check returns an error unless every test passed without a skip. The error has the command that
-// repeats each of the others.
+// repeats each of the others, and their last messages.
 func (r *report) check(tests []test) error {
 	var commands []string
 	for _, t := range tests {
@@ -128,7 +144,7 @@ func (r *report) check(tests []test) error {
 		if r.skipped[t.testID] {
 			commands = append(commands, command+"  # skipped, which is not allowed: use tiers.txt")
 		} else if _, ok := r.passed[t.testID]; !ok {
-			commands = append(commands, command)
+			commands = append(commands, command+r.failed[t.testID])
 		}
 	}
 	if len(commands) == 0 {

@@ -29,6 +29,9 @@ func TestReport(t *testing.T) {
 	if err == nil {
 		t.Fatal("the run passed")
 	}
+	if !strings.Contains(err.Error(), "seeds 42 42") {
+		t.Errorf("the error lacks the message of the failed test:\n%v", err)
+	}
 	for _, test := range tests {
 		command := "make test-one PKG=" + pkg + " TEST=" + test.name + " SEED=42"
 		if want := test.name != "TestPasses"; strings.Contains(err.Error(), command) != want {

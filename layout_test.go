@@ -49,7 +49,7 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/repos internal/history
-		internal/history/testhistory internal/lib/backoff internal/lib/display internal/lib/errmark
+		internal/history/testhistory internal/job/outline internal/lib/backoff internal/lib/display internal/lib/errmark
 		internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector
 		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
@@ -90,7 +90,7 @@ var mayImport = map[string]string{
 	"inbox":                  "fsm",
 	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
 	"internal/node/latepush": "agent fsm heads",
-	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/statustext internal/lib/backoff
+	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
 		internal/lib/display internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
 	"internal/forge":            "fsm internal/lib/tlstrust",
@@ -222,8 +222,8 @@ var mayImport = map[string]string{
 	"archive":                      "",
 
 	// API and UI
-	"api": `access archive blob bundle fsm inbox internal/forge/health internal/forge/repos internal/history
-		internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
+	"api": `access archive blob bundle fsm inbox internal/forge/health internal/forge/repos internal/forge/webhooksig
+		internal/history internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
 		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff internal/lib/display
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow

@@ -39,6 +39,7 @@ var routeAccess = map[string]access.Requirement{
 	"POST /hooks/github":        noAuth,
 	"POST /hooks/gitlab":        noAuth,
 	"POST /hooks/gitea":         noAuth,
+	"POST " + appWebhookPath:    noAuth,
 	"POST /commit":              noAuth,
 
 	// Builds, jobs, logs and artifacts.

@@ -89,7 +89,7 @@ func checkSelfApproval(ctx context.Context, s *fsm.State, j *fsm.Job) error {
 	caller := callerOf(ctx)
 	names := []string{caller.Name}
 	if p, ok := s.Person(caller.PersonID); ok {
-		names = append(names, p.Profile.Login, p.Profile.Email)
+		names = append(names, p.Profile.Login, p.Profile.Email, rerunUser(p.Profile.Login))
 	}
 	for b, ok := s.Build(j.ID.Build); ok; b, ok = s.Build(b.Upstream.Job.Build) {
 		if role := involvement(b, names); role != "" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/health"
+	"github.com/codepr/narwhal/internal/forge/webhooksig"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 )
@@ -128,6 +129,9 @@ func (h *connectionHandler) connect(ctx context.Context, in *struct {
 	result := ConnectionResult{Forge: forgeOf(&target), WebhookURL: h.address.webhookURL(&target)}
 	result.Forge.At = h.targets.now().UTC()
 	result.Warnings = slices.Concat(report.Warnings, h.webhookWarnings(ctx, &target, result.WebhookURL))
+	if request.AppID != 0 {
+		result.Warnings = append(result.Warnings, h.setAppWebhook(ctx, target, request.Token)...)
+	}
 	if result.Settings = h.settingsFor(stateOf(ctx), &target); len(result.Settings) > 0 {
 		change, err := prepareSettings(ctx, h.targets.sealer, "", SettingChanges{Set: result.Settings})
 		if err != nil {
@@ -138,6 +142,16 @@ func (h *connectionHandler) connect(ctx context.Context, in *struct {
 		}
 	}
 	return &connectionOutput{Index: stored.Index, Body: result}, nil
+}
+
+// setAppWebhook sets the secret of a GitHub App's own webhook, and returns warnings.
+func (h *connectionHandler) setAppWebhook(ctx context.Context, forge fsm.NotificationTarget, key string) []string {
+	var err error
+	if forge.Sealed, err = h.targets.sealer.Seal("", forge.SealedFor(), key); err != nil {
+		return []string{"cannot set the secret of the App's webhook: " + err.Error()}
+	}
+	hookURL := strings.TrimSuffix(h.address.webhookURL(&forge), "/hooks/github") + appWebhookPath
+	return linkerOf(h.forges).SetAppWebhook(ctx, stateOf(ctx).ForgeCredentials(&forge), hookURL, webhooksig.AppSecret(key))
 }
 
 // apiSuffix matches the end of a URL that is the forge's API or a clone URL, and not a page.

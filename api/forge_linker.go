@@ -27,6 +27,10 @@ func (l basicLinker) Identify(ctx context.Context, forge *fsm.ForgeCredentials, 
 	return "", "", l.forges.CheckRepository(ctx, forge, path)
 }
 
+func (basicLinker) SetAppWebhook(context.Context, *fsm.ForgeCredentials, string, string) []string {
+	return nil
+}
+
 func (basicLinker) LocalAddress(_ context.Context, text string) string {
 	if u, err := url.Parse(text); err == nil && (origin.IsLoopback(text) || net.ParseIP(u.Hostname()).IsPrivate()) {
 		return u.Hostname()

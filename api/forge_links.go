@@ -2,13 +2,13 @@ package api
 
 import (
 	"cmp"
-	"io/fs"
 	"net/url"
 	"path"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -73,16 +73,13 @@ func ForgeLinksOf(c fsm.Commit) (links ForgeLinks) {
 	return links
 }
 
-// containerWorkspace is the directory of the checkout in a job's container. Many tools print absolute paths.
-const containerWorkspace = "/narwhal/src/"
-
 // forgeFileURL returns the page of a file of a commit, at the lines from line to endLine if they are not 0. A job
 // chooses file, so the result is empty unless the path stays inside the repository. It is also empty for an uploaded
 // commit, which the forge does not have.
 func forgeFileURL(c fsm.Commit, file string, line, endLine int) string {
 	page, paths, ok := forgePage(c)
-	file = path.Clean(strings.TrimPrefix(file, containerWorkspace))
-	if !ok || c.Bundle != "" || file == "." || !fs.ValidPath(file) || strings.Contains(file, `\`) {
+	file, inRepo := outline.RepoPath(file)
+	if !ok || c.Bundle != "" || !inRepo {
 		return ""
 	}
 	page.Path += "/" + paths.file + "/" + c.SHA + "/" + file

@@ -41,6 +41,8 @@ func (s *Server) addBuildRoutes() {
 	builds.resolver.commits.register(s.reg)
 	builds.registerSingleJob(s.reg)
 	builds.registerRunSchedule(s.reg)
+	reruns := &appWebhookHandler{builds: builds, opener: deps.Opener}
+	reruns.register(s.reg)
 	pushes := &pushHandler{
 		responder: s.responder, cluster: deps.Cluster, state: deps.State, builds: builds, bundles: deps.Bundles,
 		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit, replicate: deps.ReplicateBundle,

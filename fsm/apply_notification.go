@@ -28,7 +28,9 @@ func (tx *txn) notify(b *Build) {
 // notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {
 	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported && !b.StatusWithheld && !tx.yieldsStatus(forge, b) {
-		tx.notifyTarget(forge, tx.reportedBuild(forge, b))
+		reported := tx.reportedBuild(forge, b)
+		tx.notifyTarget(forge, reported)
+		tx.notifyComment(forge, reported)
 	}
 }
 
@@ -68,7 +70,7 @@ func (tx *txn) moveStatuses(from, to *Repo) {
 		if forge, ok := tx.forgeOf(&b.Commit); ok && forge.URL == previous.URL {
 			tx.dropNotification(old)
 			tx.enqueueNotification(forge, &Notification{
-				Seq: tx.nextNotification, To: forge.Name, At: old.At, Build: b, Ref: old.Ref, Job: old.Job,
+				Seq: tx.nextNotification, To: forge.Name, At: old.At, Build: b, Ref: old.Ref, Job: old.Job, Comment: old.Comment,
 			})
 			tx.nextNotification++
 		}
@@ -177,7 +179,7 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 		next := *n
 		next.Refused = true
 		tx.notifications.Insert(n.key(), &next)
-		if _, exists := tx.builds.Get(n.Build.ID.key()); exists && n.Job == nil && n.Build.Status.Terminal() {
+		if _, exists := tx.builds.Get(n.Build.ID.key()); exists && n.Job == nil && !n.Comment && n.Build.Status.Terminal() {
 			tx.record(n.Build.ID, wholeBuild, result.Code, TimelineNotifyRejected)
 		}
 	default:

@@ -129,12 +129,17 @@ type Notification struct {
 	Previous Status `json:"previous,omitempty"`
 	// Job is set for the commit status of a job. Build then has only its ID, Commit and Status.
 	Job *JobStatus `json:"job,omitempty"`
+	// Comment is true if the notification updates the comment on the build's pull request, and sets no status.
+	Comment bool `json:"comment,omitempty"`
 }
 
 // StatusSlot identifies the commit status that the notification sets on a forge. A forge shows only the newest
 // status in each slot.
 func (n *Notification) StatusSlot() string {
 	c := &n.Build.Commit
+	if n.Comment {
+		return string(nameKey(c.Address(), c.Ref))
+	}
 	if n.Job != nil && n.Job.Workflow != "" { // the name includes the event if the forge tells them apart
 		return string(nameKey(c.Address(), c.SHA, "", n.Ref, strings.ToLower(n.Job.Name)))
 	}

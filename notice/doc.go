@@ -1,9 +1,9 @@
 // Package notice sends commit statuses to forges and build events to outgoing webhooks. It runs on the leader. It
 // posts the notifications that are pending in the replicated state, and records the results there.
 //
-// This package builds the statuses and messages (forge.go, webhook.go) and classifies the responses (response.go).
-// Package forge calls the forges' APIs. Package fsm decides which target gets which notification and when to back
-// off, so a new leader continues where the old one stopped.
+// This package builds the statuses and messages (forge.go, check_run.go, comment.go, webhook.go) and classifies the
+// responses (response.go). Package forge calls the forges' APIs. Package fsm decides which target gets which
+// notification and when to back off, so a new leader continues where the old one stopped.
 //
 // Invariants:
 //

@@ -21,10 +21,14 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	if target.Kind == fsm.KindWebhook {
 		return lane{target.Name, n.Build.Key}
 	}
+	if n.Comment {
+		return lane{target.Name, n.StatusSlot()}
+	}
 	// GitLab combines the statuses of a commit into one pipeline. If a skipped job's success arrived before the
-	// build's pending status, the pipeline would pass, and auto-merge would merge the commit.
+	// build's pending status, the pipeline would pass, and auto-merge would merge the commit. The check runs of a
+	// GitHub App share the record of their commit.
 	c := &n.Build.Commit
-	if target.Kind == fsm.KindGitLab {
+	if target.Kind == fsm.KindGitLab || isApp(target) {
 		return lane{target.Name, c.SHA}
 	}
 	if n.Job != nil && n.Job.Workflow != "" { // the builds of several events can share this status

@@ -20,15 +20,17 @@ import (
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
 const maxDescription = 140
 
-// postStatus sets the commit status of a notification at a forge.
-func (nt *Notifier) postStatus(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
+// sender sends a notification for the repository with the path project. It returns the HTTP status of a success.
+type sender func(ctx context.Context, client forge.Client, project string, n *fsm.Notification) (int, error)
+
+// postToForge sends a notification to the repository of its build, also if that has moved.
+func (nt *Notifier) postToForge(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, send sender) fsm.DeliveryResult {
 	return nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
 		project, err := projectOf(target, n.Build.Commit)
 		if err != nil {
 			return 0, err
 		}
-		status := nt.statusOf(n)
-		code, err := client.SetStatus(ctx, project, status)
+		code, err := send(ctx, client, project, n)
 		if !forge.Moved(err) {
 			return code, err
 		}
@@ -36,7 +38,7 @@ func (nt *Notifier) postStatus(ctx context.Context, target *fsm.NotificationTarg
 		if project, err = movedProject(ctx, s, client, n.Build.Commit, project, err); err != nil {
 			return 0, err
 		}
-		return client.SetStatus(ctx, project, status)
+		return send(ctx, client, project, n)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/ratelimit"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
@@ -31,6 +32,8 @@ type Config struct {
 	Cluster string
 	// Series is the namespace of message numbers; see cluster.Identity.
 	Series string
+	// Annotations returns the annotations in the log of an attempt, as far as it can be read. Optional.
+	Annotations func(ctx context.Context, job fsm.JobID, a fsm.Attempt) []outline.Annotation
 	// Posted is called after each request with its start time, end time and result. It must not block. Optional.
 	Posted func(target *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, answer fsm.DeliveryResult)
 	Log    *slog.Logger
@@ -50,6 +53,8 @@ type Notifier struct {
 	pace   *ratelimit.Limiter // of job statuses, by target
 	// schedules has the states that the forges show for schedules; see schedule_status.go.
 	schedules *lru.Cache[scheduleSlot, shownStatus]
+	// checks has the unfinished check runs of recent commits; see check_run.go.
+	checks *lru.Cache[commitKey, *forge.CommitChecks]
 
 	mu       sync.Mutex
 	busy     map[lane]bool
@@ -68,7 +73,7 @@ func New(cfg Config) *Notifier {
 	}}
 	return &Notifier{
 		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1), forges: forge.NewPool(cfg.Open),
-		pace: newPace(time.Now), schedules: newScheduleStatuses(),
+		pace: newPace(time.Now), schedules: newScheduleStatuses(), checks: newKnownChecks(),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
 			// Following a redirect could leak the secret to another host.
@@ -80,6 +85,7 @@ func New(cfg Config) *Notifier {
 // Run delivers notifications until ctx is done. The caller cancels ctx when leadership ends.
 func (nt *Notifier) Run(ctx context.Context) error {
 	nt.schedules.Purge() // another leader may have sent statuses
+	nt.checks.Purge()
 	var posts sync.WaitGroup
 	defer nt.client.CloseIdleConnections()
 	defer nt.forges.CloseIdleConnections()
@@ -188,8 +194,11 @@ func (nt *Notifier) Test(ctx context.Context, target *fsm.NotificationTarget) fs
 }
 
 func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
+	if n.Comment {
+		return explainCommentResult(target, nt.postToForge(ctx, target, n, nt.setComment))
+	}
 	if target.Kind != fsm.KindWebhook {
-		return nt.postStatus(ctx, target, n)
+		return nt.postToForge(ctx, target, n, nt.setStatus)
 	}
 	secret, err := nt.cfg.Open(target.SealedFor(), target.Sealed)
 	if err != nil {

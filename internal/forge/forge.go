@@ -76,8 +76,9 @@ type App interface {
 	Checks(ctx context.Context, repo, sha string) (*CommitChecks, error)
 	// SetCheck creates or updates a check run, and records it in known. It returns the HTTP status like SetStatus.
 	SetCheck(ctx context.Context, repo string, known *CommitChecks, c Check) (code int, err error)
-	// WebhookURL returns the URL of the App's own webhook, or "" if it has none.
-	WebhookURL(ctx context.Context) (string, error)
+	// WebhookURL returns the URL of the App's own webhook, or "" if it has none. It is needed if the App writes check
+	// runs, because only that webhook gets their re-runs.
+	WebhookURL(ctx context.Context) (url string, needed bool, err error)
 	// SetWebhookSecret sets the secret of that webhook, and makes it send JSON.
 	SetWebhookSecret(ctx context.Context, secret string) error
 	// CreateToken returns a new token for one repository. It has only the requested permissions that the App has, and

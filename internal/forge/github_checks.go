@@ -134,12 +134,16 @@ func (c *Check) request() github.UpdateCheckRunOptions {
 	return r
 }
 
-func (g *gitHubApp) WebhookURL(ctx context.Context) (string, error) {
+func (g *gitHubApp) WebhookURL(ctx context.Context) (url string, needed bool, err error) {
+	app, _, err := g.api.Apps.Get(ctx, "")
+	if err != nil {
+		return "", false, err
+	}
 	config, _, err := g.api.Apps.GetHookConfig(ctx)
 	if StatusCode(err) == http.StatusNotFound {
-		return "", nil
+		err = nil
 	}
-	return config.GetURL(), err
+	return config.GetURL(), app.GetPermissions().GetChecks() == "write", err
 }
 
 func (g *gitHubApp) SetWebhookSecret(ctx context.Context, secret string) error {

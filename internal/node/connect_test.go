@@ -44,6 +44,7 @@ func TestConnectedForges(t *testing.T) {
 		run("webhook-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testWebhookLifecycle)
 	}
 	run("app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testAppTokensExpire)
+	run("checks", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testCheckRuns)
 	run("refusals", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testRefusals)
 	run("no-admin", &forgetest.Forge{Kind: "gitlab"}, (*connectFixture).testWithoutWebhookPermission)
 	run("reach", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testReachOfCredentials)

@@ -25,6 +25,7 @@ const (
 	Protocols     = "allow-protocol"
 	BuildForks    = fsm.BuildForksSetting
 	PublicRead    = "public-read"
+	Comments      = "pull-request-comments"
 
 	DefaultImage  = "default-image"
 	DefaultCPU    = "default-cpu"
@@ -104,6 +105,11 @@ func intakeSettings() []Definition {
 			Name: Protocols, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "https,ssh", check: checkProtocols,
 			Label: "Clone protocols", Section: forgeSection, Options: protocolOptions,
 			Summary: "Protocols allowed for fetching repositories: https, ssh, http, git or file",
+		},
+		{
+			Name: Comments, Kind: KindBool, Scope: Anywhere, Default: "false",
+			Label: "Comment on pull requests", Section: forgeSection,
+			Summary: "List the failed jobs and tests in one comment on each pull request",
 		},
 		{
 			Name: BuildForks, Kind: KindChoice, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,

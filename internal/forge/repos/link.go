@@ -15,4 +15,7 @@ type Linker interface {
 	// LocalAddress returns a private or loopback address of a URL's host. It returns "" if the host has none, or cannot
 	// be resolved.
 	LocalAddress(ctx context.Context, url string) string
+	// SetAppWebhook gives a GitHub App's own webhook the secret, if its URL has the path of url. It returns warnings if
+	// the App writes check runs, and their re-run buttons may not work.
+	SetAppWebhook(ctx context.Context, forge *fsm.ForgeCredentials, url, secret string) (warnings []string)
 }

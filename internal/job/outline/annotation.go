@@ -1,6 +1,8 @@
 package outline
 
 import (
+	"io/fs"
+	"path"
 	"strconv"
 	"strings"
 
@@ -70,6 +72,15 @@ func Location(file string, line, column int) string {
 		return file + ":" + strconv.Itoa(line)
 	}
 	return file + ":" + strconv.Itoa(line) + ":" + strconv.Itoa(column)
+}
+
+// containerWorkspace is the directory of the checkout in a job's container. Many tools print absolute paths.
+const containerWorkspace = "/narwhal/src/"
+
+// RepoPath returns the path in the repository of a file that a job has named. ok is false if the file is outside.
+func RepoPath(file string) (_ string, ok bool) {
+	file = path.Clean(strings.TrimPrefix(file, containerWorkspace))
+	return file, file != "." && fs.ValidPath(file) && !strings.Contains(file, `\`)
 }
 
 // Truncate cuts text after limit bytes, and then ends it with an ellipsis.

@@ -41,6 +41,8 @@ func generateTrust(seed uint64) *trustScenario {
 		g.addDoctorBuilds(s, cast)
 	case n < 42:
 		g.addWorkflows(s)
+	case n >= 92:
+		g.addApp(s, cast)
 	}
 	s.Events = append(s.Events, run, push, run) // this build restores what the others have stored
 	return s

@@ -226,7 +226,7 @@ func outputMarks(j *fsm.Job) marks {
 func (w *world) finishProcess(j *fsm.Job, fail bool) {
 	p := w.processes[j.ID]
 	data := slices.DeleteFunc(slices.Clone(p.marks), func(m mark) bool {
-		return m.by == owner || m.via == viaStart || m.via == viaRetry || m.via == viaSkip // these supply no data
+		return m.by == owner || slices.Contains([]channel{viaStart, viaRetry, viaRerun, viaSkip}, m.via) // these supply no data
 	})
 	o := fsm.Outcome{Status: fsm.Passed, Reuse: p.reuse, Outputs: map[string]string{"marks": "marks: " + data.String()}}
 	switch {

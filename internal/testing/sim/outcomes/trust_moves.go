@@ -34,8 +34,13 @@ func (w *world) connectForge(kind string) fsm.NotificationTarget {
 		Name: forgeName, Kind: fsm.TargetKind(kind), URL: w.node.forgeURL + w.forge.Path(),
 		Connection: &fsm.ForgeConnection{WebURL: w.forge.URL},
 	}
+	secret := w.forge.Token
+	if w.scenario.App {
+		w.forge.App = forgetest.NewApp()
+		secret, target.Connection.AppID = w.forge.App.Key(), w.forge.App.ID
+	}
 	var err error
-	if target.Sealed, err = w.node.Seal("", target.SealedFor(), w.forge.Token); err != nil {
+	if target.Sealed, err = w.node.Seal("", target.SealedFor(), secret); err != nil {
 		panic(err)
 	}
 	return target

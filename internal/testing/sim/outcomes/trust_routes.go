@@ -40,6 +40,7 @@ var buildRoutes = []route{
 	{"POST /hooks/github", 1, (*world).forgeWebhook},
 	{"POST /hooks/gitlab", 1, (*world).forgeWebhook},
 	{"POST /hooks/gitea", 1, (*world).forgeWebhook},
+	{rerunRoute, 1, (*world).rerunCheck},
 	{"POST /commit", 12, (*world).reportCommit},
 	{apiRoute("POST /builds"), 12, (*world).startBuild},
 	{apiRoute("POST /push"), 4, (*world).pushBundle},

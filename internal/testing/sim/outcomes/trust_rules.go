@@ -69,6 +69,7 @@ const (
 	viaRules    channel = "rules"    // a change of settings, secrets, environments or the cluster
 	viaStart    channel = "start"    // the choice of a commit to build, and of the time
 	viaRetry    channel = "retry"    // a retry, a replay, or the first report of a push
+	viaRerun    channel = "rerun"    // a retry with a button at the forge
 	viaDecision channel = "decision" // a cancel, an approval or a rejection, or a change of schedules or stored results
 	viaGroup    channel = "group"    // a concurrency group that cancels
 	viaStatus   channel = "status"   // a commit status
@@ -173,6 +174,9 @@ type exception struct {
 var exceptions = []exception{
 	{"a developer retries builds, replays webhooks, and reports a push that has no build", func(f flow) bool {
 		return f.hasRole() && f.via == viaRetry && f.followsApp()
+	}},
+	{"a user who can push re-runs the checks of any ref", func(f flow) bool {
+		return f.by.level(appRepo) >= levelRepository && f.via == viaRerun && f.followsApp()
 	}},
 	{"a developer starts a build with declared inputs, but it is not a push", func(f flow) bool {
 		chosen := f.via == viaStart || f.via == viaInput

@@ -25,6 +25,7 @@ type trustScenario struct {
 	Unadded        bool     `yaml:"unadded,omitempty"`          // a webhook has created downstreamRepo, instead of its admin
 	NoSelfApproval bool     `yaml:"no_self_approval,omitempty"` // production forbids it
 	Connected      bool     `yaml:"connected,omitempty"`        // the forge is connected, so the added repositories are linked
+	App            bool     `yaml:"app,omitempty"`              // the same, through a GitHub App
 	Workflows      bool     `yaml:"workflows,omitempty"`        // the setting workflows is on
 	Account        *account `yaml:"account,omitempty"`          // the developer signs in with it
 	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
@@ -73,4 +74,9 @@ const ownRemote = "own"
 
 func (a *action) repo() string { return cmp.Or(a.Repo, appRepo) }
 
-func (a *action) mark(via channel) mark { return mark{by: a.Name, via: via} }
+func (a *action) mark(via channel) mark {
+	if a.Do == rerunRoute && via == viaRetry {
+		via = viaRerun
+	}
+	return mark{by: a.Name, via: via}
+}

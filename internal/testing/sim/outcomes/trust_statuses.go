@@ -22,7 +22,7 @@ func (w *world) addForge() {
 	target := fsm.NotificationTarget{
 		Name: forgeName, Kind: fsm.TargetKind(kind), URL: "https://" + forgeHost, Sealed: []byte("token"), JobStatuses: true,
 	}
-	if w.scenario.Connected {
+	if w.scenario.Connected || w.scenario.App {
 		target = w.connectForge(kind)
 	}
 	w.must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})

@@ -1,0 +1,63 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+)
+
+// suiteRetries returns the retries for "Re-run all checks": the newest build of each push, tag and pull request, if it
+// has finished. builds are those of the commit, newest first.
+func suiteRetries(builds []*fsm.Build) (retries []fsm.AddBuild) {
+	seen := make(map[string]bool)
+	for _, b := range builds {
+		c := &b.Commit
+		fromForge := slices.Contains([]fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest}, c.Event) && !c.Unverified
+		if !fromForge || seen[c.Key()] || b.Status.Terminal() && (b.Unreported || b.StatusWithheld) {
+			continue
+		}
+		seen[c.Key()] = true
+		if b.Status.Terminal() {
+			retries = append(retries, retryOf(b, ""))
+		}
+	}
+	return retries
+}
+
+// checkRetries returns the retry for the re-run of one check run, or none if its jobs are running again already. id is
+// the job or build that the check run describes. If that build has been retried, the re-run applies to the retry.
+func checkRetries(view *history.View, builds []*fsm.Build, id string) ([]fsm.AddBuild, error) {
+	job, notJob := fsm.ParseJobID(id)
+	i := slices.IndexFunc(builds, func(b *fsm.Build) bool { return fmt.Sprint(b.ID) == id || notJob == nil && b.ID == job.Build })
+	if i < 0 {
+		return nil, problem(http.StatusNotFound, CodeNotFound,
+			"the commit has no build or job %.40q: it may be past its retention; start a build with `narwhal start`", id)
+	}
+	latest := builds[i]
+	for _, b := range slices.Backward(builds[:i]) {
+		if b.RetryOf == latest.ID {
+			latest = b
+		}
+	}
+	s, retry := view.StateWith(builds[i].ID, latest.ID), retryOf(latest, "")
+	jobs := slices.Collect(s.Jobs(latest.ID))
+	if named, ok := s.Job(job); notJob == nil && ok {
+		k := slices.IndexFunc(jobs, func(j *fsm.Job) bool { return j.Name == named.Name && j.Kind == named.Kind })
+		if k >= 0 && !jobs[k].Status.Terminal() {
+			return nil, nil
+		} else if k >= 0 {
+			retry.RetryJob = jobs[k].ID.Seq
+			return []fsm.AddBuild{retry}, nil
+		}
+	}
+	retry.Failed = slices.ContainsFunc(jobs, func(j *fsm.Job) bool {
+		return j.Status.Terminal() && j.Status != fsm.Skipped && !j.CountsAsPassed()
+	})
+	if !retry.Failed && !latest.Result().Terminal() {
+		return nil, nil
+	}
+	return []fsm.AddBuild{retry}, nil
+}

@@ -54,9 +54,9 @@ var mayImport = map[string]string{
 		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
 		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
-		replica runner sched secret snapshot trace web`,
+		replica runner sched secret snapshot trace web internal/job/credential internal/identity`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
-		internal/lib/textfile internal/settings link pipeline runner secret supervise`,
+		internal/lib/textfile internal/settings link pipeline runner secret supervise internal/job/credential`,
 	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
@@ -65,11 +65,12 @@ var mayImport = map[string]string{
 		internal/lib/diskusage internal/lib/gitversion internal/peer internal/settings internal/storage/replication runner`,
 
 	// Cluster and state
-	"cluster":                "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
-	"fsm":                    "internal/job/grant internal/workflow/jobspec pipeline",
-	"internal/job/grant":     "",
-	"replica":                "fsm",
-	"internal/settings":      "fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline",
+	"cluster":            "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
+	"fsm":                `internal/job/grant internal/workflow/jobspec pipeline internal/job/credential`,
+	"internal/job/grant": `internal/job/credential`,
+	"replica":            "fsm",
+	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
+		internal/job/credential`,
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
 	"link":                   "fsm internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
@@ -100,7 +101,7 @@ var mayImport = map[string]string{
 	"internal/forge/webhooksig": "",
 
 	// Pipelines
-	"pipeline":        "internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec",
+	"pipeline":        `internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential`,
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
@@ -119,7 +120,8 @@ var mayImport = map[string]string{
 	"internal/workflow/services": "internal/lib/backoff internal/workflow/expr internal/workflow/jobspec",
 
 	"internal/workflow/plan": `fsm internal/lib/display internal/workflow internal/workflow/dockerflags
-		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline`,
+		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline
+		internal/job/credential`,
 	"internal/workflow/dockerflags": "",
 	"internal/workflow/runson":      "internal/workflow pipeline",
 
@@ -127,12 +129,13 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": "internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline",
+	"internal/workflow": `internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline
+		internal/job/credential`,
 
 	"internal/workflow/lint": "internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline",
 
 	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
-	"internal/workflow/results/channel": "internal/lib/backoff",
+	"internal/workflow/results/channel": `internal/lib/backoff internal/job/credential`,
 	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
 
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
@@ -165,7 +168,7 @@ var mayImport = map[string]string{
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
-		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout`,
+		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy
 		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
@@ -176,7 +179,8 @@ var mayImport = map[string]string{
 		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
 		internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
-		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline`,
+		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
+		internal/job/credential internal/identity/tokenserver`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
@@ -200,6 +204,12 @@ var mayImport = map[string]string{
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
 		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
+
+	// Identity of jobs
+	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/display internal/lib/tlstrust
+		internal/settings secret`,
+	"internal/identity/tokenserver": `internal/job/credential`,
+	"internal/job/credential":       ``,
 
 	// Reading logs
 	"internal/job/workflowcmd": "",
@@ -227,7 +237,7 @@ var mayImport = map[string]string{
 		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff internal/lib/display
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow
-		internal/workflow/event joblog joblog/ansi joblog/book pipeline`,
+		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext

@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/identity"
 )
 
 // Access requirements of routes. If Repos is set, the handler returns only data from the caller's repositories, and
@@ -41,6 +42,12 @@ var routeAccess = map[string]access.Requirement{
 	"POST /hooks/gitea":         noAuth,
 	"POST " + appWebhookPath:    noAuth,
 	"POST /commit":              noAuth,
+
+	// The keys of the jobs' ID tokens.
+	"GET " + identity.DiscoveryPath:   noAuth,
+	"GET " + identity.KeySetPath:      noAuth,
+	"GET " + prefix + "/oidc":         clusterReader,
+	"POST " + prefix + "/oidc/rotate": clusterAdmin,
 
 	// Builds, jobs, logs and artifacts.
 	"GET " + prefix + "/builds":                      publicRead,

@@ -17,6 +17,7 @@ import (
 // operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
 	"GET /api/v1/ca", "GET /api/v1/whoami",
+	"GET /.well-known/openid-configuration", "GET /.well-known/jwks.json", "GET /api/v1/oidc", "POST /api/v1/oidc/rotate",
 	"GET /api/v1/sign-in", "GET /api/v1/sign-in/providers", "PUT /api/v1/sign-in/providers/{name}",
 	"DELETE /api/v1/sign-in/providers/{name}", "POST /api/v1/sign-in/providers/{name}/rules",
 	"DELETE /api/v1/sign-in/providers/{name}/rules", "GET /api/v1/sessions", "POST /api/v1/sessions",

@@ -12,6 +12,8 @@ import (
 
 // RepoRecord describes where a repository is and how it is built. It is empty until all nodes support repositories.
 type RepoRecord struct {
+	ID fsm.RepoID `json:"id,omitempty,string" doc:"The claim repository_id of its ID tokens; it survives a rename"`
+
 	CloneURL      string    `json:"clone_url,omitempty" doc:"Git URL; absent if all builds came from narwhal push"`
 	Host          string    `json:"host,omitempty" example:"github.com"`
 	Forge         string    `json:"forge,omitempty" doc:"Kind of forge, if known: github, gitlab or gitea"`
@@ -47,7 +49,7 @@ func repoRecord(ctx context.Context, name string) RepoRecord {
 		return RepoRecord{}
 	}
 	v := RepoRecord{
-		CloneURL: r.CloneURL, Host: r.Host(), Forge: r.Forge, DefaultBranch: s.DefaultBranch(name),
+		ID: r.ID, CloneURL: r.CloneURL, Host: r.Host(), Forge: r.Forge, DefaultBranch: s.DefaultBranch(name),
 		Workflows: s.RunsWorkflows(name), Disabled: !s.RepoEnabled(name), AddedBy: r.AddedBy, CreatedAt: r.CreatedAt,
 	}
 	for setting := range s.SettingsOf(name) {

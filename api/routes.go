@@ -154,6 +154,8 @@ func (s *Server) addClusterRoutes() {
 	nodes.registerRemoval(s.reg)
 	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}
 	keys.register(s.reg)
+	issuer := &issuerHandler{sealer: deps.Sealer, proposer: s.proposals, state: deps.State, now: config.Now}
+	issuer.register(s.reg)
 	registerCA(s.reg, deps.CA)
 	crashes := &crashHandler{
 		responder: s.responder, cluster: deps.Cluster, router: s.router, crash: deps.Crash, peers: s.peers,

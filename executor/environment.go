@@ -79,6 +79,9 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit,
 		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit,
 	}
+	if !t.Work.FromFork() { // as with secrets, the variables stay unset
+		s.Credentials = spec.Credentials
+	}
 	if spec.Generate != nil {
 		s.Generate = spec.Generate.File
 	}

@@ -16,6 +16,9 @@ func (t Task) Mask() *mask.Set { return mask.New(slices.Collect(maps.Values(t.Se
 // SecretsKnown reports whether Mask covers all secrets that the steps received. It may be false if the attempt was
 // adopted by a narwhal process that cannot decrypt them.
 func (t Task) SecretsKnown() bool {
+	if slices.ContainsFunc(t.Work.VaultSecrets, func(name string) bool { _, known := t.Secrets[name]; return !known }) {
+		return false
+	}
 	if t.Work.Spec.Workflow != nil && !t.Work.FromFork() { // it gets those that exist, or none after an error
 		return len(t.Secrets) > 0 || len(t.Work.Secrets) == 0
 	}

@@ -240,6 +240,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.clearRepo(c.ClearRepo)
 	case c.SetBackups != nil:
 		return tx.setBackups(c.SetBackups)
+	case c.SetIssuerKeys != nil:
+		return tx.setIssuerKeys(c.SetIssuerKeys)
 	case c.SetACMEFile != nil:
 		return tx.setACMEFile(c.SetACMEFile)
 	case c.LockACME != nil:

@@ -86,6 +86,8 @@ type Command struct {
 
 	SetBackups *Backups `cbor:"290,keyasint,omitempty" since:"11"`
 
+	SetIssuerKeys *SetIssuerKeys `cbor:"310,keyasint,omitempty" since:"11"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`

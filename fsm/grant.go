@@ -50,6 +50,7 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 	}
 	s.grantScopes(&g, b, j)
 	g.Includes = p.actionRepos(b, j)
+	p.grantIdentity(&g, b, j)
 	if level == TrustFork { // anyone can write a fork's pipeline file
 		p.withholdFromFork(&g, j)
 		return g

@@ -26,6 +26,7 @@ func internJob(spec, prev *pipeline.Job) {
 	intern(&spec.Needs, prev.Needs)
 	intern(&spec.NeedOptions, prev.NeedOptions)
 	intern(&spec.Secrets, prev.Secrets)
+	intern(&spec.Credentials, prev.Credentials)
 	intern(&spec.Labels, prev.Labels)
 	intern(&spec.Services, prev.Services)
 	intern(&spec.Cache, prev.Cache)

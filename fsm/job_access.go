@@ -15,6 +15,9 @@ import (
 func (s *State) JobSecret(j *Job, name string) (*Secret, bool) { return s.policy().jobSecret(j, name) }
 
 func (p policy) jobSecret(j *Job, name string) (*Secret, bool) {
+	if j.Spec != nil && j.Spec.Credentials.InVault(name) {
+		return nil, false
+	}
 	if env := j.Environment(); env != "" {
 		if secret, ok := p.secrets.Get(nameKey(j.Repo, EnvironmentSecret(env, name))); ok {
 			return secret, true
@@ -128,6 +131,9 @@ func (p policy) privileges(b *Build, j *Job) (all []limit, privileged bool) {
 		all, privileged = append(all, limits...), privileged || protected
 	}
 	all = append(all, p.pushLimits(b, j)...)
+	if p.hasProtectedIdentity(b, j) {
+		all = append(all, limit{protectedOnly, j.Repo})
+	}
 	if p.usesRestrictedCapability(j) && p.whyRefused(capabilityLimit, b) == "" {
 		all = append(all, capabilityLimit)
 	}
@@ -152,7 +158,7 @@ func (s *State) ShellRestriction(b *Build, j *Job) string { return s.shellRequir
 // shellRequirement returns who may open a shell in a job. A shell can read the job's secrets, and change the artifacts
 // and caches that other jobs use, so it needs an admin of the widest scope whose limits it could bypass.
 func (s *State) shellRequirement(b *Build, j *Job) grant.Shell {
-	const privilege = "has a restricted secret or capability, or a protected environment"
+	const privilege = "has a restricted secret or capability, or a protected environment or identity"
 	p, shell := s.policy(), grant.Shell{Scope: j.Repo}
 	require := func(owner, reason string) {
 		if shell.Reason == "" || isNarrower(shell.Scope, owner) {

@@ -39,6 +39,9 @@ func describeScope(scope string) string {
 
 // limits returns the limits of all secrets, environments and capabilities that apply to a repository.
 func (p policy) limits(repo string) (all []limit) {
+	if p.issuesTokens() { // a cloud can restrict access to the identity of a protected ref
+		all = append(all, limit{protectedOnly, repo})
+	}
 	if p.restrictsCapabilities(repo) {
 		all = append(all, capabilityLimit)
 	}

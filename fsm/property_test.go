@@ -251,6 +251,7 @@ func drawStoreCommand(t *rapid.T, s *State, ref AttemptRef) Command {
 		{SetEnvironment: &SetEnvironment{Repo: "r", Name: "production", By: "p"}},
 		{UseCache: &UseCache{Repo: "r", Scope: scope, Key: name}},
 		{ClearRepo: &ClearRepo{Name: "r", Caches: true, Results: true}},
+		{SetIssuerKeys: &SetIssuerKeys{Keys: []IssuerKey{{ID: name, Sealed: []byte{1}}, {ID: scope, Sealed: []byte{2}}}}},
 		{SetBackups: &Backups{Name: name, SavedAt: due, Error: scope}},
 		{DropCache: &DropCache{Repo: "r", Scope: "repo", Key: name, Digest: scope}},
 	}).Draw(t, "stored")

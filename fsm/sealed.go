@@ -34,6 +34,11 @@ func (s *State) SealedValues() iter.Seq[SealedValue] {
 				return
 			}
 		}
+		for _, k := range s.issuerKeys {
+			if len(k.Sealed) > 0 && !yield(SealedValue{sealedInIssuer, "", k.ID, k.SealedFor(), k.Sealed}) {
+				return
+			}
+		}
 		for v := range values(s.secrets) {
 			if !yield(SealedValue{SealedInSecret, v.Repo, v.Name, v.Name, v.Sealed}) {
 				return
@@ -57,7 +62,7 @@ func (s *State) SealedValues() iter.Seq[SealedValue] {
 
 // SameSealedValues reports in constant time whether s certainly has the same sealed values as an earlier state.
 func (s *State) SameSealedValues(earlier *State) bool {
-	if s.signIn != earlier.signIn {
+	if s.signIn != earlier.signIn || !s.sameIssuerKeys(earlier) {
 		return false
 	}
 	return s.secrets.Root() == earlier.secrets.Root() && s.targets.Root() == earlier.targets.Root() &&
@@ -82,6 +87,8 @@ func (tx *txn) reseal(c *Reseal) error {
 	switch c.Kind {
 	case SealedInACME:
 		tx.resealACME(c)
+	case sealedInIssuer:
+		tx.resealIssuerKey(c)
 	case SealedInSecret:
 		if old, ok := tx.secrets.Get(nameKey(c.Repo, c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
 			next := *old

@@ -64,6 +64,8 @@ type snapshotHeader struct {
 
 	ACME *acmeState `json:"acme,omitempty"`
 
+	IssuerKeys []IssuerKey `json:"issuer_keys,omitempty"`
+
 	StateVersion uint `json:"state_version,omitempty"`
 
 	LeaseBound time.Duration `json:"lease_bound,omitempty"`
@@ -109,8 +111,8 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
 		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme, ResumedAt: s.resumedAt,
-		Backups: s.backups,
-		Nodes:   s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
+		Backups: s.backups, IssuerKeys: s.issuerKeys,
+		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
@@ -221,7 +223,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo
-	tx.rotation = h.KeyRotation
+	tx.rotation, tx.issuerKeys = h.KeyRotation, h.IssuerKeys
 	tx.manifest, tx.acme, tx.backups = h.Manifest, h.ACME, h.Backups
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)

@@ -46,6 +46,8 @@ type State struct {
 
 	acme *acmeState // nil before its first change
 
+	issuerKeys []IssuerKey // replaced, never modified
+
 	backups *Backups // nil before the first scheduled backup
 
 	changedBuilds []BuildID // builds whose timelines the last entry extended

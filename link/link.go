@@ -168,6 +168,8 @@ type Work struct {
 	// Secrets holds the secrets that Spec references, encrypted with the cluster key. Secrets that do not exist are
 	// omitted.
 	Secrets map[string][]byte `json:"secrets,omitempty"`
+	// VaultSecrets names the secrets that the node requests from the leader before it starts the job.
+	VaultSecrets []string `json:"vault_secrets,omitempty"`
 	// PluginSecrets names the Secrets that are restricted to plugin images. Only the plugin steps that name them may
 	// receive them.
 	PluginSecrets []string `json:"plugin_secrets,omitempty"`

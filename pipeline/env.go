@@ -77,18 +77,26 @@ func (r *reader) secrets(n *yaml.Node) []string {
 	}
 	var all []string
 	for _, s := range r.lines(items, "secrets", maxNameLen) {
-		switch {
-		case !isEnvName(s.text):
-			r.errorf(s.at, "secrets: invalid name %s; use letters, digits and _, and do not start with a digit", quote(s.text))
-		case isBuiltIn(s.text):
-			r.errorf(s.at, "secrets: %s is set by narwhal; choose another name", s.text)
-		case isReserved(s.text):
-			r.errorf(s.at, "secrets: %s: %s", s.text, reservedHint)
-		default:
+		if r.checkSecretVariable(s, "secrets") {
 			all = append(all, s.text)
 		}
 	}
 	return union(nil, all)
+}
+
+// checkSecretVariable reports whether a variable of that name can hold a secret.
+func (r *reader) checkSecretVariable(s posString, keyPath string) bool {
+	switch {
+	case !isEnvName(s.text):
+		r.errorf(s.at, "%s: invalid name %s; use letters, digits and _, and do not start with a digit", keyPath, quote(s.text))
+	case isBuiltIn(s.text):
+		r.errorf(s.at, "%s: %s is set by narwhal; choose another name", keyPath, s.text)
+	case isReserved(s.text):
+		r.errorf(s.at, "%s: %s: %s", keyPath, s.text, reservedHint)
+	default:
+		return true
+	}
+	return false
 }
 
 // union concatenates two lists and removes duplicates, keeping the first occurrence.

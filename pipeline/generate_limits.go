@@ -31,7 +31,7 @@ func (g *Generate) AllowsTriggers() bool { return g != nil && slices.Contains(g.
 func (r *reader) finishGenerate(job *Job, decl *jobDecl, parent *Generator) {
 	if g := job.Generate; g != nil {
 		commands := job.commandsOnly()
-		g.Depth, g.Secrets, g.Environment = 1, commands.SecretNames(), job.Environment
+		g.Depth, g.Secrets, g.Environment, g.Credentials = 1, commands.storedSecretNames(), job.Environment, job.Credentials
 		g.Allow = sortedSet(append(g.Allow, Allowlist(nil).Missing(commands)...))
 		if parent != nil {
 			g.Depth += parent.Generate.Depth
@@ -71,10 +71,13 @@ func (r *reader) checkGeneratedJob(job *Job, at *yaml.Node, g *Generator) {
 	fail := func(problem, fix string) {
 		r.errorf(at, "job %s %s, but job %s, which generated it, does not; %s", quote(job.Name), problem, quote(g.Name), fix)
 	}
-	for _, name := range job.SecretNames() {
+	for _, name := range job.storedSecretNames() {
 		if !slices.Contains(g.Generate.Secrets, name) {
 			fail("has secret "+name, `list it under that job's "secrets"`)
 		}
+	}
+	if excess := job.Credentials.Excess(g.Generate.Credentials); excess != "" {
+		fail("has "+excess, "give it to that job too")
 	}
 	if job.Environment != "" && job.Environment != g.Generate.Environment {
 		fail("has environment "+job.Environment, `set that job's "environment"`)

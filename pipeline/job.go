@@ -22,6 +22,8 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		}
 	case "secrets":
 		job.Secrets = union(job.Secrets, r.secrets(e.value))
+	case "permissions", "id_tokens", "vault":
+		r.credentialSetting(job, e)
 	case "labels":
 		job.Labels = overlay(job.Labels, r.labels(e.value))
 	case "resources":

@@ -3,6 +3,7 @@ package pipeline
 import (
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -94,6 +95,9 @@ type Job struct {
 	// AutoCPU and AutoMemory let the cluster choose that value from earlier runs. Resources has it for the first run.
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
+
+	// Credentials is nil unless the job has permissions, ID tokens or secrets in Vault.
+	Credentials *credential.Spec `json:"credentials,omitempty" since:"11"`
 
 	// Workflow is set for a job of a GitHub Actions workflow. Steps then has only the names of its steps.
 	Workflow *jobspec.Spec `json:"workflow,omitempty" since:"11"`

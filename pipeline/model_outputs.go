@@ -1,5 +1,7 @@
 package pipeline
 
+import "github.com/codepr/narwhal/internal/job/credential"
+
 // Deferred marks a job that refers to the outputs of other jobs. The job is only a placeholder: when its dependencies
 // have ended, a follow-up plan job reads the file again and adds the job, or the jobs of its matrix. The placeholder
 // lacks the values that depend on outputs. Its secrets, environment and host access are final.
@@ -24,4 +26,6 @@ type Generate struct {
 	Environment string   `json:"environment,omitempty"`
 	// Allow lists the permissions of those steps, in the form of an Allowlist, and the entries of "generate.allow".
 	Allow []string `json:"allow,omitempty"`
+	// Credentials are those of the generating job.
+	Credentials *credential.Spec `json:"credentials,omitempty" since:"11"`
 }

@@ -133,7 +133,7 @@ func checkOutputUse(keyPath, ref string) error {
 // fixedKeys are the keys that decide a job's access or its programs, and those that affect the whole build.
 var fixedKeys = []string{
 	"secrets", "environment.name", "docker", "privileged", "volumes", "devices", "gpus", "entrypoint",
-	"generate.allow", "trigger.repo", "clone.merge", "needs",
+	"generate.allow", "trigger.repo", "clone.merge", "needs", "permissions", "id_tokens", "vault",
 }
 
 // finishOutputs completes a job after all its keys have been read. If the job refers to outputs that are not known

@@ -69,6 +69,7 @@ func (j Job) write(b *strings.Builder) {
 	r("labels", assignments(j.Labels))
 	r("env", formatEnv(j.Env, j.SecretEnv))
 	r("secrets", strings.Join(j.Secrets, ", "))
+	r("requests", j.Credentials.String())
 	r("deploys to", j.Environment+prefixed(" at ", j.EnvironmentURL))
 	r("retry", j.Retry.String())
 	r("clone", j.Clone.String())

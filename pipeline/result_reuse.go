@@ -70,6 +70,9 @@ func reuseConflict(job *Job) string {
 	if job.Environment != "" {
 		return `a job with "environment" must run to deploy`
 	}
+	if c := job.Credentials; c != nil && (c.WantsIDTokens() || len(c.Vault) > 0) {
+		return "a job with ID tokens or secrets in Vault has inputs elsewhere that narwhal cannot compare"
+	}
 	for i := range job.Steps {
 		switch s := &job.Steps[i]; {
 		case s.Skip != "":

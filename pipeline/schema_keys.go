@@ -3,7 +3,7 @@ package pipeline
 import "slices"
 
 // settings are the keys that are valid both in a job and, as defaults for all jobs, at the top level.
-var settings = append([]field{
+var settings = slices.Concat([]field{
 	{"when", when, "When the job runs: on_success, on_failure, always, manual, or conditions on the commit."},
 	{"image", text, "The container image that the steps run in."},
 	{"env", envMap, "Environment variables."},
@@ -21,7 +21,7 @@ var settings = append([]field{
 	{"artifacts", either(object(artifactsSection), listOf(object(artifactsSection))), "Files to save for later jobs and for download: one set, or a list of named sets."},
 	{"reuse", either(boolean, object(reuseSection)), "Take the result of an earlier job that passed with the same inputs, instead of running."},
 	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},
-}, containerFields...)
+}, containerFields, credentialFields)
 
 var (
 	// whenAlternative is a single alternative in a "when".
@@ -172,6 +172,7 @@ var (
 		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection, environmentSection,
 		generateSection,
 		fromSecretSection, buildSection,
+		idTokenSection, vaultSection,
 		needSection, triggerSection,
 		reuseSection,
 	}

@@ -199,6 +199,9 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if err := r.decryptCredentials(&t); err != nil {
 		return erroredOutcome(err, fsm.CauseConfig), nil
 	}
+	if err := r.readVaultSecrets(a.prepCtx, &t); err != nil {
+		return erroredOutcome(err, fsm.CauseConfig), nil
+	}
 	if names := a.work.Spec.SecretNames(); a.work.FromFork() && len(names) > 0 {
 		sysLog.logf("pull requests from forks get no secrets, so these are not set: %s", strings.Join(names, ", "))
 	}
@@ -272,6 +275,9 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
 	if err := r.decryptCredentials(&t); err != nil { // needed only to start the job and to mask test reports
 		r.log.Warn("cannot decrypt the secrets of an adopted attempt", "attempt", a.ref.String(), "error", err)
+	}
+	if err := r.rereadVaultSecrets(a.ctx, &t); err != nil {
+		return fsm.Outcome{}, err
 	}
 	sysLog.maskSecrets(t)
 	if a.rebooted {
@@ -348,7 +354,9 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		wg.Go(func() { r.relayApprovals(ctx, a, t, run) })
 	}
 	r.setRun(a, run)
+	finishCredentials := r.serveCredentials(ctx, t, sysLog.logf)
 	o, err := r.waitForRun(a, t, run, sysLog.logf)
+	ended := finishCredentials()
 	r.setRun(a, nil)
 	if err != nil {
 		return fsm.Outcome{LogUnwritten: o.LogUnwritten}, fmt.Errorf("lost contact with the job: %w", err)
@@ -359,7 +367,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
-	return r.archives.collect(a.ctx, t, o, sysLog.logf)
+	return r.archives.collect(a.ctx, ended, o, sysLog.logf)
 }
 
 // stop retries a stop request until it succeeds or the job ends.

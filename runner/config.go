@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -32,6 +33,8 @@ type Config struct {
 	Unseal func(repo, name string, sealed []byte) (string, error)
 	// Seal is the inverse of Unseal. It encrypts the keys of checkpoints; without it, none is stored.
 	Seal func(repo, name, value string) ([]byte, error)
+	// Credentials asks the leader for a short-lived credential of an attempt. Without it, all such requests fail.
+	Credentials func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error)
 	// WithAccess returns a context with which Checkout uses a repository's credentials to fetch a commit. Optional.
 	WithAccess func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
 	// OpenRepo replaces link.Work's Includes as the source of files of other repositories. Optional.
@@ -124,6 +127,11 @@ func (c *Config) setDefaults() {
 	}
 	if c.Seal == nil {
 		c.Seal = func(_, _, _ string) ([]byte, error) { return nil, errors.New("this node has no encryption key") }
+	}
+	if c.Credentials == nil {
+		c.Credentials = func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error) {
+			return credential.Response{}, errors.New("only a cluster issues tokens")
+		}
 	}
 	if c.SecretHelp == nil {
 		c.SecretHelp = func(name, repo string) string {

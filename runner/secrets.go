@@ -40,6 +40,9 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 	}
 	for _, name := range names {
 		sealed, ok := w.Secrets[name]
+		if slices.Contains(w.VaultSecrets, name) {
+			continue
+		}
 		if !ok {
 			missing = append(missing, name)
 			continue

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/mask"
@@ -38,6 +39,10 @@ type run struct {
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
 	values         *jobValues
+
+	credentials    *channel.CredentialClient
+	idTokens       idTokenCache
+	tokenServerEnv []string // set before the first step
 
 	stepsDone  chan struct{} // closed when all steps have ended
 	background sync.WaitGroup
@@ -87,6 +92,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 	}
 	r := newRun(&task, l, log, journal)
 	r.dir = filepath.Dir(journalPath)
+	r.credentials = &channel.CredentialClient{In: filepath.Join(r.dir, InDir), Out: filepath.Join(r.dir, OutDir)}
 	r.host.env = mergeEnv(baseEnv, task.Env)
 	log.Mask(r.mask)
 	ctx, r.stopper = newStopper(ctx)
@@ -132,6 +138,9 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 	}
 	if task.Workflow != nil {
 		r.mask = steps.NewMask(task.SecretValues)
+	}
+	if r.mask == nil && task.Credentials != nil {
+		r.mask = new(mask.Set)
 	}
 	if len(task.Marks) > 0 && task.Members == nil {
 		r.pids = readPIDCounter()
@@ -198,6 +207,11 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 			return internalError("%v", err)
 		}
 	}
+	stopTokens, err := r.serveIDTokens(ctx)
+	if err != nil {
+		return internalError("%v", err)
+	}
+	defer stopTokens()
 	if r.task.Workflow != nil {
 		return r.task.withDiskLimit(ctx, r.task.root(), "the workspace", r.runWorkflow)
 	}

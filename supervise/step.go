@@ -98,7 +98,7 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 	var used usage
 	for {
 		tries++
-		res = r.runWithValues(ctx, runner, i, step, secrets)
+		res = r.runWithTokens(ctx, runner, i, step, secrets)
 		used.add(res.usage)
 		res.usage = used
 		if ctx.Err() != nil || !shouldRetry(step.Retry, res, tries) {

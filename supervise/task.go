@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -85,6 +86,8 @@ type Task struct {
 	Marks []string `json:"marks,omitempty"`
 	// SecretValues maps secret names to values. It is never written to the spec file: Begin sends it to Await.
 	SecretValues map[string]string `json:"-"`
+	// Credentials lists the tokens that the supervisor requests from its node. It may be nil.
+	Credentials *credential.Spec `json:"credentials,omitempty"`
 	// Job is the job's ID for messages, in the form that CLI commands accept.
 	Job string `json:"job,omitempty"`
 	// Desk receives decisions on manual steps from within this process, in addition to the control socket. It may be

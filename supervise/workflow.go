@@ -58,7 +58,8 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	defer release()
 	host := &workflowHost{run: r, jobCtx: ctx, cleanupCtx: cleanupCtx, filesDir: filesDir}
 	o := steps.Run(ctx, r.task.Workflow, steps.Config{
-		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(), Env: r.host.env,
+		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),
+		Env:     slices.Concat(r.host.env, r.tokenServerEnv),
 		Secrets: r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: cleanupCtx,
 	})
 	if host.results != nil {

@@ -38,6 +38,7 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditShellOpened: "opened a shell in job", fsm.AuditShellClosed: "closed a shell in job",
 	fsm.AuditKeyRotationStarted: "started a key rotation", fsm.AuditKeyRotationFinished: "rotated the keys to",
 	fsm.AuditKeyRotationAbandoned: "abandoned the key rotation",
+	fsm.AuditIssuerKeysChanged:    "set the key for ID tokens to",
 
 	"refs_recorded": "recorded, without building them,",
 	"repo_replaced": "accepted the forge's repository with the ID",

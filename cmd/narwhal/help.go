@@ -20,7 +20,7 @@ var commandGroups = []struct {
 	}},
 	{"Repository commands", []string{"deployments", "environment", "forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
 	{"Cluster commands", []string{"agent", "config", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},
-	{"Administration commands", []string{"audit", "drill", "keys", "recover", "session", "sign-in", "snapshot", "token"}},
+	{"Administration commands", []string{"audit", "drill", "keys", "oidc", "recover", "session", "sign-in", "snapshot", "token"}},
 	{"Connection commands", []string{"ca", "context", "login", "logout", "whoami"}},
 	{"Other commands", []string{"completion", "help", "version"}},
 }

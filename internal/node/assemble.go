@@ -189,7 +189,7 @@ func (n *node) openWorker() error {
 		LogLimit: cfg.Storage.Logs.Limit, LogBudget: cfg.Storage.Logs.Budget, LogRetention: cfg.Storage.Logs.Retention,
 	}
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
-		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout,
+		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout, Credentials: n.requestCredential,
 		Caches: cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},
 		Bundles: &bundle.Store{Store: stores.Bundles.Store}, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{

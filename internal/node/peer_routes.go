@@ -20,6 +20,7 @@ func (n *node) addPeerRoutes() {
 	logindex.Register(mux, n.proposer.ProposeAll)
 	n.acmeLeader().Register(mux)
 	mux.Handle(commitCall.Pattern(), n.newCommitHandler())
+	mux.HandleFunc(credentialCall.Pattern(), n.serveCredential)
 	auditCall.Handle(mux, n.recordAudit)
 	firstDeliveryCall.Handle(mux, n.recordFirstDelivery)
 	identityCall.Handle(mux, n.newIdentityServer().serve)

@@ -76,7 +76,7 @@ const (
 
 // Catalog returns the definitions of all settings except variables, in the order in which they are shown.
 func Catalog() []Definition {
-	return slices.Concat(intakeSettings(), jobSettings(), actionSettings(), backupSettings(), repoSettings())
+	return slices.Concat(intakeSettings(), jobSettings(), actionSettings(), identitySettings(), backupSettings(), repoSettings())
 }
 
 func intakeSettings() []Definition {

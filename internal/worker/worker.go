@@ -20,6 +20,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/imageshare"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -46,6 +47,9 @@ type Deps struct {
 	LogReplicator runner.LogReplicator
 	Results       runner.Results
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
+
+	// Credentials issues the short-lived credentials of attempts.
+	Credentials func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error)
 
 	ImagePeers imageshare.Peers // the nodes with which images are shared
 
@@ -141,7 +145,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 
 		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,
 		Unseal: deps.Secrets.Open, SecretHelp: deps.SecretHelp, Adjust: deps.AdjustPlan, TraceParent: deps.TraceParent,
-		OpenRepo: deps.OpenRepo, Results: deps.Results, Seal: deps.Secrets.Seal,
+		OpenRepo: deps.OpenRepo, Results: deps.Results, Seal: deps.Secrets.Seal, Credentials: deps.Credentials,
 		Full: deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
 	}
 }

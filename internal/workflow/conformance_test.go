@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -40,7 +41,7 @@ func loadCase(t *testing.T, file string) parserCase {
 }
 
 // checkCalls reads and checks the workflows that a workflow of the case calls.
-func (c parserCase) checkCalls(w *Workflow) (errs pipeline.Errors) {
+func (c parserCase) checkCalls(w *Workflow, caller *credential.Spec) (errs pipeline.Errors) {
 	for i, job := range w.Jobs {
 		if job.Uses == "" {
 			continue
@@ -49,7 +50,8 @@ func (c parserCase) checkCalls(w *Workflow) (errs pipeline.Errors) {
 		if invalid != nil {
 			return invalid
 		}
-		errs = slices.Concat(errs, CheckCall(w, &w.Jobs[i], called), c.checkCalls(called.CalledBy(w, &w.Jobs[i])))
+		allowed := w.Credentials(&w.Jobs[i], caller != nil, caller)
+		errs = slices.Concat(errs, CheckCall(w, &w.Jobs[i], called, allowed), c.checkCalls(called, allowed))
 	}
 	return errs
 }
@@ -78,7 +80,7 @@ func TestConformance(t *testing.T) {
 		c := loadCase(t, file)
 		w, errs := Read(c.name, []byte(c.workflow))
 		if errs == nil {
-			errs = c.checkCalls(w)
+			errs = c.checkCalls(w, nil)
 		}
 		if c.want.Get("errors").IsNull() {
 			valid++

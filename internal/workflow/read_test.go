@@ -270,7 +270,7 @@ func FuzzRead(f *testing.F) {
 		checkPositions(t, errs, warnings)
 		for i := range w.Jobs {
 			if w.Jobs[i].Uses != "" {
-				checkPositions(t, CheckCall(w, &w.Jobs[i], w))
+				checkPositions(t, CheckCall(w, &w.Jobs[i], w, w.Credentials(&w.Jobs[i], false, nil)))
 			}
 		}
 	})

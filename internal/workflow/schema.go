@@ -52,11 +52,6 @@ var (
 	concurrency = mapping(keys{"group": name, "cancel-in-progress": boolean, "queue": oneOf("single", "max")}, "group")
 )
 
-// permissionScopes lists the keys of "permissions".
-var permissionScopes = strings.Fields(`actions artifact-metadata attestations checks code-quality contents
-	copilot-requests deployments discussions drives id-token issues models packages pages pull-requests
-	repository-projects security-events statuses vulnerability-alerts`)
-
 func permissions() *shape {
 	scopes := keys{}
 	for _, scope := range permissionScopes {

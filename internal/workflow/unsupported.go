@@ -130,7 +130,6 @@ func (r *report) unsupportedJob(w *Workflow, job *Job) {
 	n := job.source
 	r.unsupportedSettings(n)
 	r.unsupportedSteps(n.get("steps"))
-	r.identityToken(w.source, n)
 	r.filterConflicts(w.source.get("on"))
 	if job.Uses == "" && len(job.Steps) == 0 {
 		r.errorf(job.Pos, `%s: the job has no steps; add "steps"`, job.ID)
@@ -160,26 +159,6 @@ func (r *report) unsupportedJob(w *Workflow, job *Job) {
 	if refs.Reads("needs") || refs.Reads("matrix") && expr.ReferencesIn(job.Strategy.Get("matrix")).Reads("needs") {
 		r.errorf(job.KeyPos["environment"], "environment: a name that comes from another job is not supported, because it "+
 			`decides the job's secrets; write one job for each environment, and select it with "if"`)
-	}
-}
-
-// identityToken reports a job that asks for an OIDC token. A calling job only passes the permission on.
-func (r *report) identityToken(workflow, job *node) {
-	inherited := func(key string) *node {
-		if own := job.get(key); own != nil {
-			return own
-		}
-		return workflow.get(key)
-	}
-	const message = "%s: OIDC tokens are not supported; remove this line and use a stored secret, or " + keepAtForge
-	if job.get("uses") != nil {
-		return
-	}
-	if n := inherited("permissions").get("id-token"); n.text() == "write" {
-		r.errorf(n.keyPos, message, n.key)
-	}
-	if n := inherited("enable-openid-connect"); n.value().Truthy() {
-		r.errorf(n.keyPos, message, n.key)
 	}
 }
 

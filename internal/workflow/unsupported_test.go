@@ -14,7 +14,7 @@ var unsupportedCases = []struct {
 	{file: inJob("permissions: read-all", "environment: ${{ inputs.a }}", "concurrency: {group: a, queue: single}")},
 	{file: inJob("environment: {name: a, url: '${{ needs.a.outputs.url }}'}")},
 	{file: inSteps("- {run: a, background: false}", "- uses: https://example.com/a/b@v1")},
-	{file: "on: push\npermissions: {id-token: write}\njobs: {a: {runs-on: x, permissions: {}, steps: [{run: x}]}}"},
+	{file: "on: push\npermissions: {id-token: write}\n" + oneJob},
 	{file: "on: release\n" + oneJob, err: "1:5 release is not supported"},
 	{file: "on: [push, release]\n" + oneJob, warning: "1:12 release is not supported"},
 	{file: "on: {pull_request: {types: closed}}\n" + oneJob, err: "1:6 closed"},
@@ -23,7 +23,6 @@ var unsupportedCases = []struct {
 	{file: "on: {push: {tags: a, tags-ignore: b}}\n" + oneJob, err: "1:22 exclude each other", inJob: true},
 	{file: "on: {push: {tags: 'v['}}\n" + oneJob, err: "1:19 invalid pattern"},
 	{file: "on: {schedule: [{cron: 0 0 31 2 *}]}\n" + oneJob, warning: "1:24 matches no date"},
-	{file: "on: push\npermissions: {id-token: write}\n" + oneJob, err: "2:15 OIDC", inJob: true},
 	{file: "on: push\njobs: {a: {runs-on: x}}", err: "2:8 no steps", inJob: true},
 	{file: "on: push\njobs: {a: {uses: a/b@v1}}", err: "2:18 not a workflow file", inJob: true},
 	{file: "on: push\njobs: {a: {runs-on: [self-hosted, macOS], steps: [{run: x}]}}", err: `2:35 "macOS skip"`},
@@ -84,15 +83,16 @@ permissions: {contents: read}
 		"with: {count: 1}":                                    {"3:7 requires the secret"},
 		"with: {count: a}, secrets: inherit":                  {"4:17 expects a number"},
 		"with: {count: 1, cuont: 1}, secrets: inherit":        {`4:20 did you mean "count"`},
-		"with: {count: 1}, secrets: inherit, permissions: {}": {"3:7 access to contents"},
+		"with: {count: 1}, secrets: inherit, permissions: {}": {"3:7 contents: read"},
 	} {
 		w := mustRead(t, "on: push\njobs:\n  a: {uses: ./b.yml,\n  "+keys+"}")
-		wantMessages(t, CheckCall(w, &w.Jobs[0], called), want...)
+		wantMessages(t, CheckCall(w, &w.Jobs[0], called, w.Credentials(&w.Jobs[0], false, nil)), want...)
 	}
 
 	top := mustRead(t, "on: push\npermissions: {}\njobs: {a: {uses: ./b.yml}}")
-	wantMessages(t, CheckCall(top, &top.Jobs[0], top), "3:12 add workflow_call")
+	wantMessages(t, CheckCall(top, &top.Jobs[0], top, nil), "3:12 add workflow_call")
 	middle := mustRead(t, "on: workflow_call\njobs: {a: {uses: ./b.yml, with: {count: 1}, secrets: inherit}}")
-	wantMessages(t, CheckCall(middle, &middle.Jobs[0], called))
-	wantMessages(t, CheckCall(middle.CalledBy(top, &top.Jobs[0]), &middle.Jobs[0], called), "2:12 access to contents")
+	wantMessages(t, CheckCall(middle, &middle.Jobs[0], called, nil))
+	inherited := middle.Credentials(&middle.Jobs[0], true, top.Credentials(&top.Jobs[0], false, nil))
+	wantMessages(t, CheckCall(middle, &middle.Jobs[0], called, inherited), "2:12 contents: read")
 }

@@ -2,7 +2,11 @@
 // makes the decision. Other packages copy or display it, and decide nothing.
 package grant
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/codepr/narwhal/internal/job/credential"
+)
 
 // Grant holds everything that a job may use under the current settings.
 type Grant struct {
@@ -29,6 +33,12 @@ type Grant struct {
 	// Variables holds the variables from the settings, and PluginVariables names those that isolated plugins get.
 	Variables       map[string]string
 	PluginVariables []string
+
+	// Identity holds the claims of the job's ID tokens. If the job asks for them and gets none, NoIdentity is the reason.
+	Identity   *credential.Claims
+	NoIdentity string
+	// Vault holds the locations of the secrets that are read with that identity, by the job's name for them.
+	Vault map[string]string
 
 	// SubmoduleCredentials is true if the repository's credentials may also fetch submodules.
 	SubmoduleCredentials bool

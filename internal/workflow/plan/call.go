@@ -44,7 +44,7 @@ func (in *instance) expandCall(job *pipeline.Job, headerErr error) (part, error)
 	} else if err != nil {
 		return part{}, in.at("uses", err)
 	}
-	if errs := workflow.CheckCall(in.file, in.job, w); len(errs) > 0 {
+	if errs := workflow.CheckCall(in.file, in.job, w, in.credentials()); len(errs) > 0 {
 		for _, e := range errs {
 			in.mistakes = appendNew(in.mistakes, e)
 		}
@@ -58,12 +58,12 @@ func (in *instance) expandCall(job *pipeline.Job, headerErr error) (part, error)
 	spec := job.Workflow
 	lv := level{
 		Repo: from.repo, Path: from.path, Name: job.Name + "/", Key: spec.Key + "/", Title: spec.Title + " / ",
-		Inputs: inputs, Groups: spec.Groups, Secrets: in.passedSecrets(),
+		Inputs: inputs, Groups: spec.Groups, Secrets: in.passedSecrets(), Credentials: in.credentials(),
 		Calls: append(slices.Clip(spec.Calls), jobspec.Call{
 			Name: job.Name, Of: job.Of, RunsIf: spec.RunsIf, FailFast: job.FailFast, MaxParallel: spec.MaxParallel,
 		}),
 	}
-	jobs, needs, err := in.expandWorkflow(lv, w.CalledBy(in.file, in.job), job.Name, in.after)
+	jobs, needs, err := in.expandWorkflow(lv, w, job.Name, in.after)
 	need := in.need()
 	if need.Outputs = declared.Outputs; !need.Outputs.IsNull() {
 		refs := expr.ReferencesIn(need.Outputs)

@@ -79,7 +79,8 @@ func (in *instance) plan() pipeline.Job {
 	fail(&job, in.at("container", err))
 	fail(&job, in.at("services", in.setServices(&job)))
 	fail(&job, in.setProgram(&job, lateEnv))
-	job.Steps = in.stepNames()
+	job.Steps, job.Credentials = in.stepNames(), in.credentials()
+	in.warnWithheldIDTokens()
 	steps := Steps{Repo: in.level.Repo, File: in.file.Path, List: in.job.Steps, Contexts: in.scope.Contexts}
 	if !in.ended {
 		steps.Contexts = steps.Contexts.With("needs", expr.Value{})

@@ -96,6 +96,9 @@ func addAccess(placeholder, job *pipeline.Job, access []string) []string {
 	spec := placeholder.Workflow
 	spec.Secrets = sortedSet(slices.Concat(spec.Secrets, job.Workflow.Secrets))
 	spec.AllSecrets = spec.AllSecrets || job.Workflow.AllSecrets
+	if placeholder.Credentials == nil || job.Credentials.WantsIDTokens() { // only that decides who may open a shell
+		placeholder.Credentials = job.Credentials
+	}
 	if job.Environment != "" {
 		spec.Environments = sortedSet(append(spec.Environments, job.Environment))
 	}

@@ -174,7 +174,6 @@ func TestMistakeFailsOnlyItsJob(t *testing.T) {
 		`{runs-on: "${{ vars.X }}", steps: [{run: a}]}`:                                                  "has 0 labels",
 		`{timeout-minutes: "${{ github.ref }}", RUNS}`:                                                   "expected a number",
 		`{concurrency: "${{ vars.X }}", RUNS}`:                                                           "is empty",
-		`{permissions: {id-token: write}, RUNS}`:                                                         "OIDC",
 		`{strategy: {matrix: {a: "${{ fromJSON('[]') }}"}}, RUNS}`:                                       "has no values",
 		`{strategy: {matrix: "${{ github.ref }}"}, RUNS}`:                                                "expected a mapping",
 		`{container: {image: a, options: --network host}, RUNS}`:                                         `option "--network"`,

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/internal/workflow/expr"
@@ -88,6 +89,8 @@ type level struct {
 	Calls   []jobspec.Call           `json:"calls,omitempty"`
 	Groups  []jobspec.Group          `json:"groups,omitempty"`
 	Secrets []workflow.SecretMapping `json:"secrets,omitempty"`
+	// Credentials are those of the calling job.
+	Credentials *credential.Spec `json:"credentials,omitempty"`
 }
 
 func (p *planner) contextsOf(lv level) expr.Value {

@@ -3,6 +3,7 @@ package localrun
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,6 +41,7 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 		j.Reuse = nil
 		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
 		removeCheckpoints(j)
+		removeIdentity(j)
 		names = append(names, j.Name)
 	}
 	if err := checkAllowed(jobs, r.cfg.Allow); err != nil {
@@ -123,4 +125,15 @@ func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
 func belongsTo(job *jobspec.Spec, name string) bool {
 	return job != nil && (strings.HasPrefix(job.Key+"/", name+"/") ||
 		slices.ContainsFunc(job.Calls, func(c jobspec.Call) bool { return c.Name == name || c.Of == name }))
+}
+
+// removeIdentity makes a job take its ID tokens and its secrets in Vault from the local secrets of the same names.
+func removeIdentity(j *pipeline.Job) {
+	if j.Credentials == nil {
+		return
+	}
+	local := *j.Credentials
+	j.Secrets = slices.Concat(j.Secrets, slices.Sorted(maps.Keys(local.IDTokens)))
+	local.IDTokens, local.Vault = nil, nil
+	j.Credentials = &local
 }

@@ -1,0 +1,81 @@
+package identity
+
+import (
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/internal/testing/vaulttest"
+)
+
+func (c *cluster) newVault() *vaulttest.Server {
+	v := vaulttest.New(c.t, c.url, map[string]string{"main": "repo:acme/api:ref:refs/heads/main", "other": "repo:acme/web:upload"},
+		map[string]string{
+			"secret/data/db":     `{"data": {"data": {"password": "hidden", "port": 5432, "nul": "hidden\u0000"}, "metadata": {"version": 3}}}`,
+			"kv/db":              `{"data": {"data": "first version"}}`,
+			"database/creds/app": `{"lease_id": "database/creds/app/1", "data": {"username": "u", "password": "p"}}`,
+			"proxy/page":         `hidden`,
+		})
+	c.set(settings.VaultURL, v.URL)
+	c.set(settings.VaultRole, "main")
+	return v
+}
+
+func (c *cluster) readVault(role string, refs map[string]string) (map[string]string, error) {
+	s, b, j := c.job(&credential.Spec{Vault: refs, VaultRole: role})
+	response, err := c.VaultSecrets(c.t.Context(), s, b, j)
+	return response.Secrets, err
+}
+
+func TestVaultSecrets(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	v := c.newVault()
+	got, err := c.readVault("", map[string]string{"A": "secret/data/db#password", "B": "secret/data/db#port", "C": "kv/db#data"})
+	if want := map[string]string{"A": "hidden", "B": "5432", "C": "first version"}; err != nil || !maps.Equal(got, want) {
+		t.Errorf("got %v: %v", got, err)
+	}
+	if logins, reads := v.Counts(); logins != 0 || reads != 2 {
+		t.Errorf("%d logins remain after %d reads, want 0 after 2", logins, reads)
+	}
+
+	got, err = c.readVault("", map[string]string{"U": "database/creds/app#username", "P": "database/creds/app#password"})
+	if logins, reads := v.Counts(); err != nil || got["U"] != "u" || logins != 1 || reads != 3 {
+		t.Errorf("a dynamic secret needs one read, and its login; got %v, %d logins and %d reads: %v", got, logins, reads, err)
+	}
+}
+
+func TestVaultErrors(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	if _, err := c.readVault("", map[string]string{"A": "kv/db#data"}); err == nil || !strings.Contains(err.Error(), settings.VaultURL) {
+		t.Errorf("without a server, got %v", err)
+	}
+	v := c.newVault()
+	for _, x := range []struct{ role, ref, want string }{
+		{"other", "kv/db#data", "log in as repo:acme/api:ref:refs/heads/main with the role other: 400"},
+		{"", "secret/db#password", "MOUNT/data/NAME"},
+		{"", "secret/data/db#user", "no such field"},
+		{"", "secret/data/db#nul", "cannot hold the value"},
+		{"", "proxy/page#a", "is not Vault's"},
+	} {
+		_, err := c.readVault(x.role, map[string]string{"A": x.ref})
+		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: got %v, want %q", x.ref, err, x.want)
+		}
+	}
+	if logins, _ := v.Counts(); logins != 0 {
+		t.Errorf("%d logins remain", logins)
+	}
+
+	redirects := httptest.NewServer(http.RedirectHandler(v.URL+"/v1/auth/jwt/login", http.StatusTemporaryRedirect))
+	defer redirects.Close()
+	c.set(settings.VaultURL, redirects.URL)
+	if _, err := c.readVault("", map[string]string{"A": "kv/db#data"}); err == nil || !strings.Contains(err.Error(), "redirects") {
+		t.Errorf("after a redirect, got %v", err)
+	}
+}

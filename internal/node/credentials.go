@@ -1,0 +1,88 @@
+package node
+
+// This file issues the short-lived credentials of running attempts. Only the leader does that, because it alone knows
+// that an attempt has not been superseded.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/identity"
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/peer"
+)
+
+var credentialCall = peer.Call[credentialRequest, credential.Response]{
+	Path: "/node/v1/credentials", Timeout: 30 * time.Second,
+}
+
+type credentialRequest struct {
+	Ref     fsm.AttemptRef     `json:"ref"`
+	Request credential.Request `json:"request"`
+}
+
+// requestCredential implements runner.Config.Credentials. It waits while the cluster has no leader.
+func (n *node) requestCredential(
+	ctx context.Context, ref fsm.AttemptRef, request credential.Request,
+) (credential.Response, error) {
+	for {
+		response, err := credentialCall.OnLeader(ctx, n.peers, credentialRequest{ref, request})
+		status, responded := errors.AsType[*peer.StatusError](err)
+		switch {
+		case responded && !errors.Is(err, peer.ErrUnavailable):
+			return response, status
+		case err == nil, ctx.Err() != nil:
+			return response, err
+		case !errors.Is(err, peer.ErrUnavailable) && !errors.Is(err, peer.ErrNoResponse) && !errors.Is(err, context.DeadlineExceeded):
+			return response, err
+		}
+	}
+}
+
+func (n *node) serveCredential(w http.ResponseWriter, r *http.Request) {
+	credentialCall.Serve(w, r, func(ctx context.Context, c credentialRequest) (credential.Response, error) {
+		if n.peers.RequireLeader() != nil || !n.backlogApplied() {
+			return credential.Response{}, fmt.Errorf("%w: this node is not the leader", peer.ErrUnavailable)
+		}
+		s := n.replica.State()
+		j, ok := s.Job(c.Ref.Job)
+		if !ok || !runsOn(j, c.Ref, api.PeerID(r)) {
+			return credential.Response{}, peer.Errorf(http.StatusForbidden, "attempt %s has ended or was superseded", c.Ref)
+		}
+		b, _ := s.Build(j.ID.Build)
+		response, err := n.issueCredential(ctx, s, b, j, c.Request)
+		if errors.Is(err, identity.ErrNoKeys) {
+			err = fmt.Errorf("%w: %w", peer.ErrUnavailable, err)
+		}
+		return response, err
+	})
+}
+
+// runsOn reports whether ref is the current attempt of a job with steps, and is placed on the node.
+func runsOn(j *fsm.Job, ref fsm.AttemptRef, node fsm.NodeID) bool {
+	a, ok := j.Current()
+	return ok && j.Kind == fsm.KindRun && j.Status.Placed() && j.Ref(a) == ref && a.Node == node
+}
+
+// issueCredential responds to a request of a job's current attempt.
+func (n *node) issueCredential(
+	ctx context.Context, s *fsm.State, b *fsm.Build, j *fsm.Job, request credential.Request,
+) (credential.Response, error) {
+	issuer := identity.Issuer{Open: n.secrets.Open}
+	switch request.Kind {
+	case credential.IDToken:
+		return issuer.Token(s, b, j, request.Token)
+	case credential.VaultSecrets:
+		return issuer.VaultSecrets(ctx, s, b, j)
+	}
+	return credential.Response{}, peer.Errorf(http.StatusBadRequest, "unknown kind of credential %.40q", request.Kind)
+}
+
+func (n *node) createIssuerKeys(ctx context.Context) error {
+	return identity.CreateKeys(ctx, n.secrets, n.replica.Watch, n.proposer.Propose)
+}

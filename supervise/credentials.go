@@ -1,0 +1,101 @@
+package supervise
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/internal/identity/tokenserver"
+	"github.com/codepr/narwhal/internal/job/credential"
+)
+
+const (
+	// tokenReuse is how long further steps get the same ID token. It keeps a job with many short steps from waiting for
+	// the leader before each one.
+	tokenReuse = 10 * time.Second
+	// credentialPatience is the wait after which the log says that a credential is pending.
+	credentialPatience = 5 * time.Second
+)
+
+// credential asks the node for a credential, and masks it. It waits while the node restarts.
+func (r *run) credential(ctx context.Context, request credential.Request) (credential.Response, error) {
+	pending := time.AfterFunc(credentialPatience, func() { r.log.Printf("waiting for the cluster to issue a token") })
+	defer pending.Stop()
+	response, err := r.credentials.Get(ctx, request)
+	if err == nil && response.Value != "" {
+		r.mask.Add(response.Value)
+	}
+	return response, err
+}
+
+// idTokenCache holds the latest variables of "id_tokens".
+type idTokenCache struct {
+	mu       sync.Mutex
+	env      []string
+	issuedAt time.Time
+}
+
+// idTokenEnv returns the variables of the job's "id_tokens" for a step that is about to start.
+func (r *run) idTokenEnv(ctx context.Context) ([]string, error) {
+	spec, cache := r.task.Credentials, &r.idTokens
+	if spec == nil || len(spec.IDTokens) == 0 {
+		return nil, nil
+	}
+	cache.mu.Lock()
+	env, fresh := cache.env, time.Since(cache.issuedAt) < tokenReuse
+	cache.mu.Unlock()
+	if fresh {
+		return env, nil
+	}
+	env, requestedAt := nil, time.Now()
+	for _, name := range slices.Sorted(maps.Keys(spec.IDTokens)) {
+		response, err := r.credential(ctx, credential.Request{Kind: credential.IDToken, Token: spec.IDTokens[name]})
+		if err != nil {
+			return nil, fmt.Errorf("ID token %s: %w", name, err)
+		}
+		env = append(env, name+"="+response.Value)
+	}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	cache.env, cache.issuedAt = env, requestedAt
+	return env, nil
+}
+
+// runWithTokens is runWithValues with the job's ID tokens among the secrets.
+func (r *run) runWithTokens(ctx context.Context, runner stepRunner, i int, step *Step, secrets []string) exitResult {
+	if step.Build != nil { // a Dockerfile gets only the secrets that the step names
+		return r.runWithValues(ctx, runner, i, step, secrets)
+	}
+	tokens, err := r.idTokenEnv(ctx)
+	switch {
+	case ctx.Err() != nil && err != nil:
+		return stoppedResult(ctx)
+	case err != nil:
+		return configError("%v", err)
+	}
+	return r.runWithValues(ctx, runner, i, step, slices.Concat(secrets, r.tokenServerEnv, tokens))
+}
+
+// serveIDTokens starts the server from which the steps request ID tokens, if the job may do that. The caller calls stop
+// after the last step.
+func (r *run) serveIDTokens(ctx context.Context) (stop func(), err error) {
+	if r.task.Credentials == nil || !r.task.Credentials.AnyAudience {
+		return func() {}, nil
+	}
+	server, err := tokenserver.Start(ctx, func(ctx context.Context, token credential.Token) (string, error) {
+		response, err := r.credential(ctx, credential.Request{Kind: credential.IDToken, Token: token})
+		if err != nil && ctx.Err() == nil { // the clients show only the status
+			r.log.Printf("cannot issue an ID token: %v", err)
+		}
+		return response.Value, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.mask.Add(server.Secret)
+	r.tokenServerEnv = server.Env()
+	return server.Close, nil
+}

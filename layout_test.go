@@ -54,7 +54,7 @@ var mayImport = map[string]string{
 		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
 		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
-		replica runner sched secret snapshot trace web internal/job/credential internal/identity`,
+		replica runner sched secret snapshot trace web internal/job/credential internal/identity internal/forge/jobtoken`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
 		internal/lib/textfile internal/settings link pipeline runner secret supervise internal/job/credential`,
 	"internal/peer":       "fsm internal/lib/errmark",
@@ -96,6 +96,7 @@ var mayImport = map[string]string{
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
 	"internal/forge":            "fsm internal/lib/tlstrust",
 	"internal/origin":           "fsm",
+	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
 	"internal/forge/health":     "fsm internal/origin",
 	"internal/forge/repos":      "fsm internal/lib/tlstrust internal/origin internal/settings",
 	"internal/forge/webhooksig": "",

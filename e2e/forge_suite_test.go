@@ -38,6 +38,7 @@ var forgeScenarios = []struct {
 	{"pull request", "github app gitlab gitea forgejo", (*forgeSuite).testPullRequest},
 	{"fork", "github gitlab forgejo", (*forgeSuite).testFork},
 	{"pull request of a reader", "forgejo", (*forgeSuite).testPullRequestOfReader},
+	{"job token", "app forgejo", (*forgeSuite).testJobToken},
 	{"statuses", "github gitlab forgejo", (*forgeSuite).testStatuses},
 	{"branch protection", "github gitlab forgejo", (*forgeSuite).testBranchProtection},
 	{"merge build", "github gitlab forgejo", (*forgeSuite).testMergeBuild},
@@ -56,10 +57,10 @@ func TestForgeScenarios(t *testing.T) {
 		suites["real"] = &forgeSuite{Driver: driveRealForge(t)}
 	} else {
 		for name, fake := range map[string]*forgetest.Forge{
-			"github": {Kind: "github"}, "app": {Kind: "github", App: forgetest.NewApp()},
+			"github": {Kind: "github"}, "app": newFakeApp(),
 			"gitlab": {Kind: "gitlab"}, "gitea": {Kind: "gitea"}, "forgejo": {Kind: "gitea", Forgejo: true},
 		} {
-			suites[name] = &forgeSuite{Driver: forgetest.DriveFake(t, fake, name), app: fake.App}
+			suites[name] = &forgeSuite{Driver: forgetest.DriveFake(t, fake, name), fake: fake}
 		}
 	}
 	n := cluster(t, testcluster.Options{Nodes: 1, Protocol: "ssh"}).Nodes[0]
@@ -92,7 +93,8 @@ func driveRealForge(t *testing.T) forgetest.Driver {
 type forgeSuite struct {
 	forgetest.Driver
 	site forgetest.Site
-	app  *forgetest.App // if set, the node connects as this GitHub App
+	fake *forgetest.Forge // nil for a real forge
+	app  *forgetest.App   // if set, the node connects as this GitHub App
 
 	node      *testcluster.Node
 	c         *client.Client
@@ -110,7 +112,8 @@ func (s *forgeSuite) setUp(t *testing.T, name string, n *testcluster.Node) {
 	s.bot, s.developer = s.CreateUser(t, "bot"), s.CreateUser(t, "developer")
 	s.secret = s.CreateToken(t, s.bot, documentedScopes[s.site.Kind]...)
 	connect := []string{"forge", "connect", s.site.URL}
-	if s.app != nil {
+	if s.fake != nil && s.fake.App != nil {
+		s.app = s.fake.App
 		s.secret, connect = s.app.Key(), append(connect, "--app-id", strconv.FormatInt(s.app.ID, 10))
 	}
 	_, err := runNarwhal(t, n, "\ufeff"+strings.ReplaceAll(s.secret+"\n", "\n", "\r\n"), connect...) // as a Windows editor saves it

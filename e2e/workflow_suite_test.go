@@ -104,7 +104,6 @@ func workflowOptions(nodes int) testcluster.Options {
 type workflowSuite struct {
 	*forgeSuite
 	tc      *testcluster.Cluster
-	fake    *forgetest.Forge
 	actions *actionHost
 }
 
@@ -116,8 +115,8 @@ func newWorkflowSuite(t *testing.T, tc *testcluster.Cluster) *workflowSuite {
 // newWorkflowSuiteAt is newWorkflowSuite for any kind of forge.
 func newWorkflowSuiteAt(t *testing.T, tc *testcluster.Cluster, fake *forgetest.Forge) *workflowSuite {
 	t.Helper()
-	s := &workflowSuite{tc: tc, fake: fake, actions: newActionHost(t)}
-	s.forgeSuite = &forgeSuite{Driver: forgetest.DriveFake(t, fake, "team")}
+	s := &workflowSuite{tc: tc, actions: newActionHost(t)}
+	s.forgeSuite = &forgeSuite{Driver: forgetest.DriveFake(t, fake, "team"), fake: fake}
 	s.setUp(t, fake.Kind, tc.Nodes[0])
 	settings := s.actions.settings()
 	for _, n := range tc.Nodes {

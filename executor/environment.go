@@ -80,7 +80,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit,
 	}
 	if !t.Work.FromFork() { // as with secrets, the variables stay unset
-		s.Credentials = spec.Credentials
+		s.Credentials, s.ForgeToken = spec.Credentials, t.Work.ForgeToken
 	}
 	if spec.Generate != nil {
 		s.Generate = spec.Generate.File

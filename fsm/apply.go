@@ -269,6 +269,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.changeSettings(c.ChangeSettings)
 	case c.RecordAudit != nil:
 		return tx.recordAudit(c.RecordAudit)
+	case c.SetJobToken != nil:
+		return tx.setJobToken(c.SetJobToken)
 	case c.SetJobStatuses != nil:
 		return tx.setJobStatuses(c.SetJobStatuses)
 	case c.SettleNotice != nil:

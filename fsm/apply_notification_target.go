@@ -30,12 +30,13 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	}
 	next.At, next.Waiting, next.Dropped = tx.now, 0, 0
 	next.Fails, next.RestUntil, next.Spared, next.Last = 0, time.Time{}, false, nil
-	next.RateLimitedAt = time.Time{}
+	next.RateLimitedAt, next.JobTokens = time.Time{}, nil
 	if next.Results = nil; known && next.OnChange {
 		next.Results = old.Results
 	}
 	if known {
 		next.Waiting, next.Dropped, next.JobStatuses = old.Waiting, old.Dropped, old.JobStatuses
+		next.JobTokens = old.JobTokens
 		tx.retryRejected(next.Name)
 	}
 	tx.putTarget(&next)

@@ -88,6 +88,8 @@ type Command struct {
 
 	SetIssuerKeys *SetIssuerKeys `cbor:"310,keyasint,omitempty" since:"11"`
 
+	SetJobToken *JobToken `cbor:"320,keyasint,omitempty" since:"11"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`

@@ -53,6 +53,7 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 	p.grantIdentity(&g, b, j)
 	if level == TrustFork { // anyone can write a fork's pipeline file
 		p.withholdFromFork(&g, j)
+		s.grantForgeToken(&g, b, j)
 		return g
 	}
 	if j.workflow() != nil {
@@ -61,6 +62,7 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		p.grantSecrets(&g, b, j)
 	}
 	p.grantRegistries(&g, j)
+	s.grantForgeToken(&g, b, j)
 	return g
 }
 

@@ -42,7 +42,7 @@ func (p policy) limits(repo string) (all []limit) {
 	if p.issuesTokens() { // a cloud can restrict access to the identity of a protected ref
 		all = append(all, limit{protectedOnly, repo})
 	}
-	if p.restrictsCapabilities(repo) {
+	if p.restrictsCapabilities(repo) || p.restrictsToken(repo) {
 		all = append(all, capabilityLimit)
 	}
 	for _, scope := range SecretScopes(repo) {

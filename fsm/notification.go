@@ -48,6 +48,8 @@ type NotificationTarget struct {
 	RateLimitedAt time.Time `json:"rate_limited_at,omitzero" since:"11"`
 	// Results holds the latest result of each ref if OnChange is set, least recently updated first.
 	Results []*RefResult `json:"results,omitempty" since:"8"`
+	// JobTokens holds the tokens that a GitHub App has issued for jobs and has not revoked yet, oldest first.
+	JobTokens []*JobToken `json:"job_tokens,omitempty" since:"11"`
 }
 
 // TargetKind is the protocol of a notification target.

@@ -51,6 +51,11 @@ func (s *State) SealedValues() iter.Seq[SealedValue] {
 			if !yield(SealedValue{SealedInTarget, "", v.Name, v.SealedFor(), v.Sealed}) {
 				return
 			}
+			for _, t := range v.JobTokens {
+				if !yield(SealedValue{sealedInJobToken, "", v.Name, t.SealedFor(v), t.Sealed}) {
+					return
+				}
+			}
 		}
 		for v := range values(s.settings) {
 			if len(v.Sealed) > 0 && !yield(SealedValue{SealedInSetting, v.Repo, v.Name, SealedSetting(v.Name), v.Sealed}) {
@@ -103,6 +108,8 @@ func (tx *txn) reseal(c *Reseal) error {
 			next.Sealed = c.Sealed
 			tx.putTarget(&next)
 		}
+	case sealedInJobToken:
+		tx.resealJobToken(c)
 	case SealedInSetting:
 		if old, ok := tx.settings.Get(nameKey(c.Repo, c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
 			next := *old

@@ -170,6 +170,8 @@ type Work struct {
 	Secrets map[string][]byte `json:"secrets,omitempty"`
 	// VaultSecrets names the secrets that the node requests from the leader before it starts the job.
 	VaultSecrets []string `json:"vault_secrets,omitempty"`
+	// ForgeToken is true if the job requests a token for its forge from the leader.
+	ForgeToken bool `json:"forge_token,omitempty"`
 	// PluginSecrets names the Secrets that are restricted to plugin images. Only the plugin steps that name them may
 	// receive them.
 	PluginSecrets []string `json:"plugin_secrets,omitempty"`

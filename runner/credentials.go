@@ -24,7 +24,7 @@ const sealedCredential = "credential/issued"
 // serveCredentials handles the job's requests until finish is called. finish returns the task with the issued values
 // among its secrets, so that they are masked in the job's reports.
 func (r *Runner) serveCredentials(ctx context.Context, t executor.Task, logf logFunc) (finish func() executor.Task) {
-	if t.Work.Spec.Workflow == nil && t.Work.Spec.Credentials == nil {
+	if t.Work.Spec.Workflow == nil && t.Work.Spec.Credentials == nil && !t.Work.ForgeToken {
 		return func() executor.Task { return t }
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -20,7 +20,7 @@ func copyGrant(w *link.Work, s *fsm.State, g *grant.Grant) {
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope
 	w.Secrets, w.PluginSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets
-	w.VaultSecrets = sortedKeys(g.Vault)
+	w.VaultSecrets, w.ForgeToken = sortedKeys(g.Vault), g.ForgeToken != nil
 	if w.Access = s.CloneAccess(w.Commit.Repo, w.Commit.CloneURL); w.Access != nil {
 		w.Access.NoSubmodules = !g.SubmoduleCredentials
 	}

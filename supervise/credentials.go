@@ -64,11 +64,12 @@ func (r *run) idTokenEnv(ctx context.Context) ([]string, error) {
 	return env, nil
 }
 
-// runWithTokens is runWithValues with the job's ID tokens among the secrets.
+// runWithTokens is runWithValues with the job's tokens among the secrets.
 func (r *run) runWithTokens(ctx context.Context, runner stepRunner, i int, step *Step, secrets []string) exitResult {
 	if step.Build != nil { // a Dockerfile gets only the secrets that the step names
 		return r.runWithValues(ctx, runner, i, step, secrets)
 	}
+	step, secrets = r.withForgeToken(ctx, step, secrets)
 	tokens, err := r.idTokenEnv(ctx)
 	switch {
 	case ctx.Err() != nil && err != nil:

@@ -42,6 +42,7 @@ type run struct {
 
 	credentials    *channel.CredentialClient
 	idTokens       idTokenCache
+	forgeToken     forgeToken
 	tokenServerEnv []string // set before the first step
 
 	stepsDone  chan struct{} // closed when all steps have ended
@@ -212,6 +213,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 		return internalError("%v", err)
 	}
 	defer stopTokens()
+	r.firstForgeToken(ctx)
 	if r.task.Workflow != nil {
 		return r.task.withDiskLimit(ctx, r.task.root(), "the workspace", r.runWorkflow)
 	}

@@ -88,6 +88,8 @@ type Task struct {
 	SecretValues map[string]string `json:"-"`
 	// Credentials lists the tokens that the supervisor requests from its node. It may be nil.
 	Credentials *credential.Spec `json:"credentials,omitempty"`
+	// ForgeToken is true if the supervisor requests a token for the forge too.
+	ForgeToken bool `json:"forge_token,omitempty"`
 	// Job is the job's ID for messages, in the form that CLI commands accept.
 	Job string `json:"job,omitempty"`
 	// Desk receives decisions on manual steps from within this process, in addition to the control socket. It may be

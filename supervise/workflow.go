@@ -59,8 +59,9 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	host := &workflowHost{run: r, jobCtx: ctx, cleanupCtx: cleanupCtx, filesDir: filesDir}
 	o := steps.Run(ctx, r.task.Workflow, steps.Config{
 		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),
-		Env:     slices.Concat(r.host.env, r.tokenServerEnv),
-		Secrets: r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: cleanupCtx,
+		Env:        slices.Concat(r.host.env, r.tokenServerEnv),
+		RenewToken: r.renewForgeToken,
+		Secrets:    r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: cleanupCtx,
 	})
 	if host.results != nil {
 		r.results = host.results

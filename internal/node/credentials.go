@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/jobtoken"
 	"github.com/codepr/narwhal/internal/identity"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/peer"
@@ -56,7 +57,7 @@ func (n *node) serveCredential(w http.ResponseWriter, r *http.Request) {
 		}
 		b, _ := s.Build(j.ID.Build)
 		response, err := n.issueCredential(ctx, s, b, j, c.Request)
-		if errors.Is(err, identity.ErrNoKeys) {
+		if errors.Is(err, identity.ErrNoKeys) || errors.Is(err, jobtoken.ErrNotStored) {
 			err = fmt.Errorf("%w: %w", peer.ErrUnavailable, err)
 		}
 		return response, err
@@ -77,6 +78,8 @@ func (n *node) issueCredential(
 	switch request.Kind {
 	case credential.IDToken:
 		return issuer.Token(s, b, j, request.Token)
+	case credential.ForgeToken:
+		return n.jobTokens().Issue(ctx, s, b, j)
 	case credential.VaultSecrets:
 		return issuer.VaultSecrets(ctx, s, b, j)
 	}
@@ -85,4 +88,11 @@ func (n *node) issueCredential(
 
 func (n *node) createIssuerKeys(ctx context.Context) error {
 	return identity.CreateKeys(ctx, n.secrets, n.replica.Watch, n.proposer.Propose)
+}
+
+func (n *node) jobTokens() *jobtoken.Issuer {
+	return &jobtoken.Issuer{
+		Forges: n.forges, Watch: n.replica.Watch, Propose: n.proposer.Propose, Seal: n.secrets.Seal, Open: n.secrets.Open,
+		RetryDelay: time.Second, Log: n.log.With("part", "job tokens"),
+	}
 }

@@ -46,6 +46,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops.Start("sign-in", n.refreshPeople)
 	loops.Start("key rotation", n.rotateKeys)
 	loops.Start("issuer", n.createIssuerKeys)
+	loops.Start("job tokens", n.jobTokens().Run)
 	loops.Start("triggers", (&trigger.Starter{
 		Watch: n.replica.Watch, Ready: sched.Triggers, Resolve: n.api.ResolveTrigger, Propose: n.proposer.Propose,
 	}).Run)

@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -34,6 +35,8 @@ const (
 	QueueLimit    = fsm.QueueLimitSetting
 	ProtectedRefs = fsm.ProtectedRefsSetting
 	Capabilities  = fsm.CapabilitiesSetting
+
+	TokenPermissions = "token-permissions"
 
 	AllowTriggers = fsm.AllowTriggersSetting
 
@@ -174,6 +177,13 @@ func jobSettings() []Definition {
 			Options: capabilityOptions, Limits: capabilityLimits, None: "none",
 			normalize: func(value string) (string, error) { return fsm.ParseGrants(splitList(value)) },
 			Summary:   "Capabilities that jobs may use on nodes that allow them, such as image-build or docker:protected",
+		},
+		{
+			Name: TokenPermissions, Kind: KindList, Scope: Anywhere, Restricted: true,
+			Default: credential.DefaultCeiling, None: credential.NoToken,
+			Label: "Permissions of GITHUB_TOKEN", Section: accessSection, Example: "contents=write:protected",
+			check:   func(value string) error { return credential.Ceiling(value).Check() },
+			Summary: "The most that a job's token from a GitHub App may do: none, or entries as [SCOPE=]read|write[:protected]",
 		},
 		{
 			Name: AllowTriggers, Kind: KindList, Scope: Anywhere, check: checkTriggerSources,

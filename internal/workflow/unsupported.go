@@ -104,19 +104,9 @@ func (r *report) filterConflicts(on *node) {
 
 // unsupportedSettings warns about the keys that a workflow and a job have in common.
 func (r *report) unsupportedSettings(n *node) {
-	var scopes []string
-	permissions := n.get("permissions")
-	for _, scope := range permissions.fields() {
-		if scope.text() == "write" && scope.key != "id-token" {
-			scopes = append(scopes, scope.key)
-		}
-	}
-	if permissions.text() == "write-all" {
-		scopes = []string{"everything"}
-	}
-	if scopes != nil {
-		r.warnf(permissions.keyPos, "permissions: narwhal creates no token with write access to %s; "+
-			"store a token with that access as the secret GITHUB_TOKEN", strings.Join(scopes, ", "))
+	if packages := n.get("permissions", "packages"); packages.text() == "write" {
+		r.warnf(packages.keyPos, "packages: ghcr.io refuses the tokens of GitHub Apps; store a personal access token as the "+
+			"secret GITHUB_TOKEN, which then replaces the App's")
 	}
 	if queue := n.get("concurrency", "queue"); queue != nil && queue.text() != "single" {
 		r.warnf(queue.keyPos, `queue: only "single" is supported, so a new waiting run replaces the one that is waiting`)

@@ -134,6 +134,9 @@ const (
 	ForgeToken   Kind = "forge_token"   // a token for the API of the repository's forge
 )
 
+// ForgeTokenName is the secret and the variable that hold a ForgeToken. A stored secret of that name replaces it.
+const ForgeTokenName = "GITHUB_TOKEN"
+
 // Request asks for a credential.
 type Request struct {
 	Kind Kind `json:"kind"`
@@ -146,4 +149,10 @@ type Response struct {
 	Value     string            `json:"value,omitempty"`
 	ExpiresAt time.Time         `json:"expires_at,omitzero"` // on the clock of its issuer
 	Secrets   map[string]string `json:"secrets,omitempty"`   // for VaultSecrets, by name
+
+	// RenewIn is the time after which a request for a ForgeToken gets a new one.
+	RenewIn time.Duration `json:"renew_in,omitempty"`
+	// Permissions describes a new ForgeToken, and Warning names a permission that the job has asked for in vain.
+	Permissions Permissions `json:"permissions,omitempty"`
+	Warning     string      `json:"warning,omitempty"`
 }

@@ -40,6 +40,9 @@ type Grant struct {
 	// Vault holds the locations of the secrets that are read with that identity, by the job's name for them.
 	Vault map[string]string
 
+	// ForgeToken is nil unless the job gets a token from a GitHub App.
+	ForgeToken *ForgeToken
+
 	// SubmoduleCredentials is true if the repository's credentials may also fetch submodules.
 	SubmoduleCredentials bool
 	// Includes lists the repositories whose files a plan job may include.
@@ -54,6 +57,16 @@ type Grant struct {
 	Reservation string
 	// Shell says who may open a shell in the job.
 	Shell Shell
+}
+
+// ForgeToken describes the token of a job for its repository.
+type ForgeToken struct {
+	Forge  string // the name of the connection
+	Path   string // of the repository at the forge
+	RepoID int64  // the forge's ID, or 0 if it is unknown
+	// Permissions has an entry for each scope that the token may have. Cut is the rule that has lowered one, if any.
+	Permissions credential.Permissions
+	Cut         string
 }
 
 // Withheld is something that a job does not get.

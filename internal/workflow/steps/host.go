@@ -49,8 +49,10 @@ type Config struct {
 	Where     string   // the place where the steps run, such as "image alpine"
 	Env       []string // KEY=VALUE, for every process
 	Secrets   map[string]string
-	Mask      *mask.Set // not nil
-	MaxSteps  int       // limits the job's own steps, with its pre and post steps
+	// RenewToken is called before each step. Its result replaces the job's earlier tokens in a text. Optional.
+	RenewToken func(context.Context) (replace func(string) string)
+	Mask       *mask.Set // not nil
+	MaxSteps   int       // limits the job's own steps, with its pre and post steps
 	// Cleanup is the context of the steps. It outlasts the job's context if steps may run after a cancellation.
 	Cleanup context.Context
 }

@@ -111,6 +111,7 @@ func (r *runner) execute(ctx context.Context, c *call) (res Result) {
 }
 
 func (r *runner) dispatch(ctx context.Context, c *call) Result {
+	r.renewToken(ctx, c)
 	c.scope.Contexts = withGitHub(c.scope.Contexts, r.processFacts(c))
 	if c.Uses == "" {
 		return r.runScript(ctx, c)

@@ -1,0 +1,154 @@
+package supervise
+
+// This file gives a job the token for its forge. The first token takes the place of the stored secret. Values that were
+// computed from it, such as the job's variables, get the current one when a step starts.
+
+import (
+	"context"
+	"encoding/base64"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/internal/job/credential"
+)
+
+const (
+	// renewalPatience is how long a step waits for a new token while the old one is valid.
+	renewalPatience = 10 * time.Second
+	// renewalRetry is how long steps use the old token after a renewal has failed.
+	renewalRetry = time.Minute
+)
+
+// forgeToken holds the tokens of a job with Task.ForgeToken.
+type forgeToken struct {
+	mu        sync.Mutex
+	issued    []string // oldest first; empty if the job has no token
+	renewAt   time.Time
+	expiresAt time.Time
+}
+
+// firstForgeToken gets the job's token, before any step starts. If that fails, the steps that need none still run.
+func (r *run) firstForgeToken(ctx context.Context) {
+	if !r.task.ForgeToken {
+		if r.listsPermissions() && r.task.SecretValues[credential.ForgeTokenName] == "" && r.task.Workflow == nil {
+			r.warnf("the job has permissions, but no token from a GitHub App; store one as the secret %s, and list it in "+
+				"secrets", credential.ForgeTokenName)
+		}
+		return
+	}
+	response, err := r.requestForgeToken(ctx)
+	if err != nil {
+		if ctx.Err() == nil {
+			r.warnf("%s is empty: %v", credential.ForgeTokenName, err)
+		}
+		return
+	}
+	if len(response.Permissions) > 0 {
+		r.log.Printf("%s has the permissions %s", credential.ForgeTokenName, response.Permissions)
+	}
+	if response.Warning != "" {
+		r.warnf("%s", response.Warning)
+	}
+	secrets := map[string]string{credential.ForgeTokenName: response.Value}
+	maps.Copy(secrets, r.task.SecretValues)
+	r.task.SecretValues = secrets
+}
+
+// listsPermissions reports whether the job's file asks for access to the forge.
+func (r *run) listsPermissions() bool {
+	return len(r.task.Credentials.ForgePermissions().Listed()) > 0
+}
+
+func (r *run) requestForgeToken(ctx context.Context) (credential.Response, error) {
+	t := &r.forgeToken
+	response, err := r.credential(ctx, credential.Request{Kind: credential.ForgeToken})
+	if err != nil {
+		return response, err
+	}
+	t.renewAt, t.expiresAt = time.Now().Add(response.RenewIn), response.ExpiresAt
+	if !slices.Contains(t.issued, response.Value) {
+		r.mask.Add(gitLogin(response.Value))
+		t.issued = append(t.issued, response.Value)
+	}
+	return response, nil
+}
+
+// renewForgeToken gets a new token if that is due. It returns a function that replaces the job's earlier tokens in a
+// text with the current one.
+func (r *run) renewForgeToken(ctx context.Context) (replace func(string) string) {
+	t := &r.forgeToken
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.issued) == 0 || time.Now().Before(t.renewAt) {
+		return t.replacer().Replace
+	}
+	limited, cancel := context.WithTimeout(ctx, renewalPatience)
+	defer cancel()
+	if time.Now().After(t.expiresAt) {
+		limited = ctx
+	}
+	if _, err := r.requestForgeToken(limited); err == nil {
+		r.renewGitCredentials(t.replacer())
+	} else if ctx.Err() == nil {
+		t.renewAt = time.Now().Add(min(renewalRetry, time.Until(t.expiresAt)))
+		r.log.Printf("cannot renew %s, which is valid until %s: %v", credential.ForgeTokenName, t.expiresAt.Format(time.RFC3339), err)
+	}
+	return t.replacer().Replace
+}
+
+func (t *forgeToken) replacer() *strings.Replacer {
+	var pairs []string
+	for i := range len(t.issued) - 1 {
+		old, current := t.issued[i], t.issued[len(t.issued)-1]
+		pairs = append(pairs, old, current, gitLogin(old), gitLogin(current))
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// gitLogin returns a token as it is in git's Authorization header.
+func gitLogin(token string) string {
+	return base64.StdEncoding.EncodeToString([]byte("x-access-token:" + token))
+}
+
+// renewGitCredentials updates the files in which checkout steps have persisted the token.
+func (r *run) renewGitCredentials(replacer *strings.Replacer) {
+	if r.task.Workflow == nil {
+		return
+	}
+	files, _ := filepath.Glob(filepath.Join(r.task.Workflow.Temp, "git-credentials-*.config")) // the pattern is valid
+	for _, file := range files {
+		if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		text, err := os.ReadFile(file)
+		if err == nil {
+			err = os.WriteFile(file, []byte(replacer.Replace(string(text))), 0o600)
+		}
+		if err != nil {
+			r.log.Printf("cannot renew the token of a checkout: %v", err)
+		}
+	}
+}
+
+// withForgeToken returns a step of narwhal.yml and its secrets with the current token. Only a job that lists
+// permissions has it in a variable.
+func (r *run) withForgeToken(ctx context.Context, step *Step, secrets []string) (*Step, []string) {
+	first := r.task.SecretValues[credential.ForgeTokenName]
+	if !r.task.ForgeToken || first == "" {
+		return step, secrets
+	}
+	replace, renewed := r.renewForgeToken(ctx), *step
+	renewed.Env = slices.Clone(step.Env)
+	for i, entry := range renewed.Env {
+		renewed.Env[i] = replace(entry)
+	}
+	if r.listsPermissions() {
+		secrets = append(slices.Clip(secrets), credential.ForgeTokenName+"="+replace(first))
+	}
+	return &renewed, secrets
+}

@@ -50,7 +50,7 @@ var mayImport = map[string]string{
 	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/repos internal/history
 		internal/history/testhistory internal/job/outline internal/lib/backoff internal/lib/display internal/lib/errmark
-		internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector
+		internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/activities internal/node/connector
 		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
 		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
@@ -66,7 +66,7 @@ var mayImport = map[string]string{
 
 	// Cluster and state
 	"cluster":            "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
-	"fsm":                `internal/job/grant internal/workflow/jobspec pipeline internal/job/credential`,
+	"fsm":                `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential`,
 	"internal/job/grant": `internal/job/credential`,
 	"replica":            "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
@@ -86,7 +86,7 @@ var mayImport = map[string]string{
 	"internal/history/testhistory": "fsm internal/history internal/job/testresult",
 
 	// Forges
-	"agent": `fsm inbox internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin
+	"agent": `fsm inbox internal/forge/activity internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin
 		internal/workflow/payload`,
 	"inbox":                  "fsm",
 	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
@@ -94,15 +94,18 @@ var mayImport = map[string]string{
 	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
 		internal/lib/display internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
-	"internal/forge":            "fsm internal/lib/tlstrust",
+	"internal/forge":            "fsm internal/forge/activity internal/lib/tlstrust",
 	"internal/origin":           "fsm",
 	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
 	"internal/forge/health":     "fsm internal/origin",
 	"internal/forge/repos":      "fsm internal/lib/tlstrust internal/origin internal/settings",
 	"internal/forge/webhooksig": "",
 
+	"internal/forge/activity":  "",
+	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff internal/lib/display",
+
 	// Pipelines
-	"pipeline":        `internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential`,
+	"pipeline":        `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential`,
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
@@ -113,7 +116,7 @@ var mayImport = map[string]string{
 	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline`,
 
-	"internal/workflow/event": `fsm internal/lib/display internal/workflow internal/workflow/expr
+	"internal/workflow/event": `fsm internal/forge/activity internal/lib/display internal/workflow internal/workflow/expr
 		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
 
 	"internal/workflow/filter": "",
@@ -130,7 +133,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": `internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline
+	"internal/workflow": `internal/forge/activity internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline
 		internal/job/credential`,
 
 	"internal/workflow/lint": "internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline",
@@ -233,7 +236,7 @@ var mayImport = map[string]string{
 	"archive":                      "",
 
 	// API and UI
-	"api": `access archive blob bundle fsm inbox internal/forge/health internal/forge/repos internal/forge/webhooksig
+	"api": `access archive blob bundle fsm inbox internal/forge/activity internal/forge/health internal/forge/repos internal/forge/webhooksig
 		internal/history internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
 		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff internal/lib/display
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin

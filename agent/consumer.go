@@ -14,6 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
@@ -220,6 +221,9 @@ func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []err
 			log.Info("commit consumed from RabbitMQ", "build", r.Build, "known", r.Known)
 		case errors.Is(r.Err, fsm.ErrRepoDisabled):
 			log.Info("skipped a commit of a disabled repository from RabbitMQ")
+			r.Err = nil
+		case errors.Is(r.Err, activity.ErrIgnored):
+			log.Info("skipped an event from RabbitMQ", "reason", r.Err)
 			r.Err = nil
 		case errors.Is(r.Err, ErrLate):
 			log.Info("skipped a late push from RabbitMQ", "reason", r.Err)

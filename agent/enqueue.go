@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
@@ -47,6 +48,8 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 		case errors.Is(err, fsm.ErrRepoDisabled): // not an error, because a forge turns off a webhook that keeps failing
 			outcome.Status, err = inbox.Ignored, nil
 			outcome.Reason = "the repository is disabled; enable it with `narwhal repo set " + event.repo() + " --enabled`"
+		case errors.Is(err, activity.ErrIgnored):
+			outcome, err = inbox.Outcome{Status: inbox.Ignored, Reason: oneLine(err.Error(), maxReason)}, nil
 		case receipt.Known:
 			outcome.Status = inbox.Known
 		case receipt.Late:

@@ -33,11 +33,11 @@ type FallbackQueue struct {
 
 // Publish implements Queue.
 func (q FallbackQueue) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	m := message{Version: commitVersion, Commit: c, Delivery: delivery}
+	m := newMessage(c, delivery)
 	// A webhook that the broker has stored must be built, so the queue limit is checked first. This node's state may
 	// be stale, or empty if it has no Raft log, so only the leader rejects.
 	if q.State != nil && (q.State().Index() == 0 || m.checkQueue(q.State) != nil) {
-		if err := q.checkWithLeader(ctx, m); errors.Is(err, fsm.ErrQueueFull) || errors.Is(err, fsm.ErrRepoDisabled) {
+		if err := q.checkWithLeader(ctx, m); isDeclined(err) {
 			return Receipt{}, err
 		}
 	}
@@ -65,7 +65,7 @@ func (q FallbackQueue) submit(ctx context.Context, request LeaderRequest) (Recei
 		return q.Leader.submit(ctx, request)
 	}
 	switch err := q.checkWithLeader(ctx, request.message); {
-	case errors.Is(err, ErrBadCommit), errors.Is(err, fsm.ErrQueueFull), errors.Is(err, fsm.ErrRepoDisabled):
+	case errors.Is(err, ErrBadCommit), isDeclined(err):
 		return Receipt{}, err
 	case err != nil && request.checkOrigin(q.State) != nil:
 		return q.Leader.submit(ctx, request) // this node's state may be stale, so only the leader rejects

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 const forgeGitea = "gitea"
@@ -31,10 +32,11 @@ type giteaEvent struct {
 	Action string `json:"action"`
 	Number int    `json:"number"`
 	Pull   struct {
-		Title string      `json:"title"`
-		User  giteaUser   `json:"user"`
-		Head  giteaBranch `json:"head"`
-		Base  giteaBranch `json:"base"`
+		Title  string      `json:"title"`
+		User   giteaUser   `json:"user"`
+		Head   giteaBranch `json:"head"`
+		Base   giteaBranch `json:"base"`
+		Merged bool        `json:"merged"`
 	} `json:"pull_request"`
 	Changes struct {
 		Base struct {
@@ -66,6 +68,8 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	var e giteaEvent
 	switch kind {
 	case "push", "delete", "pull_request":
+	case activity.Release, activity.IssueComment, activity.Issues:
+		return parseHubEvent(kind, text)
 	case "create":
 		return parsedEvent{ignored: "create events are ignored; the push event reports the new branch or tag"}, nil
 	default:
@@ -76,7 +80,7 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	}
 	switch {
 	case kind == "pull_request":
-		return e.pullRequest(), nil
+		return parseHubPullRequest(text, e.pullRequest(), e.Changes.Base.From != "")
 	case kind == "delete" && e.RefType == "branch":
 		return refDeleted(e.Repo.Name, "refs/heads/"+e.Ref, ""), nil
 	case kind == "delete":
@@ -92,18 +96,12 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 }
 
 // pullRequest returns the pull request's head commit, to be fetched from the base repository.
-func (e *giteaEvent) pullRequest() parsedEvent {
-	switch e.Action {
-	case "opened", "synchronized", "reopened":
-	case "edited":
-		if e.Changes.Base.From == "" {
-			return parsedEvent{ignored: ignoredEdit}
-		}
-	default:
-		return parsedEvent{ignored: "the pull request action " + oneLine(e.Action, 40) + " does not start a build"}
-	}
+func (e *giteaEvent) pullRequest() fsm.Commit {
 	p := &e.Pull
-	return parsedEvent{commit: fsm.Commit{
+	if p.Merged { // the base is now the result of the merge, so it would show no changed files
+		p.Base.SHA = ""
+	}
+	return fsm.Commit{
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: p.Head.SHA, Event: fsm.EventPullRequest,
 		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: nonZeroSHA(p.Base.SHA),
 		Message: oneLine(p.Title, maxMessage), Author: p.User.displayName(),
@@ -112,5 +110,5 @@ func (e *giteaEvent) pullRequest() parsedEvent {
 		// A deleted head repository also counts as a fork. So does a head that is no branch: a user who may only read the
 		// repository can create one by pushing to refs/for/BRANCH (AGit).
 		Fork: !strings.EqualFold(p.Head.Repo.Name, e.Repo.Name) || strings.HasPrefix(p.Head.Ref, "refs/pull/"),
-	}}
+	}
 }

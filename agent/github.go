@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-github/v88/github"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 const forgeGitHub = "github"
@@ -17,6 +18,8 @@ const forgeGitHub = "github"
 func parseGitHub(kind string, text []byte) (parsedEvent, error) {
 	switch kind {
 	case "push", "pull_request", "merge_group":
+	case activity.Release, activity.IssueComment, activity.Issues:
+		return parseHubEvent(kind, text)
 	case "ping":
 		return parsedEvent{ignored: "ping: the webhook works"}, nil
 	case "create":
@@ -32,7 +35,7 @@ func parseGitHub(kind string, text []byte) (parsedEvent, error) {
 	case *github.PushEvent:
 		return fromPush(e), nil
 	case *github.PullRequestEvent:
-		return fromPullRequest(e), nil
+		return parseHubPullRequest(text, fromPullRequest(e), e.GetChanges().GetBase() != nil)
 	case *github.MergeGroupEvent:
 		return fromMergeGroup(e), nil
 	default: // the payload is "null"
@@ -110,28 +113,16 @@ func validSHA(sha string) string {
 	return sha
 }
 
-// ignoredEdit is the reason for ignoring an edit of a pull request's title, description or labels.
-const ignoredEdit = "the edit changed neither the commits nor the base branch of the pull request"
-
 // fromPullRequest returns a pull request's head commit. It is fetched from refs/pull in the base repository, so
 // opening a pull request can't point narwhal at another host.
-func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
-	switch e.GetAction() {
-	case "opened", "synchronize", "reopened":
-	case "edited":
-		if e.GetChanges().GetBase() == nil {
-			return parsedEvent{ignored: ignoredEdit}
-		}
-	default:
-		return parsedEvent{ignored: "the pull request action " + oneLine(e.GetAction(), 40) + " does not start a build"}
-	}
+func fromPullRequest(e *github.PullRequestEvent) fsm.Commit {
 	pr := e.GetPullRequest()
 	number := e.GetNumber()
 	if number == 0 {
 		number = pr.GetNumber()
 	}
 	repo := e.GetRepo().GetFullName()
-	return parsedEvent{commit: fsm.Commit{
+	return fsm.Commit{
 		Repo: repo, CloneURL: e.GetRepo().GetCloneURL(),
 		SHA: pr.GetHead().GetSHA(), Ref: "refs/pull/" + strconv.Itoa(number) + "/head", Event: fsm.EventPullRequest,
 		Message: oneLine(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
@@ -140,7 +131,7 @@ func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 		SourceBranch: sourceBranch(pr.GetHead().GetRef()), Pusher: author(e.GetSender().GetLogin()),
 		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
-	}}
+	}
 }
 
 // queueBranch matches the end of a merge queue's branch, gh-readonly-queue/BASE/pr-NUMBER-SHA.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 const forgeGitLab = "gitlab"
@@ -88,12 +89,16 @@ func parseGitLab(kind string, text []byte) (parsedEvent, error) {
 			return parsedEvent{}, err
 		}
 	}
-	var convert func(*gitlabEvent) parsedEvent
 	switch kind {
 	case "Push Hook", "Tag Push Hook", "push", "tag_push":
-		convert = (*gitlabEvent).push
 	case "Merge Request Hook", "merge_request":
-		convert = (*gitlabEvent).mergeRequest
+		return parseGitLabActivity(activity.PullRequest, text)
+	case "Release Hook":
+		return parseGitLabActivity(activity.Release, text)
+	case "Note Hook":
+		return parseGitLabActivity(activity.IssueComment, text)
+	case "Issue Hook":
+		return parseGitLabActivity(activity.Issues, text)
 	case "repository_update":
 		return parsedEvent{ignored: "repository update events do not start builds; enable the hook's push and tag push events"}, nil
 	default:
@@ -103,7 +108,7 @@ func parseGitLab(kind string, text []byte) (parsedEvent, error) {
 	if err := json.Unmarshal(text, &e); err != nil {
 		return parsedEvent{}, err
 	}
-	return convert(&e), nil
+	return e.push(), nil
 }
 
 func (e *gitlabEvent) push() parsedEvent {
@@ -131,16 +136,9 @@ func (e *gitlabEvent) retargeted() bool {
 
 // mergeRequest returns a merge request's head commit. It is fetched from refs/merge-requests in the target project,
 // so opening a merge request can't point narwhal at another project.
-func (e *gitlabEvent) mergeRequest() parsedEvent {
+func (e *gitlabEvent) mergeRequest() fsm.Commit {
 	m := &e.Merge
-	switch {
-	case m.Action == "open" || m.Action == "reopen" || m.Action == "update" && (m.Changed != "" || e.retargeted()):
-	case m.Action == "update":
-		return parsedEvent{ignored: ignoredEdit}
-	default:
-		return parsedEvent{ignored: "the merge request action " + oneLine(m.Action, 40) + " does not start a build"}
-	}
-	return parsedEvent{commit: fsm.Commit{
+	return fsm.Commit{
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: m.Head.ID, Event: fsm.EventPullRequest,
 		Ref: "refs/merge-requests/" + strconv.Itoa(m.ID) + "/head", PullRequest: m.ID, Base: m.Target,
 		Message: oneLine(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
@@ -148,5 +146,5 @@ func (e *gitlabEvent) mergeRequest() parsedEvent {
 		Pusher: author(e.User.Username),
 		// A deleted source project also counts as a fork.
 		Fork: m.From != m.Into || m.Into == 0,
-	}}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -73,11 +74,13 @@ type LeaderResponse struct {
 	QueueFull bool `json:"queue_full,omitempty"`
 	// Disabled is true if the repository is disabled. Bad is then set too.
 	Disabled bool `json:"disabled,omitempty"`
+	// Ignored is true if the event starts no build. Bad is then the reason.
+	Ignored bool `json:"ignored,omitempty"`
 }
 
 // Publish implements Queue.
 func (q LeaderQueue) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return q.submit(ctx, LeaderRequest{message: message{Version: commitVersion, Commit: c, Delivery: delivery}})
+	return q.submit(ctx, LeaderRequest{message: newMessage(c, delivery)})
 }
 
 // Forget implements Queue.
@@ -88,7 +91,7 @@ func (q LeaderQueue) Forget(ctx context.Context, d Deletion, delivery string) er
 
 // Again builds a commit even if it was built before; see Record.
 func (q LeaderQueue) Again(ctx context.Context, c fsm.Commit, key string) (Receipt, error) {
-	return q.submit(ctx, LeaderRequest{message: message{Version: commitVersion, Commit: c}, Again: key})
+	return q.submit(ctx, LeaderRequest{message: newMessage(c, ""), Again: key})
 }
 
 // submit implements requestQueue.
@@ -104,6 +107,12 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 	}
 	if reply.Disabled {
 		return Receipt{}, fsm.ErrRepoDisabled
+	}
+	if reply.Ignored {
+		return Receipt{}, fmt.Errorf("%w%s", activity.ErrIgnored, strings.TrimPrefix(reply.Bad, activity.ErrIgnored.Error()))
+	}
+	if strings.HasPrefix(reply.Bad, fmt.Sprintf("version %d is not supported", activityVersion)) { // an older leader
+		return Receipt{}, activity.ErrOldCluster
 	}
 	if reply.QueueFull {
 		return Receipt{}, fmt.Errorf("%w%s", fsm.ErrQueueFull, strings.TrimPrefix(reply.Bad, fsm.ErrQueueFull.Error()))
@@ -145,6 +154,8 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
 	case errors.Is(err, fsm.ErrQueueFull):
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error(), QueueFull: true})
+	case errors.Is(err, activity.ErrIgnored):
+		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error(), Ignored: true})
 	case errors.Is(err, fsm.ErrRepoDisabled):
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error(), Disabled: true})
 	case err != nil:
@@ -183,7 +194,9 @@ func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Rec
 		return queue.propose(ctx, request.command().AddBuild)
 	}
 	original, built := h.Made(request.Commit.Key())
-	if !built { // not a retry, and the ref may have moved since the delivery
+	if request.Commit.Activity != nil { // the commit of the first build is not in the webhook
+		original = 0
+	} else if !built { // not a retry, and the ref may have moved since the delivery
 		request.Commit.Unverified = true
 	}
 	key, user := origin.SplitReplayKey(request.Again)

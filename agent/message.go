@@ -15,6 +15,8 @@ const (
 	commitVersion = 1
 	// deletionVersion makes releases that know only commits dead-letter a deletion.
 	deletionVersion = 2
+	// activityVersion keeps older releases from building an activity, such as a label, as a new commit.
+	activityVersion = 3
 )
 
 // message is an entry in the commit queue: a commit or a deletion. Its AMQP MessageId is the key of that commit or
@@ -28,6 +30,14 @@ type message struct {
 	By string `json:"by,omitempty"`
 	// ExistingRepoOnly is true if the request may not create a repository with this clone URL.
 	ExistingRepoOnly bool `json:"known_only,omitempty"`
+}
+
+// newMessage returns the message for a commit.
+func newMessage(c fsm.Commit, delivery string) message {
+	if c.Activity != nil {
+		return message{Version: activityVersion, Commit: c, Delivery: delivery}
+	}
+	return message{Version: commitVersion, Commit: c, Delivery: delivery}
 }
 
 // command returns the command that builds the message's commit.
@@ -78,7 +88,7 @@ func (m *message) encode() ([]byte, error) {
 // check validates m and clears the fields that do not belong to its version.
 func (m *message) check() error {
 	switch m.Version {
-	case commitVersion:
+	case commitVersion, activityVersion:
 		m.Deleted = nil
 		if m.Commit.Bundle != "" {
 			return invalidField("bundle", m.Commit.Bundle, "bundles are accepted only from narwhal push")
@@ -91,7 +101,7 @@ func (m *message) check() error {
 		m.Commit = fsm.Commit{}
 		return CheckDeletion(*m.Deleted)
 	default:
-		return fmt.Errorf("version %d is not supported (maximum %d); upgrade this node or the agent", m.Version, deletionVersion)
+		return fmt.Errorf("version %d is not supported (maximum %d); upgrade this node or the agent", m.Version, activityVersion)
 	}
 }
 

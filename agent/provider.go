@@ -125,10 +125,15 @@ func (h *Hooks) parseForgeEvent(ctx context.Context, forge *provider, d *inbox.D
 		return parsedEvent{ignored: "pull requests from forks are not built; see the setting build-forks or --build-forks"}, nil
 	case event.ignored != "":
 		return event, nil
+	case event.commit.Activity != nil && !takesActivities(h.queue):
+		return parsedEvent{ignored: "this queue does not take " + string(event.commit.Event) + " events with the action " + event.commit.Action}, nil
 	case event.repo() != forge.repo(text):
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
 	}
 	event.commit.NeedsApproval = event.commit.Fork && h.config.approveForks
+	if a := event.commit.Activity; a != nil {
+		a.ID = activityID(d.ForgeID, text)
+	}
 	if event.deleted == nil {
 		event.commit.Payload = h.config.packPayload(text)
 	}

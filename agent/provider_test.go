@@ -51,10 +51,10 @@ func forgeEvents(kind, host string) map[string]struct {
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: pushed.CloneURL, SHA: headSHA, Ref: "refs/merge-requests/17/head", Event: fsm.EventPullRequest,
 		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main", Delivery: pushed.Delivery,
-		Facts: pushed.Facts, SourceBranch: "quick", Pusher: "heron",
+		Facts: pushed.Facts, SourceBranch: "quick", Pusher: "heron", Action: "opened",
 	}
 	updated := pullRequest
-	updated.Previous = beforeSHA
+	updated.Previous, updated.Action = beforeSHA, "synchronize"
 	type event = struct {
 		event string
 		want  fsm.Commit

@@ -67,7 +67,7 @@ func (p *Publisher) Connected() bool { return p.up.Load() }
 
 // Publish implements Queue. It returns nil once the broker has routed and confirmed the commit.
 func (p *Publisher) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return Receipt{}, p.publishMessage(ctx, &message{Version: commitVersion, Commit: c, Delivery: delivery})
+	return Receipt{}, p.publishMessage(ctx, new(newMessage(c, delivery)))
 }
 
 // Forget implements Queue, with the same guarantee as Publish.

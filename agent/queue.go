@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 // Queue accepts validated commits and deletions.
@@ -66,7 +67,7 @@ func (q LogQueue) propose(ctx context.Context, add *fsm.AddBuild) (Receipt, erro
 		return Receipt{Late: true}, nil
 	case errors.Is(err, fsm.ErrInvalid):
 		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, err)
-	case errors.Is(err, fsm.ErrQueueFull), errors.Is(err, fsm.ErrRepoDisabled):
+	case isDeclined(err):
 		return Receipt{}, err
 	case err != nil:
 		return Receipt{}, fmt.Errorf("%w: propose commit %s: %w", ErrUnavailable, add.Commit.Key(), err)
@@ -76,4 +77,9 @@ func (q LogQueue) propose(ctx context.Context, add *fsm.AddBuild) (Receipt, erro
 
 func addBuild(c fsm.Commit) fsm.Command {
 	return fsm.Command{At: time.Now().UTC(), AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}
+}
+
+// isDeclined reports whether the leader has found a commit valid, but adds no build for it.
+func isDeclined(err error) bool {
+	return errors.Is(err, fsm.ErrQueueFull) || errors.Is(err, fsm.ErrRepoDisabled) || errors.Is(err, activity.ErrIgnored)
 }

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
@@ -199,6 +200,9 @@ func (r *Relay) deliver(ctx context.Context, d *amqp.Delivery) (stuck *message, 
 		return &m, nil
 	case errors.Is(err, fsm.ErrRepoDisabled):
 		log.Info("skipped a commit of a disabled repository from RabbitMQ", "repo", m.repo())
+		return nil, d.Ack(false)
+	case errors.Is(err, activity.ErrIgnored):
+		log.Info("skipped an event from RabbitMQ", "repo", m.repo(), "reason", err)
 		return nil, d.Ack(false)
 	case err != nil:
 		log.Error("dead-lettered a message from the commit queue", "queue", r.cfg.Publisher.names.dead, "error", err)

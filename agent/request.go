@@ -20,7 +20,7 @@ type requestQueue interface {
 
 // enqueue sends a delivery's commit to the queue. If forceKey is set, it is built even if it was built before.
 func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, forceKey string) (Receipt, error) {
-	m := message{Version: commitVersion, Commit: c, Delivery: d.ForgeID}
+	m := newMessage(c, d.ForgeID)
 	if forceKey == "" {
 		m.Commit.ReceivedAt, m.By = d.At, d.By
 	}
@@ -79,7 +79,7 @@ func (m *message) checkOrigin(state func() *fsm.State) error {
 }
 
 // checkQueue returns an error that wraps fsm.ErrQueueFull if m's repository is at its queue limit, or
-// fsm.ErrRepoDisabled if it is disabled. A redelivery passes, because it adds no build. state may be nil.
+// fsm.ErrRepoDisabled if it is disabled, or activity.ErrIgnored. A redelivery passes, because it adds no build. state may be nil.
 func (m *message) checkQueue(state func() *fsm.State) error {
 	if state == nil {
 		return nil
@@ -90,6 +90,11 @@ func (m *message) checkQueue(state func() *fsm.State) error {
 	}
 	if !s.RepoEnabled(m.Commit.Repo) {
 		return fsm.ErrRepoDisabled
+	}
+	if m.Commit.Activity != nil {
+		if err := s.CheckActivity(&s.Resolved(m.command().AddBuild).Commit); err != nil {
+			return err
+		}
 	}
 	return s.CheckQueue(m.Commit.Repo)
 }

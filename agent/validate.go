@@ -46,10 +46,11 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		protocols = knownProtocols
 	}
 	checks := []error{
-		checkRepo(c.Repo), checkSHA(c.SHA), checkRef("ref", c.Ref), checkSource(c, protocols),
+		checkRepo(c.Repo), checkActivity(c), checkSource(c, protocols),
 		checkText("message", c.Message, maxMessage), checkText("author", c.Author, maxAuthor),
 		checkText("forge", c.Forge, maxAuthor), checkText("delivery", c.Delivery, maxDeliveryID), checkFacts(c.Facts),
 		checkText("pusher", c.Pusher, maxAuthor), checkWorkflowFields(c),
+		checkText("action", c.Action, maxAuthor), checkNames("labels", c.Labels),
 	}
 	if c.Previous != validSHA(c.Previous) {
 		checks = append(checks, invalidField("previous", c.Previous, "want 40 or 64 hexadecimal digits"))
@@ -67,9 +68,6 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		if err != nil {
 			return err
 		}
-	}
-	if !slices.Contains(knownEvents, c.Event) {
-		return invalidField("event", c.Event, "want push, tag, pull_request or manual")
 	}
 	if c.PullRequest < 0 {
 		return invalidField("pull_request", c.PullRequest, "want a positive number")

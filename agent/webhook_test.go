@@ -127,10 +127,11 @@ func TestGitHubEvents(t *testing.T) {
 		Event: fsm.EventPullRequest, Message: "Make it quick", Author: "heron", Forge: "github", PullRequest: 17, Base: "main",
 		Pusher: "heron", SourceBranch: "quick", Delivery: githubDelivery, Before: beforeSHA, // the head of main
 	}
+	pullRequest.Action = "opened"
 	forked := pullRequest
-	forked.Fork = true
+	forked.Fork, forked.Action = true, "synchronize"
 	reopened := forked
-	reopened.Reopened = true
+	reopened.Reopened, reopened.Action = true, "reopened"
 	tests := []struct {
 		file, event string
 		want        *fsm.Commit

@@ -2,6 +2,7 @@ package api
 
 import (
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/history"
 )
 
@@ -10,7 +11,7 @@ type BuildFilter struct {
 	Repo   string     `query:"repo"`
 	Branch string     `query:"branch"`
 	Status fsm.Status `query:"status" enum:"queued,running,passed,failed,errored,canceled,skipped,awaiting_approval" doc:"Result, outcome or status of the build; passed excludes builds in which nothing ran"`
-	Event  fsm.Event  `query:"event" enum:"push,tag,pull_request,manual,schedule" doc:"Event that triggered the build"`
+	Event  fsm.Event  `query:"event" enum:"push,tag,pull_request,manual,schedule,release,issue_comment,issues,workflow_run" doc:"Event that triggered the build"`
 	Author string     `query:"author" doc:"Case-insensitive substring of the author name"`
 	Text   string     `query:"q" doc:"Case-insensitive substring of the commit message or author, or a prefix of the SHA"`
 }
@@ -20,7 +21,10 @@ var (
 	BuildStatuses = []fsm.Status{
 		fsm.Queued, fsm.Running, fsm.AwaitingApproval, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped,
 	}
-	BuildEvents = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}
+	BuildEvents = []fsm.Event{
+		fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule,
+		activity.Release, activity.IssueComment, activity.Issues, activity.WorkflowRun,
+	}
 )
 
 // Matches reports whether b passes the filter.

@@ -17,6 +17,7 @@ type Build struct {
 	RefState    fsm.RefState      `json:"ref_state,omitempty" doc:"Absent if the commit was the head of ref; otherwise unchecked, behind, off_ref or superseded"`
 	Branch      string            `json:"branch,omitempty"`
 	Event       fsm.Event         `json:"event"`
+	Action      string            `json:"action,omitempty" doc:"Action of the event, such as labeled or published, if the build runs only the jobs that ask for it"`
 	WhenEvent   fsm.Event         `json:"when_event,omitempty" doc:"Event that the conditions of a manual build see, if its user chose one"`
 	Workflow    string            `json:"workflow,omitempty" doc:"The only workflow that runs, because a user or its schedule has started it"`
 	PullRequest int               `json:"pull_request,omitempty" doc:"Pull request number"`
@@ -187,9 +188,12 @@ type NodeUsage struct {
 
 func buildView(s *fsm.State, b *fsm.Build) Build {
 	c := b.Commit
+	if c.Activity == nil {
+		c.Action = ""
+	}
 	return Build{
 		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, WhenEvent: c.WhenEvent,
-		Workflow:    c.Workflow,
+		Workflow: c.Workflow, Action: c.Action,
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Merge: b.Merge, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,

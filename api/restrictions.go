@@ -22,7 +22,7 @@ func (r *Restriction) String() string { return (*fsm.Restriction)(r).String() }
 // RestrictionChange changes a restriction. A nil list keeps its value, and an empty list removes that limit.
 type RestrictionChange struct {
 	Refs   []string    `json:"refs,omitzero" doc:"Allowed refs: branches such as main or release/*, tags such as v*, full names such as refs/tags/stable, or the word protected for the repository's protected refs. [] allows any ref. If absent, the refs do not change"`
-	Events []fsm.Event `json:"events,omitzero" doc:"Allowed events: push, tag, pull_request, manual or schedule. [] allows any event. If absent, the events do not change"`
+	Events []fsm.Event `json:"events,omitzero" doc:"Allowed events: push, tag, pull_request, manual, schedule, release, issue_comment, issues or workflow_run. [] allows any event. If absent, the events do not change"`
 	Images []string    `json:"images,omitzero" doc:"Only for a secret: the images of the plugin steps that can use it, each with an optional tag or digest. [] allows any step. If absent, the images do not change"`
 }
 

@@ -2,18 +2,14 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
 
@@ -97,12 +93,7 @@ func (r *scenarioRepo) wantForkBuild(open, update func()) {
 	t.Helper()
 	r.commit("first", "")
 	open()
-	await(t, "the pull request to be ignored", func(ctx context.Context) (bool, error) {
-		list, err := r.c.Hooks(ctx, client.HookFilter{Repo: r.path, Outcome: inbox.Ignored, Limit: 50})
-		return slices.ContainsFunc(list.Deliveries, func(d api.Delivery) bool {
-			return strings.Contains(d.Reason, "build-forks")
-		}), errors.Join(err, fmt.Errorf("webhooks = %+v", list.Deliveries))
-	})
+	r.awaitIgnored("build-forks")
 	must(t, r.c.SetSetting(t.Context(), r.path, "build-forks", "true"))
 	sha := r.commit("second", "")
 	update()

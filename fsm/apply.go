@@ -69,6 +69,7 @@ type txn struct {
 
 	dirtyBuilds []BuildID // builds that updateAwaitingApproval must check
 	dirtyRepos  []string  // repositories that checkDeployments must check
+	dirtyRuns   []runID   // runs that startWorkflowRuns must check
 }
 
 func begin(s *State, index uint64) *txn {

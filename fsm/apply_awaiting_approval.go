@@ -24,6 +24,7 @@ func (tx *txn) updateAwaitingApproval() {
 			}
 			tx.notifyJobs(id)
 		}
+		tx.startWorkflowRuns()
 		tx.checkDeployments()
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func (tx *txn) addBuild(c *AddBuild) Result {
-	if c.Key == "" || c.Commit.Repo == "" || c.Commit.SHA == "" {
+	if c.Key == "" || c.Commit.Repo == "" || c.Commit.SHA == "" && (c.Commit.Activity == nil || c.RetryOf != 0) {
 		return Result{Err: fmt.Errorf("%w: a build requires a key, a repository and a SHA", ErrInvalid)}
 	}
 	resolved, facts := tx.resolveRepo(c)
@@ -27,7 +27,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if !tx.repoEnabled(c.Commit.Repo) {
 		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
 	}
-	if err := tx.checkRetryRollback(c); err != nil {
+	if err := cmp.Or(tx.admitActivity(c), tx.checkRetryRollback(c)); err != nil {
 		return Result{Err: err}
 	}
 	old, err := tx.rerunSource(c)
@@ -56,6 +56,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	tx.classifyRef(b, c)
 	tx.classifyEvent(b, old)
 	tx.classifySchedule(b)
+	tx.classifyActivity(b)
 	if b.RefState == RefCurrent {
 		tx.recordHead(b, c.Missed)
 	}

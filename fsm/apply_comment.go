@@ -22,5 +22,5 @@ func (tx *txn) notifyComment(forge *NotificationTarget, b *Build) {
 
 // isOfPullRequest reports whether the forge has reported c as the head of a pull request.
 func (c *Commit) isOfPullRequest() bool {
-	return c.Event == EventPullRequest && c.PullRequest > 0 && !c.Unverified && !c.InMergeQueue()
+	return c.Event == EventPullRequest && c.PullRequest > 0 && !c.Unverified && !c.InMergeQueue() && c.Activity == nil
 }

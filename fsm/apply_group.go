@@ -128,6 +128,9 @@ func (p policy) mayReplace(newer, older *Build) bool {
 	if version >= sinceOutcomes && newer.Commit.pullRequestID() != older.Commit.pullRequestID() {
 		return false
 	}
+	if newer.yieldsTo(older) {
+		return false
+	}
 	if version >= sinceOrder && (newer.Commit.host() != older.Commit.host() ||
 		newer.RefState != RefCurrent && older.RefState == RefCurrent) {
 		return false // each forge needs its own status, and the head of a ref must be built

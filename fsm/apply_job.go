@@ -286,6 +286,7 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	tx.recordJob(j, TimelineEnded)
 	tx.recordDeployment(j)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
+	tx.noteEnded(j)
 	if j.ID.Seq != 0 {
 		tx.wakeDependents(&b, j)
 		tx.cancelSiblings(j)

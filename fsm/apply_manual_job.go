@@ -60,11 +60,15 @@ func (tx *txn) decideJob(c *DecideJob) error {
 
 // endOlderHeld cancels the oldest held job with j's name and ref if there are now more than maxHeld.
 func (tx *txn) endOlderHeld(j *Job) {
-	commit := tx.buildOf(j).Commit
+	own, p := tx.buildOf(j), tx.policy()
+	commit := own.Commit
 	var oldest *Job
 	n := 0
 	tx.eachLive(func(b *Build) bool {
 		if b.Commit.Repo != commit.Repo || b.Commit.Ref != commit.Ref {
+			return true
+		}
+		if own.yieldsTo(b) || commit.Activity != nil && p.trust(b).outranks(p.trust(own)) {
 			return true
 		}
 		for _, held := range tx.heldJobs(b) {

@@ -7,7 +7,7 @@ import (
 
 // notify enqueues a build's status for its forge and for every matching webhook.
 func (tx *txn) notify(b *Build) {
-	if _, _, found := tx.targets.Root().Minimum(); !found {
+	if _, _, found := tx.targets.Root().Minimum(); !found || b.isSilent() {
 		return
 	}
 	tx.notifyForge(b)
@@ -24,6 +24,9 @@ func (tx *txn) notify(b *Build) {
 		}
 	}
 }
+
+// isSilent reports whether b is for an activity and has run nothing so far. Many comments and labels start no job.
+func (b *Build) isSilent() bool { return b.Commit.Activity != nil && b.StatusWithheld }
 
 // notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {

@@ -24,8 +24,10 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: message})
 		return
 	}
+	tx.recordSubscriptions(b, &o)
+	b = tx.buildOf(j)
 	skip := tx.version >= sinceOrder && o.SkipMarker != "" && b.Commit.Event == EventPush && b.RetryOf == 0
-	if b.Unreported && !skip && !o.NoPipeline && !tx.mayBeLate(b) {
+	if b.Unreported && !skip && !o.NoPipeline && !tx.mayBeLate(b) && b.Commit.sendsStatus() {
 		reported := *b
 		reported.Unreported = false
 		tx.putBuild(&reported)

@@ -167,7 +167,7 @@ func (tx *txn) lastSeenHead(c *Commit) *Build {
 	it := tx.builds.Root().ReverseIterator()
 	for _, b, ok := it.Previous(); ok && b != push; _, b, ok = it.Previous() {
 		sameRef := b.Commit.Repo == c.Repo && b.Commit.Ref == c.Ref && b.Commit.CloneURL == c.CloneURL
-		if sameRef && b.RetryOf == 0 && b.RefState == RefCurrent && b.Commit.Bundle == "" {
+		if sameRef && b.RetryOf == 0 && b.RefState == RefCurrent && b.Commit.Bundle == "" && b.Commit.Activity == nil {
 			return b
 		}
 	}

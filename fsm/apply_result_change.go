@@ -24,7 +24,7 @@ type RefResult struct {
 // notifyVerdict sends the verdict of a build that awaits approval to the webhooks that report results. Such a build
 // may not end for weeks.
 func (tx *txn) notifyVerdict(b *Build) {
-	if b.Verdict == "" {
+	if b.Verdict == "" || b.isSilent() {
 		return
 	}
 	for _, target := range tx.webhooksOf(b) {
@@ -59,8 +59,11 @@ func (tx *txn) notifyChange(target *NotificationTarget, b *Build) {
 	if status != Passed && status != Failed && status != Errored || b.RefState != RefCurrent && !b.seeksHead() {
 		return
 	}
+	if c.whyLowered() != "" { // it must not change the result that the ref's own builds have
+		return
+	}
 	at := slices.IndexFunc(target.Results, func(r *RefResult) bool {
-		return r.Ref == c.Ref && r.Repo == c.Repo && r.Event == c.Event && r.Workflow == c.Workflow
+		return r.Ref == c.Ref && r.Repo == c.Repo && r.Event == c.StatusEvent() && r.Workflow == c.Workflow
 	})
 	var previous Status
 	results := slices.Clone(target.Results)
@@ -77,7 +80,7 @@ func (tx *txn) notifyChange(target *NotificationTarget, b *Build) {
 	}
 	next := *target
 	next.Results = append(results, &RefResult{
-		Repo: c.Repo, Ref: c.Ref, Event: c.Event, Workflow: c.Workflow, Build: b.ID, Status: status,
+		Repo: c.Repo, Ref: c.Ref, Event: c.StatusEvent(), Workflow: c.Workflow, Build: b.ID, Status: status,
 	})
 	tx.putTarget(&next)
 	if status != cmp.Or(previous, Passed) && target.selects(status) {

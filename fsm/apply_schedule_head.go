@@ -2,7 +2,8 @@ package fsm
 
 // This file makes a scheduled build use the head of its branch. The build is created as RefUnchecked, with the commit
 // that defined the schedule. If the plan job finds another head on the remote, the build gets that commit and is
-// planned again. No other build ever changes its commit.
+// planned again. The builds of releases, comments and the other activities without a commit do the same. No other
+// build ever changes its commit.
 
 import (
 	"fmt"
@@ -16,7 +17,7 @@ import (
 // the original build never found the head.
 func (tx *txn) classifySchedule(b *Build) {
 	c := &b.Commit
-	if tx.version < sinceOutcomes || c.Event != EventSchedule {
+	if tx.version < sinceOutcomes || !c.followsRef() {
 		return
 	}
 	if r, ok := tx.remoteRepo(c.Repo); ok && c.Bundle != "" && b.RetryOf == 0 {
@@ -36,7 +37,7 @@ func (tx *txn) remoteRepo(name string) (*Repo, bool) {
 
 // seeksHead reports whether b is a scheduled build whose commit is not confirmed as the head of its branch.
 func (b *Build) seeksHead() bool {
-	return b.Commit.Event == EventSchedule && b.RefState == RefUnchecked
+	return b.Commit.followsRef() && b.RefState == RefUnchecked
 }
 
 // followHead ends the attempt of a scheduled build's plan job if the branch has moved or was deleted, and reports
@@ -46,17 +47,22 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 	if tx.version < sinceOutcomes || !b.seeksHead() || j.CanceledBy != "" || o.Ref == nil || o.Ref.Head == b.Commit.SHA {
 		return false
 	}
-	branch := b.Commit.Branch()
+	kind, name := "branch", b.Commit.Branch()
+	if name == "" {
+		kind, name = "tag", b.Commit.Tag()
+	}
 	end := Outcome{Status: Canceled, LogBytes: o.LogBytes, LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten}
 	if o.Ref.Head == "" {
-		end.Cause, end.Message = CauseSkipped, fmt.Sprintf("skipped: the remote has no branch %s any more", branch)
+		end.Cause, end.Message = CauseSkipped, fmt.Sprintf("skipped: the remote has no %s %s any more", kind, name)
 		tx.recordEnd(j, a, &end)
-		tx.deleteSchedules(b.Commit.Repo, branch, ByCluster)
+		if b.Commit.Event == EventSchedule {
+			tx.deleteSchedules(b.Commit.Repo, name, ByCluster)
+		}
 		tx.setRefState(b, RefOff)
 		tx.endJob(j, end)
 		return true
 	}
-	end.Cause, end.Message = CauseReplaced, fmt.Sprintf("%s has moved from %.12s to %.12s", branch, b.Commit.SHA, o.Ref.Head)
+	end.Cause, end.Message = CauseReplaced, fmt.Sprintf("%s has moved from %.12s to %.12s", name, b.Commit.SHA, o.Ref.Head)
 	tx.recordEnd(j, a, &end)
 	next := *b
 	next.RefState = RefCurrent

@@ -148,7 +148,7 @@ func (tx *txn) members(c contender) []*Job {
 func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 	p, n, o := tx.policy(), newer.build, older.build
 	switch {
-	case !newer.affects(older), p.trust(o).outranks(p.trust(n)):
+	case !newer.affects(older), p.trust(o).outranks(p.trust(n)), n.yieldsTo(o):
 		return false
 	case n.Commit.host() != o.Commit.host(), n.Commit.Bundle != "" && !n.sameUploadSource(o):
 		return false

@@ -32,6 +32,9 @@ func (s *State) BuildCacheScopes(b *Build) []string {
 func (p policy) barredFromRefCache(b *Build) bool {
 	c := &b.Commit
 	r, ok := p.repos.Get(nameKey(c.Repo))
+	if c.followsUnprotected() {
+		return true
+	}
 	if !ok || r.AddedBy == "" || c.Event == EventPullRequest || c.Bundle != "" {
 		return false
 	}
@@ -46,7 +49,7 @@ func (p policy) barredFromRefCache(b *Build) bool {
 // with privileges gets a scope of its own, so that it does not restore caches from builds with other users' inputs.
 func (s *State) manualCacheScope(b *Build) string {
 	c, p := &b.Commit, s.policy()
-	chosen := b.CountsAsManual || b.RefState != RefCurrent || c.Event == EventManual && len(b.Inputs) > 0
+	chosen := b.CountsAsManual || b.RefState != RefCurrent || c.Event == EventManual && len(b.Inputs) > 0 || c.Activity != nil
 	if !chosen || c.Event == EventPullRequest || p.whyUnverified(b) != "" {
 		return ""
 	}

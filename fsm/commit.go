@@ -6,13 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // Event is the trigger of a build.
 type Event string
 
-// The events.
+// The events that every pipeline runs for. A file can also ask for release, issue_comment, issues and workflow_run.
 const (
 	EventPush        Event = "push"
 	EventTag         Event = "tag"
@@ -61,6 +62,14 @@ type Commit struct {
 
 	// Pusher is the forge's login of the user who pushed, or the token that reported the push. It may be empty.
 	Pusher string `json:"pusher,omitempty" since:"11" optional:"true"`
+
+	// Action is the webhook's action under GitHub's name, such as "labeled". It is empty for a push.
+	Action string `json:"action,omitempty" since:"11" optional:"true"`
+	// Labels holds the labels that the pull request or the issue had.
+	Labels []string `json:"labels,omitempty" since:"11" optional:"true"`
+	// Activity is set if the build runs only the jobs that ask for its event; see activity.go. In a command, such a
+	// commit may lack SHA and Ref.
+	Activity *activity.Activity `json:"activity,omitempty" since:"11"`
 
 	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.
 	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
@@ -123,8 +132,11 @@ func cutRef(ref, prefix string) string {
 }
 
 // Key identifies a commit on a ref. A redelivery has the same key, and so does a later push that
-// returns the ref to the same commit.
+// returns the ref to the same commit. Each activity has its own key.
 func (c Commit) Key() string {
+	if c.Activity != nil {
+		return digest(c.Repo, string(c.Event), c.Action, c.Activity.ID)
+	}
 	return digest(c.Repo, c.SHA, string(c.Event), c.Ref)
 }
 
@@ -181,6 +193,9 @@ type Build struct {
 
 	// Merge is the commit that jobs with clone.merge check out instead of Commit.SHA.
 	Merge Merge `json:"merge,omitzero"`
+
+	// Subscriptions lists the activities of its pull request or tag that the build's files ask for.
+	Subscriptions activity.Subscriptions `json:"subscriptions,omitempty"`
 
 	// History is set if the build may deploy.
 	History *CommitHistory `json:"history,omitempty"`

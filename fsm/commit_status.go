@@ -11,7 +11,7 @@ import (
 // withholdsStatus reports whether a new build sends no commit status until one of its jobs does work. If nothing runs,
 // the commit then keeps the status of the previous build. A push or a pull request needs a status for required checks.
 func (tx *txn) withholdsStatus(c *Commit) bool {
-	return tx.version >= sinceOutcomes && c.Event != EventPush && c.Event != EventPullRequest
+	return tx.version >= sinceOutcomes && c.Event != EventPush && c.StatusEvent() != EventPullRequest
 }
 
 // reportedBuild returns the build whose result a forge gets for b. That is b, unless b has no new result: nothing runs
@@ -105,7 +105,7 @@ func (tx *txn) sharingStatus(forge *NotificationTarget, b *Build) (others []*Bui
 	each(tx.commits.Root(), nameKey(b.Commit.SHA, ""), func(id BuildID) {
 		other, _ := tx.builds.Get(id.key())
 		c, o := &b.Commit, &other.Commit
-		if id != b.ID && c.Repo == o.Repo && c.Event == o.Event && c.host() == o.host() &&
+		if id != b.ID && c.Repo == o.Repo && c.StatusEvent() == o.StatusEvent() && c.host() == o.host() &&
 			tx.statusRef(forge, c) == tx.statusRef(forge, o) {
 			others = append(others, other)
 		}

@@ -63,6 +63,7 @@
 //     build-level, builds that have started in it and are not awaiting approval. With
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.
 //   - A workflow's job is placed only after it has passed its groups and max-parallel limits (workflow_gates.go).
+//   - An activity starts a build only if a file asks for it, and that build cancels no push or pull request (activity.go).
 //   - Each due time of a schedule starts one build, however often it is proposed.
 //   - A fork's build that needs an approval has no attempt before it is approved (fork_approval.go).
 //   - A repository at its queue limit gets no new build, except for an acknowledged webhook.

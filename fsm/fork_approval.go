@@ -36,14 +36,17 @@ func (b *Build) AwaitsForkApproval() bool { return b.unapproved() && !b.Status.T
 // unapproved reports whether the build's commit needs an approval and has none. The build may have ended.
 func (b *Build) unapproved() bool { return b.Commit.NeedsApproval && b.ApprovedBy == "" }
 
-// forkApproval reports whether a new build needs an approval. If it retries an approved build of the same commit,
+// forkApproval reports whether a new build needs an approval. If its sourceBuild was approved for the same commit,
 // approvedBy is the user who approved that one.
 func (tx *txn) forkApproval(c *Commit, retryOf BuildID) (needed bool, approvedBy string) {
 	setting, ok := tx.setting(c.Repo, BuildForksSetting)
 	if needed = c.NeedsApproval || c.fromFork() && ok && setting.Value == ApproveForks; !needed || tx.version < sinceTrust {
 		return false, ""
 	}
-	if old, ok := tx.builds.Get(retryOf.key()); ok && old.Commit.SHA == c.SHA && sameRef(&old.Commit, c) {
+	if a := c.Activity; a != nil && (a.Merged || a.Run != nil) { // a user has merged the commit, or approved the run
+		return false, ""
+	}
+	if old, ok := tx.sourceBuild(c, retryOf); ok && old.Commit.SHA == c.SHA && sameRef(&old.Commit, c) {
 		return true, old.ApprovedBy
 	}
 	return true, ""
@@ -72,7 +75,7 @@ func (tx *txn) holdFork(b *Build, plan *Job) {
 	tx.recordJob(plan, TimelineHeld)
 	tx.replaceUnapproved(b)
 	tx.limitUnapproved(b)
-	if b.Unreported && tx.mayOverwriteVerdict(b) {
+	if b.Unreported && tx.mayOverwriteVerdict(b) || !b.Commit.sendsStatus() {
 		return
 	}
 	reported := *b
@@ -88,10 +91,11 @@ func (tx *txn) mayOverwriteVerdict(b *Build) bool {
 	})
 }
 
-// awaitingForks returns the builds of a repository that await approval, oldest first.
-func (tx *txn) awaitingForks(repo string) (list []*Build) {
+// awaitingForks returns the builds of c's repository that await approval, oldest first. Activities are counted apart,
+// so that they displace no pull request.
+func (tx *txn) awaitingForks(c *Commit) (list []*Build) {
 	tx.eachLive(func(b *Build) bool {
-		if b.AwaitsForkApproval() && b.Commit.Repo == repo {
+		if b.AwaitsForkApproval() && b.Commit.Repo == c.Repo && (b.Commit.Activity == nil) == (c.Activity == nil) {
 			list = append(list, b)
 		}
 		return true
@@ -102,11 +106,11 @@ func (tx *txn) awaitingForks(repo string) (list []*Build) {
 // replaceUnapproved cancels the older builds of b's pull request that await approval and are obsolete. If the order of
 // the pushes is unknown, any of them may be the head, so they stay until a plan job has queried the remote.
 func (tx *txn) replaceUnapproved(b *Build) {
-	if !b.Commit.NeedsApproval {
+	if !b.Commit.NeedsApproval || b.Commit.Activity != nil {
 		return
 	}
 	isHead := b.IsPush() && b.RefState == RefCurrent
-	for _, old := range tx.awaitingForks(b.Commit.Repo) {
+	for _, old := range tx.awaitingForks(&b.Commit) {
 		obsolete := isHead || old.RefState == RefSuperseded || b.unapproved() && old.Commit.SHA == b.Commit.SHA
 		if obsolete && old.ID < b.ID && sameRef(&old.Commit, &b.Commit) {
 			tx.stopBuild(old, buildName(b.ID), b.ID)
@@ -116,7 +120,7 @@ func (tx *txn) replaceUnapproved(b *Build) {
 
 // limitUnapproved rejects the oldest waiting build of b's pull request or repository, if there are too many.
 func (tx *txn) limitUnapproved(b *Build) {
-	ofRepo := tx.awaitingForks(b.Commit.Repo)
+	ofRepo := tx.awaitingForks(&b.Commit)
 	ofRef := slices.DeleteFunc(slices.Clone(ofRepo), func(other *Build) bool { return !sameRef(&other.Commit, &b.Commit) })
 	switch {
 	case len(ofRef) > maxUnapprovedPerRef:

@@ -145,7 +145,7 @@ func (n *Notification) StatusSlot() string {
 	if n.Job != nil && n.Job.Workflow != "" { // the name includes the event if the forge tells them apart
 		return string(nameKey(c.Address(), c.SHA, "", n.Ref, strings.ToLower(n.Job.Name)))
 	}
-	slot := string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
+	slot := string(nameKey(c.Address(), c.SHA, string(c.StatusEvent()))) + n.Ref
 	if n.Job != nil {
 		slot += "\x00" + n.Job.Name
 	}

@@ -49,7 +49,7 @@ const (
 // scheduled builds and manual builds have other keys.
 func isPush(key string, c *Commit) bool {
 	movesRef := c.Event == EventPush || c.Event == EventTag || c.Event == EventPullRequest
-	return movesRef && c.CloneURL != "" && key == c.Key()
+	return movesRef && c.Activity == nil && c.CloneURL != "" && key == c.Key()
 }
 
 // host returns the git server of a commit. The same path can exist on two servers.

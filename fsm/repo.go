@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
 // sinceRepos is the state version that added repositories and settings.
@@ -44,6 +46,9 @@ type Repo struct {
 	Durations []*DurationRecord `json:"durations,omitempty"`
 	// Usage holds the needs of its jobs with automatic resources, the most recently updated first.
 	Usage []*UsageRecord `json:"usage,omitempty"`
+
+	// Subscribed is nil until a file of the default branch asks for an activity.
+	Subscribed *subscribed `json:"subscribed,omitempty"`
 
 	// PollError is why the last poll or catch-up failed or left refs unbuilt, and PollFailedAt is when that began.
 	PollError    string    `json:"poll_error,omitempty"`
@@ -124,11 +129,13 @@ func (s *State) RenamedRepo(formerName string) (r *Repo, ok bool) {
 }
 
 // DefaultBranch returns the name of a repository's default branch, or "" if it is unknown.
-func (s *State) DefaultBranch(repo string) string {
-	if setting, ok := s.settings.Get(nameKey(repo, settingDefaultBranch)); ok {
+func (s *State) DefaultBranch(repo string) string { return s.policy().defaultBranch(repo) }
+
+func (p policy) defaultBranch(repo string) string {
+	if setting, ok := p.settings.Get(nameKey(repo, settingDefaultBranch)); ok {
 		return setting.Value
 	}
-	if r, ok := s.Repo(repo); ok {
+	if r, ok := p.repos.Get(nameKey(repo)); ok {
 		return r.DefaultBranch
 	}
 	return ""
@@ -136,14 +143,16 @@ func (s *State) DefaultBranch(repo string) string {
 
 // DefaultRef returns the ref of a repository's default branch. If that branch is unknown, it returns master if
 // master is known and main is not, and main otherwise.
-func (s *State) DefaultRef(repo string) string {
-	_, hasMain := s.heads.Get(nameKey(repo, "refs/heads/main"))
-	_, hasMaster := s.heads.Get(nameKey(repo, "refs/heads/master"))
+func (s *State) DefaultRef(repo string) string { return defaultRef(s.policy(), s.heads.Root(), repo) }
+
+func defaultRef(p policy, heads *iradix.Node[*Head], repo string) string {
+	_, hasMain := heads.Get(nameKey(repo, "refs/heads/main"))
+	_, hasMaster := heads.Get(nameKey(repo, "refs/heads/master"))
 	guess := "main"
 	if hasMaster && !hasMain {
 		guess = "master"
 	}
-	return "refs/heads/" + cmp.Or(s.DefaultBranch(repo), guess)
+	return "refs/heads/" + cmp.Or(p.defaultBranch(repo), guess)
 }
 
 // RepoEnabled reports whether a repository may start builds.

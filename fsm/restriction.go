@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -63,7 +64,10 @@ func joinEvents(events []Event) string {
 	return strings.Join(names, ", ")
 }
 
-var allEvents = []Event{EventPush, EventTag, EventPullRequest, EventManual, EventSchedule}
+var allEvents = []Event{
+	EventPush, EventTag, EventPullRequest, EventManual, EventSchedule,
+	activity.Release, activity.IssueComment, activity.Issues, activity.WorkflowRun,
+}
 
 // ParseRestriction validates a user's restriction, and returns it with the patterns of ParseRefPatterns.
 func ParseRestriction(refs []string, events []Event) (*Restriction, error) {
@@ -93,12 +97,13 @@ func (r *Restriction) checkReachable(pattern string) error {
 	allows := func(events ...Event) bool {
 		return len(r.Events) == 0 || slices.ContainsFunc(events, func(e Event) bool { return slices.Contains(r.Events, e) })
 	}
-	if name, ok := strings.CutPrefix(pattern, tagPrefix); ok && !allows(EventTag, EventManual) {
+	if name, ok := strings.CutPrefix(pattern, tagPrefix); ok && !allows(EventTag, EventManual, activity.Release) {
 		return fmt.Errorf("%s matches tags, but the events do not include tag; add it, or write %s for branches",
 			pattern, branchPrefix+name)
 	}
 	name, ok := strings.CutPrefix(pattern, branchPrefix)
-	if ok && !strings.HasPrefix(pattern, mergeQueuePrefix) && !allows(EventPush, EventManual, EventSchedule) {
+	onBranch := allows(EventPush, EventManual, EventSchedule, activity.IssueComment, activity.Issues, activity.WorkflowRun)
+	if ok && !strings.HasPrefix(pattern, mergeQueuePrefix) && !onBranch {
 		return fmt.Errorf("%s matches branches, but the events do not include push; add it, "+
 			"or write %s for tags or refs/pull/** for pull requests", pattern, tagPrefix+name)
 	}

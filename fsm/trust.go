@@ -18,7 +18,8 @@ const (
 	TrustProtected TrustLevel = "protected"
 	// TrustRepository is any other commit of a user who can push or start builds. That includes `narwhal push`.
 	TrustRepository TrustLevel = "repository"
-	// TrustFork is a pull request from a fork, or one whose commit is on no branch of the repository.
+	// TrustFork is a pull request from a fork, or one whose commit is on no branch of the repository. It is also the
+	// comment or issue of a user without write access, and a workflow_run that follows such a build.
 	TrustFork TrustLevel = "fork"
 )
 
@@ -81,6 +82,8 @@ func (l TrustLevel) outranks(other TrustLevel) bool {
 func (p policy) explainTrust(b *Build) string {
 	c := &b.Commit
 	switch level := p.trust(b); {
+	case c.whyLowered() != "":
+		return c.whyLowered()
 	case c.fromFork():
 		return "the pull request is from a fork"
 	case b.Verification == RemoteFailed:
@@ -134,6 +137,8 @@ func (p policy) whyUnverified(b *Build) string {
 	c := &b.Commit
 	r, known := p.repos.Get(nameKey(c.Repo))
 	switch {
+	case c.whyLowered() != "":
+		return c.whyLowered()
 	case c.fromFork():
 		return "this build is of a pull request from a fork"
 	case c.Bundle != "":

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 // Verification is the result of looking up a build's commit on the remote of its repository. It is empty if there was
@@ -45,9 +47,9 @@ func (b *Build) TrustedEvent() Event {
 // eventMatchesRef reports whether c's event can occur for its kind of ref.
 func (c *Commit) eventMatchesRef() bool {
 	switch c.Event {
-	case EventPush, EventSchedule:
+	case EventPush, EventSchedule, activity.IssueComment, activity.Issues, activity.WorkflowRun:
 		return c.Branch() != ""
-	case EventTag:
+	case EventTag, activity.Release:
 		return c.Tag() != ""
 	case EventPullRequest:
 		return c.Branch() == "" && c.Tag() == "" || strings.HasPrefix(c.Ref, mergeQueuePrefix)
@@ -121,7 +123,7 @@ func (tx *txn) classifyEvent(b, reused *Build) {
 	if tx.version < sinceTrust {
 		return
 	}
-	old, known := tx.builds.Get(b.RetryOf.key())
+	old, known := tx.sourceBuild(&b.Commit, b.RetryOf)
 	switch {
 	case b.Commit.Event == EventManual:
 	case b.RetryOf == 0:
@@ -165,9 +167,9 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 	tx.putVerified(b, &next)
 }
 
-// wasOnBranch reports whether b retries a build whose commit was on a branch. A merge often deletes that branch.
+// wasOnBranch reports whether the commit was on a branch in the sourceBuild of b. A merge often deletes that branch.
 func (tx *txn) wasOnBranch(b *Build) bool {
-	old, ok := tx.builds.Get(b.RetryOf.key())
+	old, ok := tx.sourceBuild(&b.Commit, b.RetryOf)
 	return ok && tx.version >= sinceOutcomes && old.Commit.SHA == b.Commit.SHA &&
 		(old.Verification == Verified || old.Verification == OnBranch)
 }

@@ -60,7 +60,7 @@ func (s *State) verifyReplaced() error {
 			// Builds that agree in these have the same privileges under any settings.
 			key += fmt.Sprintf("%q", []string{
 				b.Commit.pullRequestID(), b.Commit.Ref, b.Commit.CloneURL, b.Commit.Bundle, string(b.Verification),
-				string(b.TrustedEvent()),
+				string(b.TrustedEvent()), string(b.Commit.StatusEvent()), b.Commit.whyLowered(),
 			})
 		}
 		newer := newest[key]

@@ -14,16 +14,31 @@ import (
 // checkName returns the name that GitHub displays for a job, such as "CI / test (push)". The event is not always the
 // one that the workflow sees. A user chooses that of a manual build, which must not satisfy a required check.
 func checkName(workflow string, j *Job, c *Commit) string {
-	event := "push"
+	return strings.TrimSpace(fmt.Sprintf("%s / %s (%s)", workflow, cmp.Or(j.workflow().Title, j.Name), c.workflowEvent()))
+}
+
+// workflowEvent returns GitHub's name for the event that has started a build of c.
+func (c *Commit) workflowEvent() string {
 	switch {
 	case c.Event == EventPullRequest && c.InMergeQueue():
-		event = "merge_group"
+		return "merge_group"
 	case c.Event == EventManual:
-		event = "workflow_dispatch"
-	case c.Event != EventTag:
-		event = string(c.Event)
+		return "workflow_dispatch"
+	case c.Event == EventTag:
+		return "push"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s / %s (%s)", workflow, cmp.Or(j.workflow().Title, j.Name), event))
+	return string(c.Event)
+}
+
+// key returns the name of the group as a forge compares it.
+func (g statusGroup) key() string { return strings.ToLower(g.name) }
+
+// updated returns the jobs that decide the group's status. runs is the result of latestRuns.
+func (g statusGroup) updated(runs map[string][]*Job) []*Job {
+	if runs == nil {
+		return g.jobs
+	}
+	return runs[g.key()]
 }
 
 // workflowStatusName returns the name of a job's commit status. A required check on GitHub matches the job's title
@@ -76,12 +91,16 @@ func (tx *txn) workflowStatusGroups(forge *NotificationTarget, b *Build) (groups
 func (tx *txn) enqueueWorkflowStatuses(forge *NotificationTarget, b *Build) string {
 	groups, unapproved := tx.workflowStatusGroups(forge, b)
 	var others map[string][]statusShare // computed only if a status has changed
+	var runs map[string][]*Job
 	return tx.enqueueStatuses(forge, b, groups, unapproved, b.WorkflowStatuses, func(i int) *JobStatus {
 		if others == nil {
-			others = tx.statusShares(forge, b)
+			others, runs = tx.statusShares(forge, b), tx.latestRuns(forge, b)
 		}
 		g := groups[i]
-		jobs := decidingJobs(statusShare{tx.policy().statusLevel(b), g.jobs}, others[strings.ToLower(g.name)])
+		if b.Commit.Activity != nil && !wasSent(b.WorkflowStatuses, i) && !slices.ContainsFunc(g.jobs, givesVerdict) {
+			return nil // a success could satisfy a required check before the pull request's own build has reported
+		}
+		jobs := decidingJobs(statusShare{tx.policy().statusLevel(b), g.updated(runs)}, others[g.key()])
 		if len(jobs) == 0 {
 			return nil
 		}
@@ -97,10 +116,10 @@ type statusShare struct {
 	jobs  []*Job
 }
 
-// hasVerdict reports whether a job of the share gives a result, and is not skipped or replaced.
-func (s statusShare) hasVerdict() bool {
-	return slices.ContainsFunc(s.jobs, func(j *Job) bool { return j.Status != Skipped && j.Cause != CauseReplaced })
-}
+func (s statusShare) hasVerdict() bool { return slices.ContainsFunc(s.jobs, givesVerdict) }
+
+// givesVerdict reports whether a job has or will have a result, because it is neither skipped nor replaced.
+func givesVerdict(j *Job) bool { return j.Status != Skipped && j.Cause != CauseReplaced }
 
 func (s statusShare) isSkipped() bool {
 	return !slices.ContainsFunc(s.jobs, func(j *Job) bool { return j.Status != Skipped })
@@ -123,12 +142,13 @@ func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]st
 			continue
 		}
 		groups, unapproved := tx.workflowStatusGroups(forge, other)
+		runs := tx.latestRuns(forge, other)
 		for i, g := range groups {
-			from := source{strings.ToLower(g.name), o.Event, level}
+			from := source{g.key(), o.Event, level}
 			// A build that has ended no longer records which statuses it has sent.
 			sent := wasSent(other.WorkflowStatuses, i) || level.outranks(own) && g.ended()
 			if !seen[from] && (sent || !slices.ContainsFunc(g.jobs, unapproved)) {
-				seen[from], shares[from.name] = true, append(shares[from.name], statusShare{level, g.jobs})
+				seen[from], shares[from.name] = true, append(shares[from.name], statusShare{level, g.updated(runs)})
 			}
 		}
 	}

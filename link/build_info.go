@@ -21,5 +21,9 @@ func (w *Work) WithCommitFacts(f pipeline.Facts) pipeline.Facts {
 	f.Message, f.Author = w.Commit.Message, w.Commit.Author
 	f.SourceBranch = cmp.Or(w.Commit.SourceBranch, w.Commit.Branch())
 	f.DefaultBranch, f.PreviousCommit = w.Build.DefaultBranch, w.Build.PreviousCommit
+	f.Action, f.Labels, f.Activity = w.Commit.Action, w.Commit.Labels, w.Commit.Activity
+	if f.Event == "" { // the caller wants only the variables
+		f.Event = string(w.Commit.Event)
+	}
 	return f
 }

@@ -85,7 +85,7 @@ func describeRef(c *fsm.Commit) string {
 	case c.Tag() != "":
 		text = "tag " + c.Tag()
 	}
-	if c.Event == fsm.EventManual || c.Event == fsm.EventSchedule {
+	if c.Event == fsm.EventManual || c.Event == fsm.EventSchedule || c.Activity != nil {
 		text += " (" + string(c.Event) + ")"
 	}
 	return text

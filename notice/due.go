@@ -34,7 +34,7 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	if n.Job != nil && n.Job.Workflow != "" { // the builds of several events can share this status
 		return lane{target.Name, c.SHA + "/" + strings.ToLower(n.Job.Name)}
 	}
-	subject := c.SHA + string(c.Event) // without the repository, whose name can change during a request
+	subject := c.SHA + string(c.StatusEvent()) // without the repository, whose name can change during a request
 	if n.Job != nil {
 		subject += "/" + n.Job.Name
 	}

@@ -46,7 +46,7 @@ func (nt *Notifier) postToForge(ctx context.Context, target *fsm.NotificationTar
 func (nt *Notifier) statusOf(n *fsm.Notification) forge.Status {
 	b := n.Build
 	status := forge.Status{
-		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.Event), State: b.Result(),
+		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.StatusEvent()), State: b.Result(),
 		Description: describe(b), URL: nt.link(b), Ref: gitlabRef(n),
 	}
 	if status.State == fsm.Skipped { // so that required checks pass

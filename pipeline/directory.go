@@ -191,12 +191,24 @@ func (sc *scope) withOwnInputs(part *File) *scope {
 // pipelineSkip returns the reason why the top-level "when" of a pipeline in a directory does not match the commit, or "".
 // Unlike in a single file, a job's own "when" cannot override that.
 func (r *reader) pipelineSkip(part *File, base *scope, facts *Facts) (reason string) {
+	r.pipelineAsks = false
 	i := slices.IndexFunc(part.top.settings, func(e entry) bool { return e.key == "when" })
 	if i < 0 {
 		return ""
 	}
 	sc := base.withEnv(r.variables(part.top.settings))
-	r.withScope(sc, func() { reason = r.when(part.top.settings[i].value, facts).skip })
+	r.withScope(sc, func() {
+		switch all, ok := r.conditions(part.top.settings[i].value); {
+		case !ok:
+		case facts == nil:
+			r.subscribe(all, part.top.settings[i].at)
+		default:
+			reason = r.evaluate(all, *facts).skip
+			r.pipelineAsks = facts.Activity != nil && slices.ContainsFunc(asking(all, *facts), func(c condition) bool {
+				return r.mismatch(c, *facts) == ""
+			})
+		}
+	})
 	return reason
 }
 
@@ -210,6 +222,11 @@ func (f *File) scheduledJobs(facts Facts) map[string]bool {
 	for _, decl := range f.jobs {
 		selected[decl.name] = decl.file.pipeline == facts.Pipeline
 	}
+	return f.withDependencies(selected)
+}
+
+// withDependencies adds the direct and indirect dependencies of the selected jobs to that set, and returns it.
+func (f *File) withDependencies(selected map[string]bool) map[string]bool {
 	for changed := true; changed; {
 		changed = false
 		for _, decl := range f.jobs {

@@ -1,6 +1,10 @@
 package pipeline
 
-import "gopkg.in/yaml.v3"
+import (
+	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
+)
 
 // File is a parsed narwhal.yml that has passed every check that does not depend on a commit.
 type File struct {
@@ -24,6 +28,8 @@ type File struct {
 	resources Resources // the operator's default resources
 	operator  operatorVariables
 	generator *Generator // nil unless a job wrote the file
+
+	subscriptions activity.Subscriptions
 
 	// pipelines holds the files of a directory of pipelines, and pipeline is the name of such a file.
 	pipelines []*File
@@ -71,7 +77,7 @@ type Facts struct {
 	Branch string // the pushed branch, or empty
 	Tag    string // the pushed tag, or empty
 	Base   string // the target branch of a pull request, or empty
-	Event  string // push, tag, pull_request, manual or schedule
+	Event  string // a value of when.event
 	Fork   bool   // the commit comes from a fork of Repo
 	// Manual is true if the build is a manual one although its user chose another Event.
 	Manual bool
@@ -96,6 +102,10 @@ type Facts struct {
 	SourceBranch   string // the branch that a pull request comes from, or else Branch
 	DefaultBranch  string
 	PreviousCommit string // the SHA that Ref pointed to before the push, or empty
+
+	Action   string             // such as "labeled", if a webhook has named one
+	Labels   []string           // of the pull request or the issue
+	Activity *activity.Activity // nil unless the build runs only the jobs that ask for its event
 }
 
 // variables returns the built-in variables that are known at plan time.
@@ -113,6 +123,9 @@ func (f Facts) targetBranch() string {
 	if f.Event == eventPullRequest {
 		return f.Base
 	}
+	if f.Activity != nil && f.Activity.Run != nil {
+		return f.Activity.Run.Branch
+	}
 	return f.Branch
 }
 
@@ -122,4 +135,7 @@ const (
 	eventSchedule    = "schedule"
 )
 
-var eventNames = []string{"push", "tag", eventPullRequest, eventManual, eventSchedule}
+var eventNames = []string{
+	"push", "tag", eventPullRequest, eventManual, eventSchedule,
+	activity.Release, activity.IssueComment, activity.Issues, activity.WorkflowRun,
+}

@@ -32,6 +32,7 @@ func (f *File) planFollowUp(facts Facts) (Pipeline, error) {
 	if f.generator != nil {
 		facts.Inputs = nil // a generated file declares none
 	}
+	r.needed = f.neededJobs(facts)
 	inputs := r.resolveInputs(f, facts)
 	var p Pipeline
 	if d := facts.FollowUp.Deferred; d == nil {

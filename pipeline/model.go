@@ -3,6 +3,7 @@ package pipeline
 import (
 	"time"
 
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -18,6 +19,8 @@ type Pipeline struct {
 	Warnings Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// FollowUp is true for the result of Facts.FollowUp, which may have no jobs.
 	FollowUp bool `json:"follow_up,omitempty" since:"9"`
+	// Subscriptions lists the events, besides pushes, that the commit's files ask for.
+	Subscriptions activity.Subscriptions `json:"subscriptions,omitempty" since:"11" optional:"true"`
 }
 
 // Job is a list of steps that runs on one node. All defaults are filled in.

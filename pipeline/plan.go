@@ -35,7 +35,7 @@ func (r *reader) check(f *File) {
 		}
 		r.warnStepDependencies(decl)
 	}
-	f.WantsPaths = r.usesPaths
+	f.WantsPaths, f.subscriptions = r.usesPaths, r.subscriptions
 }
 
 // Plan returns the jobs for a commit. A job or step whose "when" does not match is included with Skip set, so that
@@ -45,7 +45,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if facts.FollowUp != nil {
 		return f.planFollowUp(facts)
 	}
-	r := reader{files: f.files, budget: maxExpanded}
+	r := reader{files: f.files, budget: maxExpanded, needed: f.neededJobs(facts)}
 	inputs := r.resolveInputs(f, facts)
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
@@ -57,7 +57,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if r.checkPlanSize(f, p, func(limit int) int { return limit }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}
-	p.Warnings = firstWarnings(f.Warnings)
+	p.Warnings, p.Subscriptions = firstWarnings(f.Warnings), f.subscriptions
 	return p, nil
 }
 
@@ -203,7 +203,7 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	if facts != nil && facts.Fork && job.Concurrency != nil { // a fork can name any group, so it gets separate ones
 		job.Concurrency.Group += " (forks of " + facts.Repo + ")"
 	}
-	if facts != nil && (facts.Event != eventPullRequest || facts.Manual) {
+	if facts != nil && (facts.Event != eventPullRequest || facts.Manual || facts.Action == "closed") {
 		job.Clone.Merge = false
 	}
 	if decl.allowFailure != nil {

@@ -8,6 +8,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
@@ -47,6 +48,10 @@ type reader struct {
 	dir       string          // see Source.Dir
 	pipeline  string          // the pipeline of dir that is being outlined
 	scheduled map[string]bool // see File.scheduledJobs
+
+	subscriptions activity.Subscriptions // that the conditions read so far ask for
+	needed        map[string]bool        // see File.neededJobs
+	pipelineAsks  bool                   // the top-level "when" of the job's pipeline in dir asks for the activity
 
 	restored map[*yaml.Node]bool // commands whose leading "!" was restored
 	lintWork int                 // work spent on comparing patterns with each other

@@ -87,7 +87,12 @@ var (
 		{"skip", boolean, "Skip the checkout and leave the workspace empty."},
 	}}
 	whenSection = &section{id: "when", where: `in "when"`, fields: []field{
-		{"event", textOrTexts, "push, tag, pull_request, manual or schedule; a leading ! excludes the event."},
+		{"event", textOrTexts, "push, tag, pull_request, manual, schedule, release, issue_comment, issues or workflow_run; a leading ! excludes the event. The last four start only the jobs that name them."},
+		{"action", textOrTexts, "Actions of the event, such as labeled, closed or ready_for_review for pull_request, or published for release."},
+		{"label", textOrTexts, "Globs matched against the labels of the pull request or issue; for labeled and unlabeled, against those that changed."},
+		{"comment", textOrTexts, "For issue_comment: globs matched against the first line of the comment."},
+		{"workflow", textOrTexts, "For workflow_run: globs matched against the name of the workflow or pipeline that has ended."},
+		{"conclusion", either(choice(conclusions...), listOf(choice(conclusions...))), "For workflow_run: the result of the workflow or pipeline."},
 		{"branch", textOrTexts, "Branch globs; for a pull request, matched against the target branch."},
 		{"tag", textOrTexts, "Tag globs."},
 		{"path", textOrTexts, "Globs matched against the changed files."},

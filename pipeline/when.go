@@ -16,6 +16,7 @@ type condition struct {
 	success, failure              bool // results of the dependencies that allow a run
 	manual                        bool
 	cleanup                       Cleanup
+	activityFilter
 }
 
 // envCondition requires a variable's value to match a list of globs.
@@ -50,13 +51,19 @@ func (r *reader) jobWhen(facts *Facts, decl *jobDecl, levels ...[]entry) whenRes
 			if slices.ContainsFunc(conditions, func(c condition) bool { return c.branches != nil && c.events == nil && !c.manual }) {
 				r.anyEventWhen = e.at
 			}
+			if ok && facts == nil {
+				r.subscribe(conditions, e.at)
+			}
 			if !ok || facts == nil {
 				return whenResult{}
 			}
-			return r.evaluate(conditions, *facts)
+			return r.evaluateJob(conditions, decl, *facts)
 		}
 	}
-	return whenResult{}
+	if facts == nil {
+		return whenResult{}
+	}
+	return r.evaluateJob([]condition{{success: true}}, decl, *facts)
 }
 
 // when reads a step's "when", and evaluates it if facts is not nil.
@@ -199,7 +206,7 @@ func (r *reader) mismatch(c condition, f Facts) string {
 			return fmt.Sprintf("%s is %s; requires %s", envCond.name, quote(envCond.value), describeGlobs(envCond.globs))
 		}
 	}
-	return ""
+	return c.mismatch(f)
 }
 
 // describeGlobs formats the first few globs for a skip reason.
@@ -251,6 +258,8 @@ func (r *reader) condition(n *yaml.Node) condition {
 			c.env = r.envConditions(e.value)
 		case "manual":
 			r.boolean(&c.manual, e.value, "when.manual")
+		default:
+			r.activityKey(&c, e)
 		}
 	}
 	if c.branches != nil && c.tags != nil {

@@ -14,6 +14,7 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 	run := jobspec.Run{
 		ID: uint64(first), Attempt: 1, TriggeringActor: b.By, Protected: s.OnProtectedRef(b.Commit),
 		Forge: string(site.Kind), ServerURL: site.WebURL, APIURL: site.APIURL, Repository: site.Path,
+		SentByApp: b.IsPush() && !b.Missed && s.SentByApp(&b.Commit),
 	}
 	if original, ok := s.Build(first); ok {
 		run.Actor = original.By

@@ -38,7 +38,7 @@ func (p *Pages) runForm(w http.ResponseWriter, r *http.Request) {
 // or nil.
 func (p *Pages) showRunForm(w http.ResponseWriter, r *http.Request, form url.Values, rejected *api.Problem) {
 	v := runPage{Repo: form.Get("repo"), Ref: strings.TrimSpace(form.Get("ref")), Text: form.Get("inputs"), Key: rand.Text()}
-	v.Event, v.Events = cmp.Or(fsm.Event(form.Get("event")), fsm.EventManual), api.BuildEvents
+	v.Event, v.Events = cmp.Or(fsm.Event(form.Get("event")), fsm.EventManual), startEvents
 	query := url.Values{"repo": {v.Repo}, "ref": {v.Ref}}
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/resolve?" + query.Encode()}, &v.Resolved); err != nil {
 		problem, ok := errors.AsType[*api.Problem](err)
@@ -124,3 +124,6 @@ func (p *Pages) startBuild(r *http.Request) (b api.Build, index uint64, err erro
 	}, &b)
 	return b, index, err
 }
+
+// startEvents lists the events that the conditions of a manual build can see.
+var startEvents = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}

@@ -58,6 +58,10 @@ type Client interface {
 	Webhooks(ctx context.Context, repo string) ([]Webhook, error)
 	// CreateWebhook adds a webhook for the events that narwhal builds, and returns its ID.
 	CreateWebhook(ctx context.Context, repo, url, secret string) (int64, error)
+	// AddWebhookEvents adds releases, issues and comments to the webhooks with this URL that lack them.
+	AddWebhookEvents(ctx context.Context, repo, url string) error
+	// Permission returns another user's access to a repository. The credential must be that of an admin on Gitea.
+	Permission(ctx context.Context, repo, login string) (Permission, error)
 	// DeleteWebhook removes a webhook.
 	DeleteWebhook(ctx context.Context, repo string, id int64) error
 	// CloneLogin returns the credentials for fetching a repository over HTTP. A GitHub App's are valid for at least

@@ -160,7 +160,7 @@ func (g *giteaClient) CreateWebhook(ctx context.Context, repo, url, secret strin
 		Type: gitea.HookTypeGitea, Active: true,
 		Config: map[string]string{"url": url, "content_type": "json", "secret": secret},
 		// "pull_request" selects all pull request events, including pushes. Narrower names vary between versions.
-		Events: []string{"push", "delete", "pull_request"},
+		Events: append([]string{"push", "delete", "pull_request"}, activityEvents...),
 	})
 	if err != nil {
 		return 0, err

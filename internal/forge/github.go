@@ -3,6 +3,7 @@ package forge
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/google/go-github/v88/github"
@@ -132,12 +133,12 @@ func (g gitHubRepos) Webhooks(ctx context.Context, repo string) ([]Webhook, erro
 func (g gitHubRepos) CreateWebhook(ctx context.Context, repo, url, secret string) (id int64, err error) {
 	err = g.call(ctx, repo, func(api *github.Client, owner, name string) error {
 		request := &github.Hook{
-			Active: new(true), Events: []string{"push", "pull_request", "merge_group"},
+			Active: new(true), Events: slices.Concat([]string{"push", "pull_request"}, activityEvents, []string{"merge_group"}),
 			Config: &github.HookConfig{URL: &url, Secret: &secret, ContentType: new("json")},
 		}
 		hook, _, err := api.Repositories.CreateHook(ctx, owner, name, request)
 		if StatusCode(err) == http.StatusUnprocessableEntity && strings.Contains(err.Error(), "merge_group") {
-			request.Events = request.Events[:2] // an Enterprise Server without merge queues
+			request.Events = request.Events[:len(request.Events)-1] // an Enterprise Server without merge queues
 			hook, _, err = api.Repositories.CreateHook(ctx, owner, name, request)
 		}
 		id = hook.GetID()

@@ -178,6 +178,7 @@ func (g *gitLab) CreateWebhook(ctx context.Context, repo, url, secret string) (i
 	hook, _, err := g.api.Projects.AddProjectHook(repo, &gitlab.AddProjectHookOptions{
 		Name: new("narwhal"), URL: &url, Token: &secret, EnableSSLVerification: new(true),
 		PushEvents: new(true), TagPushEvents: new(true), MergeRequestsEvents: new(true),
+		ReleasesEvents: new(true), IssuesEvents: new(true), NoteEvents: new(true),
 	}, gitlab.WithContext(ctx))
 	if err != nil || hook == nil {
 		return 0, err

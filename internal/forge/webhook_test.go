@@ -38,7 +38,8 @@ func TestGitHubWithoutMergeQueues(t *testing.T) {
 	fake := startFake(t, "github")
 	fake.UnknownEvent = "merge_group"
 	must(t, SetWebhook(t.Context(), clientOf(t, fake, Config{Secret: botToken}), "acme/api", hookURL, "secret"))
-	if hooks := fake.Hooks("acme/api"); len(hooks) != 1 || !slices.Equal(hooks[0].Events, []string{"push", "pull_request"}) {
+	want := []string{"push", "pull_request", "release", "issues", "issue_comment"}
+	if hooks := fake.Hooks("acme/api"); len(hooks) != 1 || !slices.Equal(hooks[0].Events, want) {
 		t.Errorf("webhooks = %+v", hooks)
 	}
 }

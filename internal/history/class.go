@@ -69,6 +69,9 @@ func (c Class) has(b *fsm.Build) bool {
 }
 
 func countsForBadge(b *fsm.Build) bool {
+	if b.Commit.Activity != nil {
+		return false
+	}
 	switch b.RefState {
 	case fsm.RefOff, fsm.RefSuperseded:
 		return false

@@ -108,7 +108,8 @@ func (v *View) lastSeenHead(c *fsm.Commit) (Entry, bool) {
 		if e.Has(ClassBadge) && !e.Has(ClassHead) { // from `narwhal push`
 			continue
 		}
-		if b, ok := v.Build(e); ok && b.RetryOf == 0 && b.Commit.Bundle == "" && b.Commit.CloneURL == c.CloneURL {
+		if b, ok := v.Build(e); ok && b.RetryOf == 0 && b.Commit.Bundle == "" && b.Commit.CloneURL == c.CloneURL &&
+			b.Commit.Activity == nil {
 			return e, true
 		}
 		candidates++

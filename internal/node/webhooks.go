@@ -9,6 +9,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/node/activities"
 	"github.com/codepr/narwhal/internal/node/latepush"
 	"github.com/codepr/narwhal/internal/peer"
 )
@@ -65,7 +66,7 @@ func (c commitClient) SubmitCommit(ctx context.Context, request agent.LeaderRequ
 // newCommitHandler returns the handler for the commits that nodes send to this node while it is the leader.
 func (n *node) newCommitHandler() *agent.LeaderHandler {
 	return &agent.LeaderHandler{
-		Proposer:  latepush.Guard{Proposer: n.proposer, Detector: n.latePushDetector()},
+		Proposer:  n.webhookProposer(latepush.Guard{Proposer: n.proposer, Detector: n.latePushDetector()}),
 		Overtaken: n.deletionSuperseded, Move: n.followMove,
 		State: n.replica.State, Log: n.log.With("part", "agent"),
 		Made: func(key string) (fsm.BuildID, bool) {
@@ -79,13 +80,23 @@ func (n *node) newCommitHandler() *agent.LeaderHandler {
 
 // newConsumer returns the leader's reader of RabbitMQ's commit queue.
 func (n *node) newConsumer() (*agent.Consumer, error) {
-	filter := latepush.Filter{Proposer: n.proposer, Detector: n.latePushDetector()}
+	filter := n.webhookProposer(latepush.Filter{Proposer: n.proposer, Detector: n.latePushDetector()})
 	consumer, err := agent.NewConsumer(n.broker, filter, n.deletionSuperseded, n.log.With("part", "agent"))
 	if err != nil {
 		return nil, err
 	}
 	consumer.State = n.replica.State
 	return consumer, nil
+}
+
+// webhookProposer returns a proposer for all commits of webhooks, which passes those of pushes on.
+func (n *node) webhookProposer(pushes agent.Proposer) activities.Guard {
+	return activities.Guard{State: n.replica.State, Client: n.forges.Client, Log: n.proposer, Pushes: pushes}
+}
+
+// updateWebhooks adds newer events to the webhooks at connected forges, until ctx is done.
+func (n *node) updateWebhooks(ctx context.Context) error {
+	return activities.Updater{Watch: n.replica.Watch, Client: n.forges.Client, Log: n.log.With("part", "agent")}.Run(ctx)
 }
 
 func (n *node) latePushDetector() latepush.Detector {

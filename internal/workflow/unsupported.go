@@ -50,26 +50,30 @@ func (a *Action) Unsupported() (errs, warnings pipeline.Errors) {
 	return Sorted(r.errs), Sorted(r.warnings)
 }
 
-// builtTypes lists the activity types of pull_request that start a build.
-var builtTypes = []string{"opened", "synchronize", "reopened"}
+// whyNoStart returns why an entry of "on" starts no build, or "".
+func whyNoStart(e Event) string {
+	switch types := e.Filters["types"]; {
+	case supportedEvents[e.Name] == nil:
+		return "on: the event " + e.Name + " is not supported"
+	case e.Name != "workflow_run":
+	case len(e.Filters["workflows"]) == 0:
+		return `workflow_run: "workflows" names no workflow`
+	case len(types) > 0 && !slices.Contains(types, "completed"):
+		return "workflow_run: only the type completed is supported"
+	}
+	return ""
+}
 
 func (r *report) unsupportedEvents(events []Event) {
-	isBuilt := func(activity string) bool { return slices.Contains(builtTypes, activity) }
-	starts := func(e Event) bool {
-		types := e.Filters["types"]
-		return supportedEvents[e.Name] != nil && (e.Name != "pull_request" || len(types) == 0 || slices.ContainsFunc(types, isBuilt))
-	}
 	add, effect := r.errorf, "so the workflow never runs; keep it at the forge, or add push, pull_request, schedule or workflow_dispatch"
-	if slices.ContainsFunc(events, starts) {
+	if slices.ContainsFunc(events, func(e Event) bool { return whyNoStart(e) == "" }) {
 		add, effect = r.warnf, "so only the other events start the workflow"
 	}
 	for _, e := range events {
-		switch others := slices.DeleteFunc(slices.Clone(e.Filters["types"]), isBuilt); {
-		case supportedEvents[e.Name] == nil:
-			add(e.Pos, "on: the event %s is not supported, %s", e.Name, effect)
-		case e.Name == "pull_request" && len(others) > 0:
-			add(e.Pos, "pull_request: the types other than opened, synchronize and reopened (%.200s) are not supported, %s",
-				strings.Join(others, ", "), effect)
+		if reason := whyNoStart(e); reason != "" {
+			add(e.Pos, "%s, %s", reason, effect)
+		} else if e.Name == "workflow_run" && len(e.Filters["types"]) > 1 {
+			r.warnf(e.Pos, "workflow_run: only the type completed starts the workflow")
 		}
 	}
 }

@@ -107,6 +107,9 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
+	if b.Action != "" {
+		terminal.Row(w, "event", fmt.Sprintf("%s (%s)", b.Event, b.Action))
+	}
 	if b.WhenEvent != "" {
 		terminal.Row(w, "event", fmt.Sprintf("%s, with the conditions of %s", b.Event, b.WhenEvent))
 	}

@@ -18,7 +18,7 @@ import (
 
 // Valid values of the --event and --status filters.
 var (
-	buildEvents   = []string{"push", "tag", "pull_request", "manual", "schedule"}
+	buildEvents   = []string{"push", "tag", "pull_request", "manual", "schedule", "release", "issue_comment", "issues", "workflow_run"}
 	buildStatuses = []string{
 		"queued", "running", "awaiting_approval", "passed", "failed", "errored", "canceled", "skipped",
 	}
@@ -86,6 +86,9 @@ func showBuilds(w io.Writer, builds []api.Build) {
 			status = terminal.Marked(b.Result, "awaiting approval, "+string(b.Result)+" in "+b.FailedJob)
 		}
 		event := string(b.Event)
+		if b.Action != "" {
+			event += " (" + b.Action + ")"
+		}
 		if b.RetryOf != 0 {
 			event = fmt.Sprintf("retry of %d", b.RetryOf)
 		}

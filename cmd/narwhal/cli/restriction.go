@@ -34,7 +34,7 @@ type restrictionFlags struct {
 func (f *restrictionFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.refs, "refs", nil, "allow only these branches and tags, such as 'main,v*'; repeatable")
 	cmd.Flags().StringSliceVar(&f.events, "events", nil,
-		"allow only these events: push, tag, pull_request, manual or schedule; repeatable")
+		"allow only these events, such as push, tag, pull_request, manual, schedule or release; repeatable")
 	cmd.Flags().BoolVar(&f.unrestricted, "unrestricted", false,
 		"remove the existing limits on refs and events, before --refs and --events apply")
 }

@@ -115,7 +115,7 @@ func (r Reader) read(q history.Query, wanted func(*fsm.Build) bool) *Window {
 // belongsToRef reports whether b has run a commit of the ref that it names.
 func (r Reader) belongsToRef(b *fsm.Build) bool {
 	c := &b.Commit
-	if c.Bundle != "" || b.RefState != fsm.RefCurrent && b.RefState != fsm.RefBehind {
+	if c.Bundle != "" || c.Activity != nil || b.RefState != fsm.RefCurrent && b.RefState != fsm.RefBehind {
 		return false
 	}
 	return c.Ref != r.State.DefaultRef(c.Repo) || c.Event != fsm.EventPullRequest && b.Verification != fsm.NotOnRef

@@ -43,6 +43,17 @@ type Driver interface {
 	// Merge merges a pull request and returns the new head of main, or one of the errors below.
 	Merge(t testing.TB, project string, u User, number int) (head string, err error)
 
+	// AddLabel creates a label, and adds it to a pull request.
+	AddLabel(t testing.TB, project string, u User, number int, label string)
+	// WriteComment comments on a pull request.
+	WriteComment(t testing.TB, project string, u User, number int, text string)
+	// PublishRelease creates the release of an existing tag.
+	PublishRelease(t testing.TB, project string, u User, tag string)
+	// LimitWebhooksToPushes removes releases, issues and comments from a repository's webhooks.
+	LimitWebhooksToPushes(t testing.TB, project string)
+	// WebhookEvents returns the events of a repository's webhooks.
+	WebhookEvents(t testing.TB, project string) []string
+
 	// LatestStatuses returns a commit's latest status of each name.
 	LatestStatuses(t testing.TB, project, sha string) map[string]Status
 	// WebhookURLs returns the URL of each webhook of a repository.

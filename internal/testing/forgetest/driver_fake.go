@@ -185,7 +185,7 @@ func (d *fakeDriver) Merge(t testing.TB, project string, u User, number int) (he
 	t.Helper()
 	d.changing.Lock()
 	defer d.changing.Unlock()
-	pull := d.pulls[slices.IndexFunc(d.pulls, func(p *pullRequest) bool { return p.project == project && p.number == number })]
+	pull := d.pull(project, number)
 	if !d.passed(pull) {
 		return "", ErrStatusRequired
 	}
@@ -194,6 +194,8 @@ func (d *fakeDriver) Merge(t testing.TB, project string, u User, number int) (he
 	d.git(t, project, "merge-base", "--is-ancestor", main, pull.head)
 	d.git(t, project, "update-ref", main, pull.head)
 	d.sendPush(t, project, u.Login, main, before, d.refs(t, project)[main])
+	pull.merged = true
+	d.sendPullRequestEvent(t, pull, u.Login, object{"action": map[string]string{"gitlab": "merge", "github": "closed", "gitea": "closed"}[d.Kind]})
 	return pull.head, nil
 }
 

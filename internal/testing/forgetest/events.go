@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -49,6 +50,8 @@ type pullRequest struct {
 	number               int
 	author               string
 	head                 string // the commit of the last event
+	labels               []string
+	merged               bool // by fast-forward
 }
 
 // branch returns the source branch as an event names it. A pull request from AGit has none, so Gitea names its own ref.
@@ -66,40 +69,47 @@ func (f *Forge) sendPullRequest(t testing.TB, p *pullRequest) []Delivery {
 	if f.Kind == "gitlab" {
 		ref = fmt.Sprintf("refs/merge-requests/%d/head", p.number)
 	}
-	refs := f.refs(t, p.source)
-	p.head = refs[p.ref].id
+	p.head = f.refs(t, p.source)[p.ref].id
 	if p.source == p.project {
 		f.git(t, p.project, "update-ref", ref, p.head)
 	} else {
 		f.git(t, p.project, "fetch", "--quiet", f.gitDir(p.source), "+"+p.ref+":"+ref)
-		refs = f.refs(t, p.project)
 	}
-	repo, source, title := f.describe(p.project), f.describe(p.source), "Merge "+p.branch()
-	action := map[string]string{"github": "opened", "gitlab": "open", "gitea": "opened"}[f.Kind]
+	change := map[string]object{"github": {"action": "opened"}, "gitlab": {"action": "open"}, "gitea": {"action": "opened"}}
 	if previous != "" {
-		action = map[string]string{"github": "synchronize", "gitlab": "update", "gitea": "synchronized"}[f.Kind]
+		change = map[string]object{
+			"github": {"action": "synchronize", "before": previous, "after": p.head},
+			"gitlab": {"action": "update", "oldrev": previous}, "gitea": {"action": "synchronized"},
+		}
 	}
+	return f.sendPullRequestEvent(t, p, p.author, change[f.Kind])
+}
+
+// sendPullRequestEvent sends an event with the pull request's current state. change has the action and its details.
+func (f *Forge) sendPullRequestEvent(t testing.TB, p *pullRequest, sender string, change object) []Delivery {
+	t.Helper()
+	repo, source, title := f.describe(p.project), f.describe(p.source), "Merge "+p.branch()
 	if f.Kind == "gitlab" {
 		return f.deliver(t, p.project, "merge_requests", "Merge Request Hook", object{
-			"object_kind": "merge_request", "project": repo, "user": object{"username": p.author},
+			"object_kind": "merge_request", "project": repo, "user": object{"username": sender},
+			"labels": p.labelObjects(f.Kind), "changes": change["changes"],
 			"object_attributes": object{
-				"iid": p.number, "action": action, "state": "opened", "title": title, "oldrev": previous,
+				"iid": p.number, "action": change["action"], "title": title, "oldrev": change["oldrev"],
 				"source_branch": p.branch(), "target_branch": "main", "source": source, "target": repo,
 				"source_project_id": source["id"], "target_project_id": repo["id"], "last_commit": object{"id": p.head},
 			},
 		})
 	}
-	event := object{
-		"action": action, "number": p.number, "repository": repo, "sender": object{"login": p.author},
-		"pull_request": object{
-			"number": p.number, "title": title, "user": object{"login": p.author},
-			"head": object{"sha": p.head, "ref": p.branch(), "repo": source, "repo_id": source["id"]},
-			"base": object{"sha": refs["refs/heads/main"].id, "ref": "main", "repo": repo, "repo_id": repo["id"]},
-		},
+	pull := object{
+		"number": p.number, "title": title, "user": object{"login": p.author}, "labels": p.labelObjects(f.Kind), "merged": p.merged,
+		"head": object{"sha": p.head, "ref": p.branch(), "repo": source, "repo_id": source["id"]},
+		"base": object{"sha": f.refs(t, p.project)["refs/heads/main"].id, "ref": "main", "repo": repo, "repo_id": repo["id"]},
 	}
-	if f.Kind == "github" && previous != "" {
-		event["before"], event["after"] = previous, p.head
+	if p.merged {
+		pull["merge_commit_sha"] = p.head
 	}
+	event := object{"number": p.number, "repository": repo, "sender": object{"login": sender}, "pull_request": pull}
+	maps.Copy(event, change)
 	return f.deliver(t, p.project, "pull_request", "pull_request", event)
 }
 

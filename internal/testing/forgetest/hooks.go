@@ -11,7 +11,7 @@ import (
 type Hook struct {
 	ID                   int64
 	Project, URL, Secret string
-	Events               []string // GitLab's flags are given as "push", "tag_push" and "merge_requests"
+	Events               []string // GitLab's flags are given without "_events"
 }
 
 // Hooks returns a project's webhooks.
@@ -28,7 +28,11 @@ func (f *Forge) hooksOf(project string) []Hook {
 // hookObject describes a webhook. No forge returns the secret.
 func (c *call) hookObject(h Hook) object {
 	if c.Kind == "gitlab" {
-		return object{"id": h.ID, "url": h.URL}
+		hook := object{"id": h.ID, "url": h.URL}
+		for _, event := range h.Events {
+			hook[event+"_events"] = true
+		}
+		return hook
 	}
 	return object{"id": h.ID, "active": true, "events": h.Events, "config": object{"url": h.URL, "content_type": "json"}}
 }
@@ -53,6 +57,9 @@ type hookRequest struct {
 	Push          bool   `json:"push_events"`
 	TagPush       bool   `json:"tag_push_events"`
 	MergeRequests bool   `json:"merge_requests_events"`
+	Releases      bool   `json:"releases_events"`
+	Issues        bool   `json:"issues_events"`
+	Notes         bool   `json:"note_events"`
 }
 
 func (in *hookRequest) hook(kind string) Hook {
@@ -63,7 +70,10 @@ func (in *hookRequest) hook(kind string) Hook {
 		return Hook{URL: in.Config["url"], Secret: in.Config["secret"], Events: in.Events}
 	}
 	h := Hook{URL: in.URL, Secret: in.Token}
-	for event, on := range map[string]bool{"push": in.Push, "tag_push": in.TagPush, "merge_requests": in.MergeRequests} {
+	for event, on := range map[string]bool{
+		"push": in.Push, "tag_push": in.TagPush, "merge_requests": in.MergeRequests,
+		"releases": in.Releases, "issues": in.Issues, "note": in.Notes,
+	} {
 		if on {
 			h.Events = append(h.Events, event)
 		}

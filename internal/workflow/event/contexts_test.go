@@ -40,6 +40,13 @@ func TestGitHubContextOfEachEvent(t *testing.T) {
 			event.merge_group.base_ref=refs/heads/main`,
 		"upload": `event_name=pull_request | ref=refs/pull/0/merge | head_ref=main | base_ref=main |
 			event.pull_request.base.sha=000`,
+		"labeled": `event.action=labeled | event.label.name=bug | sha=merged`,
+		"merged":  `event_name=pull_request | ref=refs/heads/main | sha=abc | event.pull_request.merged=true`,
+		"release": `event_name=release | ref=refs/tags/v1 | ref_type=tag | event.release.tag_name=v1`,
+		"comment": `event_name=issue_comment | ref=refs/heads/main | event.comment.body=/test | event.issue.number=7 |
+			event.issue.pull_request.url=https://ci.test/api/v3/repos/acme/api/pulls/7`,
+		"run": `event_name=workflow_run | sha=abc | event.workflow_run.head_sha=def | event.workflow_run.conclusion=failure |
+			event.workflow_run.name=C++ | event.workflow_run.id=4`,
 		"cron":     `event_name=schedule | event.schedule=0 3 * * * | ref=refs/heads/main`,
 		"dispatch": `event_name=workflow_dispatch | event.inputs.dry=true | event.workflow=` + ciPath,
 	} {

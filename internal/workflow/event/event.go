@@ -1,8 +1,8 @@
 // Package event connects a build to the workflows of its commit. It decides which workflows the build's event starts,
 // and computes the github and vars contexts.
 //
-// Invariant: the event's name, ref and commit come from fsm.Commit. A webhook's payload supplies only github.event and
-// the activity type of a pull request, so it cannot change what a job may use.
+// Invariant: the event's name, ref and commit come from fsm.Commit. A webhook's payload supplies only github.event, so
+// it cannot change what a job may use.
 //
 // Start reading at Name, then Match and Contexts.
 package event
@@ -12,6 +12,7 @@ import (
 	"fmt"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -34,6 +35,8 @@ func Name(c fsm.Commit) string {
 	switch event := cmp.Or(c.WhenEvent, c.Event); {
 	case event == fsm.EventManual && c.Workflow != "":
 		return Dispatch
+	case c.Activity != nil:
+		return string(c.Event)
 	case event == fsm.EventSchedule:
 		return Schedule
 	case c.Event == fsm.EventPullRequest && c.InMergeQueue():
@@ -45,9 +48,9 @@ func Name(c fsm.Commit) string {
 }
 
 // Merges reports whether workflows run on the result of merging c into its base branch. The commit of a merge queue is
-// such a result already, and an upload has no remote with the base branch.
+// such a result already, and an upload has no remote with the base branch. A closed pull request is not merged again.
 func Merges(c fsm.Commit) bool {
-	return c.Event == fsm.EventPullRequest && !c.InMergeQueue() && c.Base != "" && c.Bundle == ""
+	return c.Event == fsm.EventPullRequest && !c.InMergeQueue() && c.Base != "" && c.Bundle == "" && c.Action != activity.Closed
 }
 
 // Selects reports whether a build of c can run the workflow file with this path. A build that names a workflow runs no
@@ -83,6 +86,9 @@ func headBranch(c fsm.Commit) string { return cmp.Or(c.SourceBranch, c.Branch())
 
 // ref returns github.ref. A simulated pull request has the number 0.
 func ref(c fsm.Commit) string {
+	if isMerged(c) {
+		return "refs/heads/" + c.Base
+	}
 	if Name(c) == PullRequest {
 		return fmt.Sprintf("refs/pull/%d/merge", c.PullRequest)
 	}

@@ -1,13 +1,39 @@
 package event
 
-import "github.com/codepr/narwhal/internal/workflow/expr"
+import (
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+)
 
-// fromGitLab returns the parts of a GitLab webhook that the facts of its build lack, under GitHub's names. head is the
-// build's commit.
-func fromGitLab(hook expr.Value, head string) expr.Value {
-	if merge := hook.Get("object_attributes"); !merge.IsNull() {
-		return fromMergeRequest(hook, merge)
+// fromGitLab returns the parts of a GitLab webhook that the facts of its build lack, under GitHub's names.
+func fromGitLab(hook expr.Value, c fsm.Commit) expr.Value {
+	event, object := expr.Map(), hook.Get("object_attributes")
+	switch c.Event {
+	case fsm.EventPullRequest:
+		return event.With("pull_request", fromMergeRequest(object))
+	case activity.Release:
+		return event.With("release", fromGitLabObject(hook).With("name", hook.Get("name")))
+	case activity.Issues:
+		return event.With("issue", fromGitLabObject(object))
+	case activity.IssueComment:
+		on := hook.Get("issue")
+		if c.Activity.OnPullRequest {
+			on = hook.Get("merge_request")
+		}
+		return event.With("issue", fromGitLabObject(on)).
+			With("comment", expr.Map().With("id", object.Get("id")).With("body", object.Get("note")).With("html_url", object.Get("url")))
 	}
+	return fromGitLabPush(hook, c.SHA)
+}
+
+// fromGitLabObject returns the texts of a merge request, an issue or a release.
+func fromGitLabObject(object expr.Value) expr.Value {
+	return expr.Map().With("title", object.Get("title")).With("body", object.Get("description")).With("html_url", object.Get("url"))
+}
+
+// fromGitLabPush returns the commits of a push. head is the build's commit.
+func fromGitLabPush(hook expr.Value, head string) expr.Value {
 	event := expr.Map()
 	var commits []expr.Value
 	for _, c := range hook.Get("commits").Items() {
@@ -21,25 +47,14 @@ func fromGitLab(hook expr.Value, head string) expr.Value {
 	return event.With("commits", expr.List(commits...))
 }
 
-func fromMergeRequest(hook, merge expr.Value) expr.Value {
-	action := "edited" // the target branch has changed
-	switch {
-	case merge.Get("action").String() == "open":
-		action = opened
-	case merge.Get("action").String() == "reopen":
-		action = reopened
-	case merge.Get("oldrev").Truthy():
-		action = synchronize
-	}
-	var labels []expr.Value
-	for _, label := range hook.Get("labels").Items() {
-		labels = append(labels, expr.Map().With("name", label.Get("title")))
-	}
-	pull := expr.Map().With("title", merge.Get("title")).With("body", merge.Get("description")).
-		With("html_url", merge.Get("url")).With("labels", expr.List(labels...)).
-		With("draft", expr.Boolean(merge.Get("draft").Truthy() || merge.Get("work_in_progress").Truthy()))
+func fromMergeRequest(merge expr.Value) expr.Value {
+	pull := fromGitLabObject(merge).With("draft", expr.Boolean(merge.Get("draft").Truthy() || merge.Get("work_in_progress").Truthy()))
+	head := expr.Map()
 	if source := merge.Get("source", "path_with_namespace"); !source.IsNull() {
-		pull = pull.With("head", expr.Map().With("repo", expr.Map().With("full_name", source)))
+		head = head.With("repo", expr.Map().With("full_name", source))
 	}
-	return texts("action", action).With("pull_request", pull)
+	if sha := merge.Get("last_commit", "id"); !sha.IsNull() { // after a merge, the build has another commit
+		head = head.With("sha", sha)
+	}
+	return pull.With("head", head)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/filter"
@@ -14,13 +15,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// The activity types that start a build.
-const (
-	opened          = "opened"
-	synchronize     = "synchronize"
-	reopened        = "reopened"
-	checksRequested = "checks_requested"
-)
+// checksRequested is the activity type of a merge group.
+const checksRequested = "checks_requested"
 
 const (
 	// maxFilterWork limits the bytes of patterns times the bytes of paths that one filter compares. Beyond it, the
@@ -61,6 +57,8 @@ func Match(wf *workflow.Workflow, w *link.Work, changed ChangedPaths) (Result, e
 		return Result{Skip: "the build has inputs, but names no workflow" + hint(wf, c)}, nil
 	case on == nil:
 		return Result{Skip: fmt.Sprintf(`"on" does not list the event %s%s`, name, hint(wf, c))}, nil
+	case w.Workflow != nil && w.Workflow.Run.SentByApp:
+		return Result{Skip: "the token of a job has caused the event; retry the build to run the workflow"}, nil
 	case isQueuePush(wf, c):
 		return Result{Skip: "the build for the event merge_group runs it on this commit"}, nil
 	}
@@ -68,7 +66,7 @@ func Match(wf *workflow.Workflow, w *link.Work, changed ChangedPaths) (Result, e
 	if err != nil {
 		return Result{Failure: fmt.Sprintf("%s:%d: %v", wf.Path, on.Pos.Line, err)}, nil
 	}
-	if skip := cmp.Or(typeMismatch(on, c), filters.refMismatch(w)); skip != "" {
+	if skip := cmp.Or(typeMismatch(on, c), runMismatch(on, c), filters.refMismatch(w)); skip != "" {
 		return Result{Skip: skip + hint(wf, c)}, nil
 	}
 	if !filters.has("paths") || c.Tag() != "" {
@@ -113,20 +111,15 @@ func hint(wf *workflow.Workflow, c fsm.Commit) string {
 
 // typeMismatch returns why "types" excludes the build, or "".
 func typeMismatch(on *workflow.Event, c fsm.Commit) string {
-	types, filtered := on.Filters["types"]
-	action := received(c).Get("action").String()
-	var candidates []string
+	types, candidates := typesOf(on), []string{c.Action}
 	switch {
-	case !filtered:
-		return ""
 	case on.Name == MergeGroup:
 		candidates = []string{checksRequested}
-	case action == "":
-		candidates = []string{opened, synchronize, reopened}
-	case action == "edited": // a new base branch changes the merge commit, as new commits do
-		candidates = []string{action, synchronize}
+	case c.Activity != nil:
+	case on.Name == PullRequest:
+		candidates = activity.PullRequestActions(c.Action)
 	default:
-		candidates = []string{action}
+		return ""
 	}
 	if slices.ContainsFunc(candidates, func(t string) bool { return slices.Contains(types, t) }) {
 		return ""
@@ -177,6 +170,8 @@ func (f filters) rejecting(kind, name string) string {
 func (f filters) refMismatch(w *link.Work) string {
 	kind, other, noun, name := "branches", "tags", "branch", w.Commit.Branch()
 	switch {
+	case f.on.Name == activity.WorkflowRun:
+		name = w.Commit.Activity.Run.Branch
 	case f.on.Name != Push:
 		noun, name = "base branch", baseBranch(w)
 	case w.Commit.Tag() != "":

@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/payload"
 	"github.com/codepr/narwhal/link"
 )
@@ -30,11 +32,16 @@ func readOn(t *testing.T, on string) *workflow.Workflow {
 
 // commits has a commit for each way in which a build starts.
 func commits() map[string]fsm.Commit {
-	pull := func(base, body string) fsm.Commit {
+	pull := func(base, action, body string) fsm.Commit {
 		c := fsm.Commit{Event: fsm.EventPullRequest, Ref: "refs/pull/7/head", PullRequest: 7, Base: base, SourceBranch: "topic"}
+		c.Action = action
 		if body != "" {
 			c.Payload = payload.Pack([]byte(body))
 		}
+		return c
+	}
+	with := func(c fsm.Commit, a activity.Activity) fsm.Commit {
+		c.Activity = &a
 		return c
 	}
 	const main = "refs/heads/main"
@@ -45,10 +52,10 @@ func commits() map[string]fsm.Commit {
 		"queue-push":  {Event: fsm.EventPush, Ref: queueRef, Delivery: "d"},
 		"queue-poll":  {Event: fsm.EventPush, Ref: queueRef},
 		"queue":       {Event: fsm.EventPullRequest, Ref: queueRef, Base: "main", PullRequest: 7},
-		"opened":      pull("main", `{"action": "opened"}`),
-		"gitea-sync":  pull("release", `{"action": "synchronized"}`),
-		"retargeted":  pull("main", `{"action": "edited"}`),
-		"script-pull": pull("main", ""),
+		"opened":      pull("main", "opened", `{"action": "opened"}`),
+		"gitea-sync":  pull("release", "synchronize", `{"action": "synchronized"}`),
+		"retargeted":  pull("main", "edited", `{"action": "edited"}`),
+		"script-pull": pull("main", "", ""),
 		"start":       {Event: fsm.EventManual, Ref: main},
 		"upload":      {Event: fsm.EventManual, Ref: main, Bundle: "b"},
 		"upload-push": {Event: fsm.EventManual, Ref: main, Bundle: "b", WhenEvent: fsm.EventPush},
@@ -56,7 +63,16 @@ func commits() map[string]fsm.Commit {
 		"dispatch":    {Event: fsm.EventManual, Ref: main, Workflow: "ci.yml"},
 		"other":       {Event: fsm.EventManual, Ref: main, Workflow: "other.yml"},
 		"cron":        {Event: fsm.EventSchedule, Ref: main, Workflow: ciPath, Cron: "0 3 * * *"},
-		"own-cron":    {Event: fsm.EventSchedule, Ref: main},
+		"labeled":     with(pull("main", "labeled", `{"action": "label_updated"}`), activity.Activity{Subjects: []string{"bug"}}),
+		"retitled":    with(pull("main", "edited", ""), activity.Activity{}),
+		"merged":      with(pull("main", "closed", ""), activity.Activity{Merged: true}),
+		"release":     with(fsm.Commit{Event: activity.Release, Action: "published", Ref: "refs/tags/v1"}, activity.Activity{}),
+		"comment": with(fsm.Commit{Event: activity.IssueComment, Action: "created", Ref: main},
+			activity.Activity{Subjects: []string{"/test"}, Issue: 7, OnPullRequest: true}),
+		"run": with(fsm.Commit{Event: activity.WorkflowRun, Action: "completed", Ref: main}, activity.Activity{
+			Subjects: []string{"C++"}, Run: &activity.Run{Build: 4, Conclusion: "failure", SHA: "def", Branch: "topic/a"},
+		}),
+		"own-cron": {Event: fsm.EventSchedule, Ref: main},
 	}
 	for name, c := range all {
 		c.Repo, c.SHA, c.Message, c.Author = "acme/api", "abc", "Fix it", "Ann"
@@ -72,27 +88,35 @@ func workOf(c fsm.Commit) *link.Work {
 func TestWhichBuildsStartAWorkflow(t *testing.T) {
 	const branches = "main queue-poll queue-push start topic upload-push"
 	for on, want := range map[string]string{
-		"push":                                       branches + " tag",
-		"{push: {branches: ['**']}}":                 branches,
-		"{push: {branches: [main]}}":                 "main start upload-push",
-		"{push: {branches: ['**', '!gh-**']}}":       "main start topic upload-push",
-		"{push: {branches-ignore: [main, gh-**]}}":   "topic",
-		"{push: {tags: [v*]}}":                       "tag",
-		"{push: {tags-ignore: [v*]}}":                "",
-		"{push: {branches: [topic/*], tags: [v1]}}":  "tag topic",
-		"{push: {paths: [docs/**]}}":                 "tag",
-		"[push, merge_group]":                        "main queue queue-poll start tag topic upload-push",
-		"{merge_group: {branches: [release]}}":       "",
-		"{merge_group: {types: [checks_requested]}}": "queue",
-		"pull_request":                               "gitea-sync opened retargeted script-pull upload",
-		"{pull_request: {branches: [rel*]}}":         "gitea-sync",
-		"{pull_request: {types: [opened]}}":          "opened script-pull upload",
-		"{pull_request: {types: [synchronize]}}":     "gitea-sync retargeted script-pull upload",
-		"{pull_request: {types: [closed]}}":          "",
-		"{pull_request: {paths-ignore: [src/**]}}":   "",
-		"workflow_dispatch":                          "dispatch",
-		"{schedule: [{cron: '0 3 * * *'}]}":          "as-schedule cron",
-		"workflow_call":                              "",
+		"push":                                                           branches + " tag",
+		"{push: {branches: ['**']}}":                                     branches,
+		"{push: {branches: [main]}}":                                     "main start upload-push",
+		"{push: {branches: ['**', '!gh-**']}}":                           "main start topic upload-push",
+		"{push: {branches-ignore: [main, gh-**]}}":                       "topic",
+		"{push: {tags: [v*]}}":                                           "tag",
+		"{push: {tags-ignore: [v*]}}":                                    "",
+		"{push: {branches: [topic/*], tags: [v1]}}":                      "tag topic",
+		"{push: {paths: [docs/**]}}":                                     "tag",
+		"[push, merge_group]":                                            "main queue queue-poll start tag topic upload-push",
+		"{merge_group: {branches: [release]}}":                           "",
+		"{merge_group: {types: [checks_requested]}}":                     "queue",
+		"pull_request":                                                   "gitea-sync opened retargeted script-pull upload",
+		"{pull_request: {branches: [rel*]}}":                             "gitea-sync",
+		"{pull_request: {types: [opened]}}":                              "opened script-pull upload",
+		"{pull_request: {types: [synchronize]}}":                         "gitea-sync retargeted script-pull upload",
+		"{pull_request: {types: [closed]}}":                              "merged",
+		"{pull_request: {types: [labeled, edited]}}":                     "labeled retargeted retitled",
+		"{pull_request: {types: [labeled], branches: [rel*]}}":           "",
+		"[release, issue_comment, issues]":                               "comment release",
+		"{release: {types: [created]}}":                                  "",
+		"{workflow_run: {workflows: [C++]}}":                             "run",
+		"{workflow_run: {workflows: ['*'], branches: [topic/*]}}":        "run",
+		"{workflow_run: {workflows: [C]}}":                               "",
+		"{workflow_run: {workflows: [C++], branches-ignore: [topic/*]}}": "",
+		"{pull_request: {paths-ignore: [src/**]}}":                       "",
+		"workflow_dispatch":                                              "dispatch",
+		"{schedule: [{cron: '0 3 * * *'}]}":                              "as-schedule cron",
+		"workflow_call":                                                  "",
 	} {
 		var got []string
 		for name, c := range commits() {
@@ -103,10 +127,21 @@ func TestWhichBuildsStartAWorkflow(t *testing.T) {
 			if r.Skip == "" && r.Failure == "" {
 				got = append(got, name)
 			}
+			if c.Activity != nil && r.Skip == "" && !Subscriptions(readOn(t, on)).Match(Name(c), c.Action, c.Activity.Subjects, c.Base) {
+				t.Errorf("on: %s starts for %s, but does not subscribe to it", on, name)
+			}
 		}
 		if slices.Sort(got); !slices.Equal(got, slices.Sorted(strings.FieldsSeq(want))) {
 			t.Errorf("on: %s\nstarts for %v\nwant       [%s]", on, got, want)
 		}
+	}
+}
+
+func TestPushOfAJobStartsNoWorkflow(t *testing.T) {
+	w := workOf(commits()["main"])
+	w.Workflow = &jobspec.Assignment{Run: jobspec.Run{SentByApp: true}}
+	if r, err := Match(readOn(t, "push"), w, nil); err != nil || r.Skip == "" {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }
 

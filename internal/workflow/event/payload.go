@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -40,9 +41,9 @@ func received(c fsm.Commit) expr.Value {
 	event, _, _ := payload.Unpack(c.Payload) // Warning reports the error
 	switch {
 	case !event.Get("object_kind").IsNull():
-		return fromGitLab(event, c.SHA)
-	case event.Get("action").String() == "synchronized": // Gitea's spelling
-		return event.With("action", expr.Str(synchronize))
+		return fromGitLab(event, c)
+	case c.Action != "": // Gitea has other names
+		return event.With("action", expr.Str(c.Action))
 	case !event.Get("compare_url").IsNull():
 		return event.With("compare", event.Get("compare_url"))
 	}
@@ -57,7 +58,7 @@ func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
 	case Push:
 		event = pushEvent(w, run)
 	case PullRequest:
-		event = pullRequestEvent(w, run, repo, cmp.Or(sent.Get("action").String(), guessAction(c)))
+		event = pullRequestEvent(w, run, repo, cmp.Or(c.Action, guessAction(c)))
 	case MergeGroup:
 		event = texts("action", checksRequested).With("merge_group", texts(
 			"head_sha", c.SHA, "head_ref", c.Ref, "base_sha", baseSHA(w, run), "base_ref", "refs/heads/"+baseBranch(w),
@@ -66,6 +67,8 @@ func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
 		event = texts("schedule", c.Cron)
 	case Dispatch:
 		event = texts("ref", c.Ref).With("inputs", expr.Value{})
+	default:
+		event = activityEvent(w, run, repo)
 	}
 	return fill(sent, event.With("repository", repo).With("sender", texts("login", run.Actor)))
 }
@@ -97,20 +100,31 @@ func pushEvent(w *link.Work, run jobspec.Run) expr.Value {
 
 func pullRequestEvent(w *link.Work, run jobspec.Run, repo expr.Value, action string) expr.Value {
 	c, number := w.Commit, expr.Num(float64(w.Commit.PullRequest))
-	headRepo := repo
-	if w.FromFork() { // its name is not known
-		headRepo = texts("full_name", "").With("fork", expr.Boolean(true))
+	state := "open"
+	if action == activity.Closed {
+		state = action
 	}
-	pull := texts("state", "open", "title", c.Message).With("number", number).With("body", expr.Value{}).
-		With("draft", expr.Boolean(false)).With("merged", expr.Boolean(false)).With("labels", expr.List()).
+	pull := texts("state", state, "title", c.Message).With("number", number).With("body", expr.Value{}).
+		With("draft", expr.Boolean(false)).With("merged", expr.Boolean(isMerged(c))).With("labels", labelObjects(c.Labels)).
 		With("user", texts("login", cmp.Or(c.Author, run.Actor))).
-		With("head", texts("ref", headBranch(c), "sha", c.SHA).With("repo", headRepo)).
+		With("head", texts("ref", headBranch(c), "sha", c.SHA).With("repo", headRepository(w, repo))).
 		With("base", texts("ref", baseBranch(w), "sha", baseSHA(w, run)).With("repo", repo))
-	event := texts("action", action).With("number", number).With("pull_request", pull)
-	if action == synchronize {
+	if isMerged(c) {
+		pull = pull.With("merge_commit_sha", expr.Str(c.SHA))
+	}
+	event := withLabel(texts("action", action), c).With("number", number).With("pull_request", pull)
+	if action == activity.Synchronize {
 		return event.Merge(texts("before", c.Previous, "after", c.SHA))
 	}
 	return event
+}
+
+// headRepository returns the repository that a pull request comes from. The name of a fork is not known.
+func headRepository(w *link.Work, repo expr.Value) expr.Value {
+	if w.FromFork() {
+		return texts("full_name", "").With("fork", expr.Boolean(true))
+	}
+	return repo
 }
 
 // baseSHA returns the commit that a pull request or a merge group is compared with.
@@ -125,11 +139,11 @@ func noCommit(c fsm.Commit) string { return strings.Repeat("0", len(c.SHA)) }
 func guessAction(c fsm.Commit) string {
 	switch {
 	case c.Reopened:
-		return reopened
+		return activity.Reopened
 	case c.Previous != "":
-		return synchronize
+		return activity.Synchronize
 	}
-	return opened
+	return activity.Opened
 }
 
 func commitObject(c fsm.Commit, run jobspec.Run) expr.Value {

@@ -17,4 +17,6 @@ type Run struct {
 	APIURL       string `json:"api_url,omitempty"`
 	Repository   string `json:"repository,omitempty"` // its path below ServerURL
 	RepositoryID string `json:"repository_id,omitempty"`
+	// SentByApp is true if a job's token has made the push or opened the pull request.
+	SentByApp bool `json:"sent_by_app,omitempty"`
 }

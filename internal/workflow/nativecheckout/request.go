@@ -101,7 +101,7 @@ func ownCommit(repo, ref string, github expr.Value) (r request, ok bool) {
 		return request{sha: sha}, true
 	case isOwn && namesRef(ref, ownRef):
 		return request{sha: sha, ref: ownRef, refOutput: ref}, true
-	case headSHA == "":
+	case headSHA == "", pull.Get("merged").Truthy() && headSHA != sha: // the result of a squash does not contain the head
 		return r, false
 	case (isOwn || isHead) && strings.EqualFold(ref, headSHA):
 		head.refOutput = ""

@@ -114,6 +114,7 @@ func (r *Result) add(p *planner) error {
 		w = &workflow.Workflow{Path: p.base.File, On: workflow.ReadEvents(data)}
 	}
 	r.Schedules = append(r.Schedules, event.Schedules(w, p.input.Work)...)
+	r.Subscriptions = r.Subscriptions.With(event.Subscriptions(w)...)
 	match, err := p.match(w)
 	switch {
 	case err != nil:

@@ -148,6 +148,7 @@ func combine(own, found pipeline.Pipeline) (pipeline.Pipeline, error) {
 		return own, fmt.Errorf("the pipeline file and the workflows have more than %d jobs together", fsm.MaxBuildJobs-1)
 	}
 	own.Jobs, own.Schedules = append(own.Jobs, found.Jobs...), append(own.Schedules, found.Schedules...)
+	own.Subscriptions = own.Subscriptions.With(found.Subscriptions...)
 	own.Warnings = append(own.Warnings, firstWarnings(found.Warnings)...)
 	return own, nil
 }
@@ -164,6 +165,7 @@ func firstWarnings(all pipeline.Errors) pipeline.Errors {
 // status. A commit with workflows is skipped, not errored, and still defines its branch's schedules.
 func (p *Planner) nothingToRun(ctx context.Context, own pipeline.Pipeline, found workflows.Result) fsm.Outcome {
 	plan := pipeline.Pipeline{Schedules: append(own.Schedules, found.Schedules...), Warnings: firstWarnings(found.Warnings)}
+	plan.Subscriptions = found.Subscriptions
 	if found.Found == 0 && p.work.Commit.Workflow == "" {
 		o := failure.Outcome(fmt.Errorf("commit %s has no workflow and no pipeline file (%s): %w", p.work.Commit.SHA,
 			strings.Join(pipeline.FileNames(), ", "), errNoPipeline), fsm.CauseConfig)

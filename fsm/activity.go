@@ -1,0 +1,261 @@
+package fsm
+
+// This file admits the builds of activities; see package activity. Apply cannot read a commit's files, so plans report
+// what the files ask for, and an event that none of them lists starts no build.
+//
+// Such a build is never a push: it moves no head, and replaces no build, status or result of a push or a pull request.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
+)
+
+// subscribed holds the subscriptions of a repository's default branch.
+type subscribed struct {
+	List  activity.Subscriptions `json:"list,omitempty"`
+	Build BuildID                `json:"build"` // the build that has read them
+	SHA   string                 `json:"sha"`   // its commit
+}
+
+// StatusEvent returns the event in the name of the build's commit status.
+func (c Commit) StatusEvent() Event {
+	if c.isPullRequestActivity() {
+		return c.Event + "_activity"
+	}
+	return c.Event
+}
+
+func (c *Commit) isPullRequestActivity() bool {
+	return c.Activity != nil && c.Event == EventPullRequest
+}
+
+// followsRef reports whether c stands for the commit that its ref points to when the build is planned.
+func (c *Commit) followsRef() bool {
+	return c.Event == EventSchedule || c.Activity != nil && c.Event != EventPullRequest
+}
+
+// sendsStatus reports whether a build of c may set commit statuses. Only the activities of an open pull request are
+// about its commit.
+func (c *Commit) sendsStatus() bool {
+	return c.Activity == nil || c.Event == EventPullRequest && c.Action != activity.Closed
+}
+
+// yieldsTo reports whether b must not cancel jobs of other, because it runs only a part of what other may run.
+func (b *Build) yieldsTo(other *Build) bool {
+	return b.Commit.Activity != nil && other.Commit.Activity == nil
+}
+
+// followsUnprotected reports whether c is for the end of a workflow in a build that was not protected. That build's
+// author has chosen the workflow's name and result.
+func (c *Commit) followsUnprotected() bool {
+	return c.Activity != nil && c.Activity.Run != nil && !c.Activity.Run.Protected
+}
+
+// whyLowered returns why an activity has a lower trust level than its ref, or "".
+func (c *Commit) whyLowered() string {
+	switch a := c.Activity; {
+	case a == nil || c.Event == EventPullRequest:
+	case c.followsUnprotected() && c.fromFork():
+		return fmt.Sprintf("this build follows build %d, which had the trust level fork", a.Run.Build)
+	case c.followsUnprotected():
+		return fmt.Sprintf("this build follows build %d, which was not protected", a.Run.Build)
+	case c.fromFork():
+		return cmp.Or(a.Unconfirmed, "the event is from a user without write access")
+	}
+	return ""
+}
+
+// CheckActivity returns an error that wraps activity.ErrIgnored if the leader need not propose an activity. c must be
+// a result of Resolved. An archived build of a pull request or a tag may have a subscription, so Apply decides on those.
+func (s *State) CheckActivity(c *Commit) error {
+	r, ok := s.Repo(c.Repo)
+	switch {
+	case s.version < sinceOutcomes:
+		return activity.ErrOldCluster
+	case !ok || c.Ref == "" && !c.matches(r.subscriptions()):
+		return c.notSubscribed()
+	}
+	return nil
+}
+
+// SentByApp reports whether the GitHub App of c's forge has caused its webhook, which takes the token of a job. Such an
+// event starts no workflow, because that could repeat without end.
+func (s *State) SentByApp(c *Commit) bool {
+	forge, _, ok := s.ConnectedForge(c.CloneURL)
+	return ok && forge.Connection.AppID != 0 && c.Pusher == forge.Connection.Account+"[bot]"
+}
+
+func (r *Repo) subscriptions() activity.Subscriptions {
+	if r.Subscribed == nil {
+		return nil
+	}
+	return r.Subscribed.List
+}
+
+func (c *Commit) matches(list activity.Subscriptions) bool {
+	branch := c.Base
+	if run := c.Activity.Run; run != nil {
+		branch = run.Branch
+	}
+	return list.Match(string(c.Event), c.Action, c.Activity.Subjects, branch)
+}
+
+func (c *Commit) notSubscribed() error {
+	return fmt.Errorf("%w: no file of the default branch asks for this %s (%s)", activity.ErrIgnored, c.Event, c.Action)
+}
+
+// admitActivity completes the commit of a new activity, or returns why it starts no build. It does nothing for a retry
+// or another build. The commit of a ref is provisional until the plan job has asked the remote.
+func (tx *txn) admitActivity(add *AddBuild) error {
+	c := &add.Commit
+	if c.Activity == nil || add.RetryOf != 0 {
+		return nil
+	}
+	r, ok := tx.repos.Get(nameKey(c.Repo))
+	if !ok || tx.version < sinceOutcomes || c.CloneURL != r.CloneURL {
+		return c.notSubscribed()
+	}
+	if c.RepoUnconfirmed {
+		return fmt.Errorf("%w: the webhook does not have the ID of the linked repository", activity.ErrIgnored)
+	}
+	push := tx.pushesOf(c).current()
+	switch {
+	case push != nil && c.matches(push.Subscriptions):
+		c.SHA = cmp.Or(c.SHA, push.Commit.SHA)
+	case !c.matches(r.subscriptions()):
+		return c.notSubscribed()
+	}
+	c.Ref = cmp.Or(c.Ref, tx.defaultRef(c.Repo))
+	if head, ok := tx.heads.Get(nameKey(c.Repo, c.Ref)); ok {
+		c.SHA = cmp.Or(c.SHA, head.SHA)
+	}
+	if c.SHA == "" {
+		c.SHA = r.Subscribed.SHA
+	}
+	return tx.admitSender(c)
+}
+
+// admitSender gives the event of a user without write access the trust level of a fork. Its jobs may check out that
+// user's code, so the setting for forks applies too.
+func (tx *txn) admitSender(c *Commit) error {
+	if kind, _ := activity.KindOf(c.Event); !kind.Public || c.Activity.Writer {
+		return nil
+	}
+	c.Fork = true
+	if setting, ok := tx.setting(c.Repo, BuildForksSetting); !ok || setting.Value != "true" && setting.Value != ApproveForks {
+		return fmt.Errorf("%w: %s, and the setting %s is off", activity.ErrIgnored, c.whyLowered(), BuildForksSetting)
+	}
+	return nil
+}
+
+// defaultRef is State.DefaultRef for use during Apply.
+func (tx *txn) defaultRef(repo string) string {
+	return defaultRef(tx.policy(), tx.heads.Root(), repo)
+}
+
+// classifyActivity decides when the forge gets the first status of a new build.
+func (tx *txn) classifyActivity(b *Build) {
+	if c := &b.Commit; c.Activity != nil {
+		b.Unreported = !c.sendsStatus() || c.Forge != "" && b.RetryOf == 0
+	}
+}
+
+// sourceBuild returns the build whose approval and verification count for b too: the one that b retries, or else the
+// pull request's own build of the commit.
+func (tx *txn) sourceBuild(c *Commit, retryOf BuildID) (*Build, bool) {
+	if retryOf != 0 || !c.isPullRequestActivity() {
+		return tx.builds.Get(retryOf.key())
+	}
+	history := tx.pushesOf(c)
+	i := slices.IndexFunc(history, func(b *Build) bool {
+		return b.Commit.SHA == c.SHA && b.Commit.CloneURL == c.CloneURL && !b.Commit.Unverified && b.Jobs > 1
+	})
+	if i < 0 {
+		return nil, false
+	}
+	return history[i], true
+}
+
+// recordSubscriptions stores what the files of b ask for, if its plan job has read them all. Those of the default branch
+// apply to the repository, and those of a pull request or a tag to that ref.
+func (tx *txn) recordSubscriptions(b *Build, o *Outcome) {
+	c := &b.Commit
+	if tx.version < sinceOutcomes || o.Plan == nil && !o.NoPipeline || c.Activity != nil || c.Workflow != "" {
+		return
+	}
+	var list activity.Subscriptions
+	if o.Plan != nil {
+		list = o.Plan.Subscriptions
+	}
+	own := list.Of(activity.Release)
+	if c.Event == EventPullRequest {
+		own = list.Of(activity.PullRequest)
+	}
+	if len(own) > 0 && c.Event != EventPush && b.IsPush() {
+		next := *b
+		next.Subscriptions = own
+		tx.putBuild(&next)
+	}
+	r, ok := tx.repos.Get(nameKey(c.Repo))
+	if !ok || r.Subscribed == nil && len(list) == 0 || r.Subscribed != nil && r.Subscribed.Build > b.ID {
+		return
+	}
+	isHead := b.RefState == RefCurrent && !c.fromFork() && c.Event != EventPullRequest
+	if isHead && c.Ref == tx.defaultRef(c.Repo) && c.CloneURL != "" && c.CloneURL == r.CloneURL {
+		next := *r
+		next.Subscribed = &subscribed{List: list, Build: b.ID, SHA: c.SHA}
+		tx.putRepo(&next)
+	}
+}
+
+// latestRuns returns the jobs of a pull request's commit, by the lower-case name of their status. An activity runs only
+// some workflows again, so each job counts with its newest verdict, and a job that is skipped hides none. The result is
+// nil if the commit has no build of an activity.
+func (tx *txn) latestRuns(forge *NotificationTarget, b *Build) map[string][]*Job {
+	builds := tx.pullRequestBuilds(b)
+	if !slices.ContainsFunc(builds, func(b *Build) bool { return b.Commit.Activity != nil }) {
+		return nil
+	}
+	runs := make(map[string][]*Job)
+	for _, other := range builds {
+		groups, unapproved := tx.workflowStatusGroups(forge, other)
+		for _, g := range groups {
+			for _, j := range g.jobs {
+				jobs := runs[g.key()]
+				switch i := slices.IndexFunc(jobs, func(newer *Job) bool { return newer.Name == j.Name }); {
+				case other.ID != b.ID && unapproved(j):
+				case i < 0:
+					runs[g.key()] = append(jobs, j)
+				case !givesVerdict(jobs[i]) && givesVerdict(j):
+					jobs[i] = j
+				}
+			}
+		}
+	}
+	return runs
+}
+
+// pullRequestBuilds returns the builds of b's pull request, commit and trust level that have reported to the forge,
+// newest first. Of those that are not for an activity, it has only b or else the newest.
+func (tx *txn) pullRequestBuilds(b *Build) (builds []*Build) {
+	c, p := &b.Commit, tx.policy()
+	if c.Event != EventPullRequest {
+		return nil
+	}
+	hasOwn := c.Activity == nil
+	for _, id := range slices.Backward(collect(tx.commits, nameKey(c.SHA, ""))) {
+		other, _ := tx.builds.Get(id.key())
+		switch o := &other.Commit; {
+		case id == b.ID:
+			builds = append(builds, b)
+		case o.Event != c.Event || !sameRef(c, o) || p.statusLevel(other) != p.statusLevel(b):
+		case other.Unreported || other.StatusWithheld || other.Jobs < 2 || o.Activity == nil && hasOwn:
+		default:
+			builds, hasOwn = append(builds, other), hasOwn || o.Activity == nil
+		}
+	}
+	return builds
+}

@@ -1,0 +1,115 @@
+package fsm
+
+// This file starts the builds of the event workflow_run. The entry that ends a workflow's last job also adds that build,
+// so it is added exactly once, whichever leader fails.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
+)
+
+// maxRunChain is the number of builds that can follow one another through workflow_run, as on GitHub.
+const maxRunChain = 3
+
+// pipelineFileName is the name under which workflow_run reports the jobs of a single pipeline file.
+const pipelineFileName = "narwhal.yml"
+
+// auditRunSkipped reports a workflow_run that the queue limit has dropped.
+const auditRunSkipped AuditAction = "workflow_run_skipped"
+
+// runID identifies the jobs of one workflow or pipeline in a build.
+type runID struct {
+	build    BuildID
+	pipeline string
+}
+
+// noteEnded makes startWorkflowRuns check the run of a job that has ended.
+func (tx *txn) noteEnded(j *Job) {
+	run := runID{j.ID.Build, j.declared().pipeline()}
+	if tx.version >= sinceOutcomes && j.ID.Seq != 0 && !slices.Contains(tx.dirtyRuns, run) {
+		tx.dirtyRuns = append(tx.dirtyRuns, run)
+	}
+}
+
+// startWorkflowRuns adds a build for each run that the command has ended, if a file asks for it.
+func (tx *txn) startWorkflowRuns() {
+	dirty := tx.dirtyRuns
+	tx.dirtyRuns = nil
+	for _, run := range dirty {
+		b, ok := tx.builds.Get(run.build.key())
+		if !ok || b.Commit.Bundle != "" {
+			continue
+		}
+		r, ok := tx.repos.Get(nameKey(b.Commit.Repo))
+		if !ok || r.subscriptions().Of(activity.WorkflowRun) == nil {
+			continue
+		}
+		jobs := slices.DeleteFunc(collect(tx.jobs, b.ID.key())[1:], func(j *Job) bool {
+			return j.declared().pipeline() != run.pipeline
+		})
+		if conclusion := conclusionOf(jobs); conclusion != "" {
+			tx.startWorkflowRun(r, b, jobs[0].declared(), conclusion)
+		}
+	}
+}
+
+// conclusionOf returns the result of a run. It returns "" if a job has not ended, or if none has run in this build.
+func conclusionOf(jobs []*Job) string {
+	ran, worst := false, 0
+	for _, j := range jobs {
+		if !j.Status.Terminal() {
+			return ""
+		}
+		ran = ran || j.TakenFrom == nil && j.doesWork()
+		if j = j.lastRun().withRunCancel(); !j.CountsAsPassed() {
+			worst = max(worst, severity(j.Status))
+		}
+	}
+	switch {
+	case !ran:
+		return ""
+	case worst >= severity(Failed):
+		return activity.Failure
+	case worst == severity(Canceled):
+		return activity.Canceled
+	}
+	return activity.Success
+}
+
+// startWorkflowRun adds the build that follows the run of the job j in b. It has at most the trust level of b.
+func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
+	from, level := &b.Commit, tx.policy().trust(b)
+	run := &activity.Run{
+		Build: uint64(b.ID), Conclusion: conclusion, Event: from.workflowEvent(), SHA: from.SHA, Base: from.Base,
+		Branch: cmp.Or(from.SourceBranch, from.Branch(), from.Tag()), PullRequest: from.PullRequest,
+		Protected: level == TrustProtected,
+	}
+	name := cmp.Or(j.pipeline(), pipelineFileName)
+	if w := j.workflow(); w != nil {
+		name, run.Path = w.Workflow, w.File
+	}
+	if from.Activity != nil && from.Activity.Run != nil {
+		run.Chain = from.Activity.Run.Chain
+	}
+	if len(run.Chain) == maxRunChain || slices.Contains(run.Chain, name) {
+		return
+	}
+	run.Chain = append(slices.Clip(run.Chain), name)
+	c := Commit{
+		Repo: r.Name, CloneURL: r.CloneURL, Forge: r.Forge, Event: activity.WorkflowRun, Action: activity.Completed,
+		Fork: level == TrustFork, Facts: RepoFacts{ID: r.ForgeID},
+		Activity: &activity.Activity{ID: fmt.Sprintf("%d/%d/%s", b.ID, tx.index, j.pipeline()), Subjects: []string{name}, Run: run},
+	}
+	// Only the later links of a chain can multiply, so the queue limit applies to those.
+	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: c, Acknowledged: len(run.Chain) == 1})
+	if errors.Is(result.Err, ErrQueueFull) {
+		tx.audit(AuditEvent{Did: auditRunSkipped, By: ByCluster, On: name, Repo: r.Name, Build: b.ID})
+	}
+	if b.Interrupted { // the lost entries may have started it too
+		tx.markInterrupted(result.Build)
+	}
+}

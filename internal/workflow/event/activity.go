@@ -1,0 +1,114 @@
+package event
+
+// This file has the parts of matching and of github.event that are specific to activities; see package activity.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/filter"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+)
+
+// Subscriptions returns the activities that a workflow asks for.
+func Subscriptions(wf *workflow.Workflow) (all activity.Subscriptions) {
+	for i := range wf.On {
+		on := &wf.On[i]
+		actions := slices.DeleteFunc(slices.Clone(typesOf(on)), func(action string) bool { return !activity.Is(on.Name, action) })
+		if len(actions) > 0 {
+			all = append(all, activity.Subscription{
+				Event: on.Name, Actions: actions,
+				Subjects: activity.Prefixes(on.Filters["workflows"]), Branches: activity.Prefixes(on.Filters["branches"]),
+			})
+		}
+	}
+	return all
+}
+
+// typesOf returns the activity types that start a workflow for an entry of its "on".
+func typesOf(on *workflow.Event) []string {
+	kind, _ := activity.KindOf(on.Name)
+	switch types, filtered := on.Filters["types"]; {
+	case filtered:
+		return types
+	case on.Name == PullRequest:
+		return activity.PushActions
+	case on.Name == MergeGroup:
+		return []string{checksRequested}
+	}
+	return kind.Actions
+}
+
+// runMismatch returns why "workflows" excludes the build, or "". Names such as "C++" are no valid patterns, so an equal
+// name matches too.
+func runMismatch(on *workflow.Event, c fsm.Commit) string {
+	if on.Name != activity.WorkflowRun {
+		return ""
+	}
+	names, name := on.Filters["workflows"], c.Activity.Subject()
+	if patterns, err := filter.Compile(names); slices.Contains(names, name) || err == nil && patterns.Match(name) {
+		return ""
+	}
+	return fmt.Sprintf("on.%s.workflows does not list %.100q", on.Name, name)
+}
+
+// isMerged reports whether c is the commit that the merge of a pull request has created.
+func isMerged(c fsm.Commit) bool { return c.Activity != nil && c.Activity.Merged }
+
+// activityEvent returns the members of github.event that follow from the facts of an activity without a commit.
+func activityEvent(w *link.Work, run jobspec.Run, repo expr.Value) expr.Value {
+	c, a := w.Commit, w.Commit.Activity
+	event := withLabel(texts("action", c.Action), c)
+	switch {
+	case c.Event == activity.Release:
+		return event.With("release", texts("tag_name", c.Tag(), "name", c.Tag()).
+			With("draft", expr.Boolean(false)).With("prerelease", expr.Boolean(false)))
+	case a.Run != nil:
+		return event.With("workflow_run", runObject(w, repo)).With("workflow", texts("name", a.Subject(), "path", a.Run.Path))
+	}
+	issue := expr.Map().With("number", expr.Num(float64(a.Issue))).With("labels", labelObjects(c.Labels))
+	if a.OnPullRequest {
+		issue = issue.With("pull_request", texts("url", fmt.Sprintf("%s/repos/%s/pulls/%d", run.APIURL, run.Repository, a.Issue)))
+	}
+	if event = event.With("issue", issue); c.Event == activity.IssueComment {
+		return event.With("comment", texts("body", a.Subject()).With("user", texts("login", cmp.Or(a.Author, c.Pusher))))
+	}
+	return event
+}
+
+// runObject returns github.event.workflow_run.
+func runObject(w *link.Work, repo expr.Value) expr.Value {
+	a := w.Commit.Activity
+	id, run := expr.Num(float64(a.Run.Build)), a.Run
+	var pulls []expr.Value
+	if run.PullRequest != 0 {
+		pulls = append(pulls, expr.Map().With("number", expr.Num(float64(run.PullRequest))).
+			With("head", texts("ref", run.Branch, "sha", run.SHA)).With("base", texts("ref", run.Base)))
+	}
+	return texts("name", a.Subject(), "path", run.Path, "status", activity.Completed, "conclusion", run.Conclusion,
+		"event", run.Event, "head_branch", run.Branch, "head_sha", run.SHA).
+		With("id", id).With("run_number", id).With("head_commit", texts("id", run.SHA)).
+		With("pull_requests", expr.List(pulls...)).With("repository", repo).With("head_repository", headRepository(w, repo))
+}
+
+// withLabel adds the label that was added or removed, if the forge has named one.
+func withLabel(event expr.Value, c fsm.Commit) expr.Value {
+	if name := c.Activity.Subject(); name != "" && (c.Action == activity.Labeled || c.Action == activity.Unlabeled) {
+		return event.With("label", texts("name", name))
+	}
+	return event
+}
+
+func labelObjects(names []string) expr.Value {
+	var labels []expr.Value
+	for _, name := range names {
+		labels = append(labels, texts("name", name))
+	}
+	return expr.List(labels...)
+}

@@ -138,19 +138,6 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 	return tx.admitSender(c)
 }
 
-// admitSender gives the event of a user without write access the trust level of a fork. Its jobs may check out that
-// user's code, so the setting for forks applies too.
-func (tx *txn) admitSender(c *Commit) error {
-	if kind, _ := activity.KindOf(c.Event); !kind.Public || c.Activity.Writer {
-		return nil
-	}
-	c.Fork = true
-	if setting, ok := tx.setting(c.Repo, BuildForksSetting); !ok || setting.Value != "true" && setting.Value != ApproveForks {
-		return fmt.Errorf("%w: %s, and the setting %s is off", activity.ErrIgnored, c.whyLowered(), BuildForksSetting)
-	}
-	return nil
-}
-
 // defaultRef is State.DefaultRef for use during Apply.
 func (tx *txn) defaultRef(repo string) string {
 	return defaultRef(tx.policy(), tx.heads.Root(), repo)

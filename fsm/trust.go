@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 // TrustLevel classifies the origin of a build's code.
@@ -61,6 +63,19 @@ func (p policy) trust(b *Build) TrustLevel {
 
 // fromFork reports whether the request has declared the commit to be a fork's. That claim only lowers the trust level.
 func (c *Commit) fromFork() bool { return c.Fork }
+
+// admitSender gives the event of a user without write access the trust level of a fork. Its jobs may check out that
+// user's code, so the setting for forks applies too.
+func (tx *txn) admitSender(c *Commit) error {
+	if kind, _ := activity.KindOf(c.Event); !kind.Public || c.Activity.Writer {
+		return nil
+	}
+	c.Fork = true
+	if setting, ok := tx.setting(c.Repo, BuildForksSetting); !ok || setting.Value != "true" && setting.Value != ApproveForks {
+		return fmt.Errorf("%w: %s, and the setting %s is off", activity.ErrIgnored, c.whyLowered(), BuildForksSetting)
+	}
+	return nil
+}
 
 // onNoBranch reports whether b is of a pull request whose commit was looked up, but not found on a branch.
 func (b *Build) onNoBranch() bool {

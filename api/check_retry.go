@@ -15,8 +15,8 @@ func suiteRetries(builds []*fsm.Build) (retries []fsm.AddBuild) {
 	seen := make(map[string]bool)
 	for _, b := range builds {
 		c := &b.Commit
-		fromForge := slices.Contains([]fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest}, c.Event) && !c.Unverified
-		if !fromForge || seen[c.Key()] || b.Status.Terminal() && (b.Unreported || b.StatusWithheld) {
+		movesRef := slices.Contains([]fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest}, c.StatusEvent())
+		if !movesRef || c.Unverified || seen[c.Key()] || b.Status.Terminal() && (b.Unreported || b.StatusWithheld) {
 			continue
 		}
 		seen[c.Key()] = true

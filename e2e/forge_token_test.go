@@ -74,7 +74,7 @@ func TestGitHubApp(t *testing.T) {
 	t.Parallel()
 	fake := newFakeApp()
 	tc := cluster(t, workflowOptions(3))
-	fake.App.Permissions["checks"], fake.App.WebhookURL = "write", tc.Nodes[0].API+"/hooks/github-app"
+	fake.App.Permissions["checks"], fake.App.WebhookURL = "write", tc.Nodes[2].API+"/hooks/github-app" // a follower
 	fake.App.TokenLifetime = 30 * time.Second
 	s := newWorkflowSuiteAt(t, tc, fake)
 	t.Run("while all nodes run", func(t *testing.T) {

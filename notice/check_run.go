@@ -19,6 +19,8 @@ import (
 )
 
 const (
+	// sinceChecks is the state version from which every leader can complete a check run.
+	sinceChecks     = 11
 	maxKnownCommits = 1_000
 	// annotationTimeout limits the wait for logs. The result is then sent with the annotations that have been read.
 	annotationTimeout = 3 * time.Second
@@ -40,7 +42,7 @@ func isApp(target *fsm.NotificationTarget) bool {
 func (nt *Notifier) setStatus(ctx context.Context, client forge.Client, project string, n *fsm.Notification) (code int, err error) {
 	status := nt.statusOf(n)
 	app, ok := client.(forge.App)
-	if !ok {
+	if s, _ := nt.cfg.Watch(); !ok || s.Version() < sinceChecks {
 		return client.SetStatus(ctx, project, status)
 	}
 	key := commitKey{n.To, strings.ToLower(project), status.SHA}

@@ -3,17 +3,22 @@ package forge
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/go-github/v88/github"
 )
 
+// ErrOtherRepository is returned by CreateToken if the repository at a path has another ID than the request.
+var ErrOtherRepository = errors.New("another repository now has that path; to accept it, run `narwhal repo set REPO --webhook`")
+
 // TokenRequest describes the token of a job.
 type TokenRequest struct {
 	Repo string
-	// RepoID is GitHub's ID of the repository, or 0. If it is set, another repository at the same path gets no token.
+	// RepoID is GitHub's ID of the repository, or 0. It may be from a webhook, so it only confirms Repo.
 	RepoID int64
 	// Permissions has "read" or "write" for each scope, with the names of workflows, such as "pull-requests".
 	Permissions map[string]string
@@ -42,12 +47,15 @@ func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Toke
 		opts := &github.InstallationTokenOptions{
 			Repositories: []string{name}, Permissions: recode[*github.InstallationPermissions](request),
 		}
-		if r.RepoID != 0 {
-			opts.Repositories, opts.RepositoryIDs = nil, []int64{r.RepoID}
-		}
 		created, _, err := g.api.Apps.CreateInstallationToken(ctx, in.id, opts)
+		if err != nil {
+			return err
+		}
+		if r.RepoID != 0 && slices.ContainsFunc(created.Repositories, func(got *github.Repository) bool { return got.GetID() != r.RepoID }) {
+			return errors.Join(ErrOtherRepository, g.RevokeToken(ctx, created.GetToken()))
+		}
 		token = Token{Value: created.GetToken(), ExpiresAt: created.GetExpiresAt().UTC(), Permissions: granted}
-		return err
+		return nil
 	})
 	return token, err
 }

@@ -1,6 +1,7 @@
 package forge
 
 import (
+	"errors"
 	"maps"
 	"net/http"
 	"testing"
@@ -37,11 +38,12 @@ func TestAppTokenAfterAPermissionIsRemoved(t *testing.T) {
 	}
 }
 
-func TestAppTokenFollowsTheRepositoryID(t *testing.T) {
+// The ID may be from a webhook, whose sender could name that of any repository.
+func TestAppTokenNeedsThePathAndTheID(t *testing.T) {
 	fake, client := startApp(t, time.Hour)
-	_, err := client.(App).CreateToken(t.Context(), TokenRequest{Repo: "acme/api", RepoID: 99})
-	if StatusCode(err) != http.StatusUnprocessableEntity || len(fake.InstallationTokens()) > 0 {
-		t.Errorf("another repository at the path: %v", err)
+	token, err := client.(App).CreateToken(t.Context(), TokenRequest{Repo: "acme/api", RepoID: 2})
+	if issued := fake.InstallationTokens()[0]; !errors.Is(err, ErrOtherRepository) || token.Value != "" || !issued.Revoked {
+		t.Errorf("got %+v, %v; GitHub has issued %+v", token, err, issued)
 	}
 }
 

@@ -108,7 +108,7 @@ func (is *Issuer) create(ctx context.Context, app forge.App, g *grant.ForgeToken
 		token, err := app.CreateToken(limited, request)
 		cancel()
 		code := forge.StatusCode(err)
-		outage := err != nil && code == 0 || code >= http.StatusInternalServerError
+		outage := err != nil && code == 0 && !errors.Is(err, forge.ErrOtherRepository) || code >= http.StatusInternalServerError
 		if !outage || tries == maxTries || !backoff.Sleep(ctx, is.RetryDelay*time.Duration(tries)) {
 			return token, err
 		}

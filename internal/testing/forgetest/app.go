@@ -168,9 +168,8 @@ func (c *call) getInstallation() {
 
 func (c *call) createInstallationToken() {
 	in := struct {
-		Repositories  []string
-		RepositoryIDs []int `json:"repository_ids"`
-		Permissions   map[string]string
+		Repositories []string
+		Permissions  map[string]string
 	}{}
 	if err := json.NewDecoder(c.r.Body).Decode(&in); err != nil && err != io.EOF {
 		c.fail(http.StatusBadRequest, "Problems parsing JSON")
@@ -185,30 +184,33 @@ func (c *call) createInstallationToken() {
 			return
 		}
 	}
-	named := len(in.Repositories) + len(in.RepositoryIDs)
 	t := InstallationToken{
 		User:    User{Login: AppLogin, Permissions: in.Permissions, Repos: make(map[string]string)},
 		expires: time.Now().Add(c.App.TokenLifetime),
 	}
+	var repos []object
 	found := false
-	for i, project := range c.Projects {
+	for _, project := range c.Projects {
 		if strconv.FormatInt(c.installationID(path.Dir(project)), 10) != c.r.PathValue("id") {
 			continue
 		}
 		found = true
-		if named == 0 || slices.Contains(in.Repositories, path.Base(project)) || slices.Contains(in.RepositoryIDs, i+1) {
+		if in.Repositories == nil || slices.Contains(in.Repositories, path.Base(project)) {
+			repos = append(repos, c.repoObject(project))
 			t.Repos[project] = "admin"
 		}
 	}
 	switch {
 	case !found:
 		c.notFound()
-	case len(t.Repos) < named:
+	case len(t.Repos) < len(in.Repositories):
 		c.fail(http.StatusUnprocessableEntity, "There is at least one repository that does not exist or is not accessible")
 	default:
 		t.Token = "ghs_" + rand.Text()
 		c.App.tokens = append(c.App.tokens, t)
-		c.send(http.StatusCreated, object{"token": t.Token, "expires_at": t.expires.UTC(), "permissions": t.Permissions})
+		c.send(http.StatusCreated, object{
+			"token": t.Token, "expires_at": t.expires.UTC(), "permissions": t.Permissions, "repositories": repos,
+		})
 	}
 }
 

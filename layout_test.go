@@ -105,13 +105,13 @@ var mayImport = map[string]string{
 	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff internal/lib/display",
 
 	// Pipelines
-	"pipeline":        `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential`,
+	"pipeline":        `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr`,
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
 	// Workflows
 	"internal/workflow/expr":    "",
-	"internal/workflow/jobspec": "",
+	"internal/workflow/jobspec": "internal/workflow/expr",
 
 	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline`,
@@ -184,7 +184,7 @@ var mayImport = map[string]string{
 		internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
-		internal/job/credential internal/identity/tokenserver`,
+		internal/job/credential internal/identity/tokenserver internal/workflow/expr`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
@@ -193,7 +193,7 @@ var mayImport = map[string]string{
 	"executor/internal/warmpool": `fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
 	"runner/internal/failure":    "fsm",
 	"runner/internal/planner": `fsm internal/lib/display internal/workflow internal/workflow/actions
-		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure`,
+		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec`,
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "fsm internal/lib/backoff",

@@ -31,8 +31,12 @@ func stepTitles(j *fsm.Job) []string {
 			titles[i] = step.Name
 		case step.Plugin != nil && masked[step.Name] == "":
 			titles[i] = script.Summary(step.Image)
+		case step.Runtime != nil && step.Runtime.Uses != "" && masked[step.Name] == "":
+			titles[i] = script.Summary(step.Runtime.Uses)
 		case hasSecrets:
 			titles[i] = cmp.Or(masked[step.Name], step.Name)
+		case step.Runtime.Source() != "":
+			titles[i] = script.Summary(step.Runtime.Source())
 		case step.Build != nil:
 			titles[i] = script.Summary(step.Build.Title())
 		default:
@@ -62,7 +66,11 @@ func skippedStepsReason(j *fsm.Job, titles []string) string {
 	}
 	reasons := make([]string, len(titles))
 	for i, title := range titles {
-		reasons[i] = fmt.Sprintf("step %q was skipped: %s", title, cmp.Or(j.Spec.Steps[i].Skip, "no earlier step failed"))
+		step, reason := &j.Spec.Steps[i], "no earlier step failed"
+		if step.Runtime != nil && step.Runtime.If != "" {
+			reason = "its condition is false"
+		}
+		reasons[i] = fmt.Sprintf("step %q was skipped: %s", title, cmp.Or(step.Skip, reason))
 	}
 	return strings.Join(reasons, "; ")
 }

@@ -10,6 +10,11 @@ import (
 // addWorkflow adds the facts of a workflow's job. Its steps get their names when they run, and pre and post steps are
 // added then. The results of its current attempt therefore replace the planned steps.
 func (v *Job) addWorkflow(j *fsm.Job) {
+	if a, _ := j.Current(); j.Spec != nil && j.Spec.Runtime != nil && len(a.Steps) > len(v.Steps) {
+		for _, post := range a.Steps[len(v.Steps):] { // a job of narwhal.yml gains only the post steps of its actions
+			v.Steps, v.StepTitles = append(v.Steps, post.Name), append(v.StepTitles, post.Name)
+		}
+	}
 	if j.Spec == nil || j.Spec.Workflow == nil {
 		return
 	}

@@ -129,6 +129,7 @@ func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]
 		Retry: step.Retry, AllowFailure: step.AllowFailure, Shell: step.Shell, Satellite: containerName,
 		NoExports: step.Plugin != nil || step.Build != nil,
 		SecretEnv: secretEnv(spec, step, reserved), Cleanup: step.When.Cleanup, Checkpoint: step.Checkpoint,
+		Runtime: step.Runtime,
 	}
 }
 
@@ -138,6 +139,9 @@ func secretEnv(spec *pipeline.Job, step pipeline.Step, reserved map[string]strin
 	env := make(map[string]string)
 	maps.Copy(env, spec.SecretEnv)
 	maps.DeleteFunc(env, func(key, _ string) bool { _, own := step.Env[key]; return own || slices.Contains(step.Secrets, key) })
+	if step.Runtime != nil {
+		maps.DeleteFunc(env, func(key, _ string) bool { return step.Runtime.Env[key] != "" })
+	}
 	maps.Copy(env, step.SecretEnv)
 	maps.DeleteFunc(env, func(key, _ string) bool { _, taken := reserved[key]; return taken })
 	return env

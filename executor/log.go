@@ -19,7 +19,7 @@ func (t Task) SecretsKnown() bool {
 	if slices.ContainsFunc(t.Work.VaultSecrets, func(name string) bool { _, known := t.Secrets[name]; return !known }) {
 		return false
 	}
-	if t.Work.Spec.Workflow != nil && !t.Work.FromFork() { // it gets those that exist, or none after an error
+	if t.Work.Spec.StepRuntime() != nil && !t.Work.FromFork() { // it gets those that exist, or none after an error
 		return len(t.Secrets) > 0 || len(t.Work.Secrets) == 0
 	}
 	return t.Work.FromFork() || !slices.ContainsFunc(t.Work.Spec.SecretNames(), func(name string) bool { // jobs of forks get no secrets

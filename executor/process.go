@@ -184,7 +184,7 @@ func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Out
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	spec := supervisorTask(t, t.Workspace, env, p.cfg.Grace, p.cfg.LogLimit)
-	if err := errors.Join(p.prepareSplit(t, &spec), t.addWorkflow(&spec)); err != nil {
+	if err := errors.Join(p.prepareSplit(t, &spec), t.addWorkflow(&spec, t.Dir)); err != nil {
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
@@ -237,8 +237,8 @@ func setCgroupPrelude(spec *supervise.Task, dirs []string) {
 		fmt.Fprintf(&script, "echo $$ > '%s/cgroup.procs'; ", dir)
 	}
 	spec.Prelude += script.String()
-	if spec.Workflow != nil {
-		spec.Workflow.Cgroups = dirs
+	if job := runtimeOf(spec); job != nil {
+		job.Cgroups = dirs
 	}
 }
 

@@ -28,9 +28,9 @@ const (
 	workflowHomeDir = "_home" // HOME in a container whose user is not root
 )
 
-// loadWorkflow sets t.workflow for a workflow's job. It returns an outcome if the job cannot run.
+// loadWorkflow sets t.workflow for a job with actions or expressions. It returns an outcome if the job cannot run.
 func (t *Task) loadWorkflow() *fsm.Outcome {
-	spec := t.Work.Spec.Workflow
+	spec := t.Work.Spec.StepRuntime()
 	if spec == nil {
 		return nil
 	}
@@ -47,9 +47,12 @@ func (t *Task) loadWorkflow() *fsm.Outcome {
 
 // workflowContexts returns the contexts that do not change while the job runs.
 func (t Task) workflowContexts(needs []workflow.Need) (expr.Value, error) {
-	own, err := expr.ParseJSON([]byte(cmp.Or(t.Work.Spec.Workflow.Contexts, "{}")))
+	own, err := expr.ParseJSON([]byte(cmp.Or(t.Work.Spec.StepRuntime().Contexts, "{}")))
 	if err != nil {
 		return own, fmt.Errorf("read the job's contexts: %w", err)
+	}
+	if t.Work.Spec.Workflow == nil {
+		return event.PipelineContexts(&t.Work, t.Ref.Job.Build, t.Env["NARWHAL_URL"]).Merge(own), nil
 	}
 	var results []jobspec.Result
 	if t.Work.Workflow != nil {
@@ -62,7 +65,7 @@ func (t Task) workflowContexts(needs []workflow.Need) (expr.Value, error) {
 
 // stepsDir returns the directory in which the steps start. root is Task.Workspace as they see it.
 func (t Task) stepsDir(root string) string {
-	if t.workflow == nil {
+	if t.Work.Spec.Workflow == nil {
 		return root
 	}
 	// Tools such as Compose derive names from the directory's name, which on GitHub is the repository's.
@@ -73,25 +76,43 @@ func (t Task) stepsDir(root string) string {
 	return filepath.Join(root, workflowWorkDir, name)
 }
 
-// addWorkflow creates the directories of a workflow's job, and adds the job to spec. spec.Dir must be Task.Workspace as
-// the steps see it. It does nothing for other jobs.
-func (t Task) addWorkflow(spec *supervise.Task) error {
+// addWorkflow creates the directories of a job with actions or expressions, and adds the job to spec. spec.Dir must be
+// Task.Workspace as the steps see it, and attemptDir is Task.Dir in that form. It does nothing for other jobs.
+func (t Task) addWorkflow(spec *supervise.Task, attemptDir string) error {
 	if t.workflow == nil {
 		return nil
 	}
-	for _, name := range []string{".", workflowWorkDir, t.stepsDir(""), workflowTempDir, workflowToolDir, workflowHomeDir} {
-		dir := filepath.Join(t.Workspace, name)
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil { // Chmod overrides the umask
-			return fmt.Errorf("create the job's directories: %w", err)
-		}
+	if err := t.createWorkflowDirs(); err != nil {
+		return fmt.Errorf("create the job's directories: %w", err)
 	}
-	job, root := *t.workflow, spec.Dir
+	job, root := *t.workflow, jobspec.Root(t.Work.Spec.Workflow, attemptDir, spec.Dir)
 	job.Root, job.Checkout = root, filepath.Join(root, jobspec.CheckoutDir)
 	job.Temp, job.ToolCache = filepath.Join(root, workflowTempDir), filepath.Join(root, workflowToolDir)
 	job.Actions = make(map[string]string)
-	for _, action := range t.Work.Spec.Workflow.Actions {
+	for _, action := range t.Work.Spec.StepRuntime().Actions {
 		job.Actions[action.Uses] = filepath.Join(root, jobspec.ActionsDir, action.Dir())
+	}
+	if t.Work.Spec.Workflow == nil {
+		spec.Runtime = &job
+		return nil
 	}
 	spec.Dir, spec.Workflow = t.stepsDir(root), &job
 	return nil
 }
+
+func (t Task) createWorkflowDirs() error {
+	root := jobspec.Root(t.Work.Spec.Workflow, t.Dir, t.Workspace)
+	for _, name := range []string{".", workflowWorkDir, t.stepsDir(""), workflowTempDir, workflowToolDir, workflowHomeDir} {
+		dir := filepath.Join(root, name)
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil { // Chmod overrides the umask
+			return err
+		}
+	}
+	if root == t.Workspace {
+		return nil
+	}
+	return makeWorldWritable(root) // only the workspace gets the job's user as its owner
+}
+
+// runtimeOf returns the Workflow or the Runtime of spec, or nil.
+func runtimeOf(spec *supervise.Task) *steps.Job { return cmp.Or(spec.Workflow, spec.Runtime) }

@@ -34,20 +34,20 @@ func capabilitiesOf(job *pipeline.Job) []string {
 	return append(slices.Clone(capabilities), "AUDIT_WRITE")
 }
 
-// prepareWorkflow completes the spec of a workflow's job, and creates its files. It does nothing for other jobs.
+// prepareWorkflow completes the spec of a job with actions or expressions, and creates its files. It does nothing for other jobs.
 func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 	t := s.t
-	if err := t.addWorkflow(spec); err != nil || spec.Workflow == nil {
+	if err := t.addWorkflow(spec, containerJobDir); err != nil || !t.Work.Spec.RunsActions() {
 		return err
 	}
-	job, image := spec.Workflow, s.images[t.Work.Spec.Image]
+	job, image := runtimeOf(spec), s.images[t.Work.Spec.Image]
 	job.Container, job.Services = d.containerContexts(t, d.nets.Shared())
 	s.workflowSpec = spec
 	if t.nodeImage() != "" {
 		job.Node = nodejs.Command()
 	}
 	if !isRoot(jobProfile(t.Work.Spec).runsAs(s.images)) {
-		if !image.setsHome { // the user may have no home directory
+		if !image.setsHome && spec.Workflow != nil { // the user may have no home directory
 			spec.Env = slices.Insert(spec.Env, 0, "HOME="+filepath.Join(job.Root, workflowHomeDir))
 		}
 		return nil

@@ -36,7 +36,7 @@ func newNodeJSStore(dataDir string) *nodejs.Store {
 
 // nodeImage returns the image that provides the job's node, or "" if it needs none.
 func (t Task) nodeImage() string {
-	if spec := t.Work.Spec.Workflow; spec == nil || !spec.NodeJS || t.Work.Workflow == nil {
+	if spec := t.Work.Spec.StepRuntime(); spec == nil || !spec.NodeJS || t.Work.Workflow == nil {
 		return ""
 	}
 	return t.Work.Workflow.Actions.NodeImage

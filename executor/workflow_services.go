@@ -40,7 +40,8 @@ func (d *Docker) describeNetwork(s *attemptSetup) error {
 	if spec == nil {
 		return nil
 	}
-	spec.Workflow.Container, spec.Workflow.Services = d.containerContexts(s.t, s.network)
+	job := runtimeOf(spec)
+	job.Container, job.Services = d.containerContexts(s.t, s.network)
 	return supervise.WriteSpec(s.t.Dir, *spec)
 }
 
@@ -77,7 +78,7 @@ func readyOf(check *container.HealthConfig) *pipeline.Ready {
 // mayHaveAddedMasks reports whether a step may have used add-mask. Only the supervisor knows such values, so the node
 // cannot mask them.
 func (t Task) mayHaveAddedMasks() bool {
-	if t.Work.Spec.Workflow == nil {
+	if !t.Work.Spec.RunsActions() {
 		return false
 	}
 	if records, err := supervise.ReadJournal(t.journal()); err == nil && !stepsStarted(records) {

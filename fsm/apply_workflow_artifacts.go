@@ -10,17 +10,18 @@ import (
 // maxRunArtifacts limits the artifacts of one run of a workflow, because each assignment lists them.
 const maxRunArtifacts = 2000
 
-// jobsWithArtifacts returns the other jobs in the run of j's workflow whose last attempt has artifacts.
+// jobsWithArtifacts returns the other jobs in the run of j's workflow whose last attempt has uploaded artifacts. The jobs
+// of narwhal.yml count as one run.
 func (tx *txn) jobsWithArtifacts(j *Job) []*Job {
-	if j.Spec == nil || j.Spec.Workflow == nil {
+	if j.stepRuntime() == nil {
 		return nil
 	}
 	return slices.DeleteFunc(collect(tx.jobs, j.ID.Build.key()), func(other *Job) bool {
 		a, _ := other.Current()
-		if a.Artifacts == nil || other.ID == j.ID || other.Spec == nil || other.Spec.Workflow == nil {
+		if a.Artifacts == nil || other.ID == j.ID || a.Artifacts.Uploaded() == nil {
 			return true
 		}
-		return other.Spec.Workflow.File != j.Spec.Workflow.File
+		return !other.workflow().SameRun(j.workflow())
 	})
 }
 

@@ -98,6 +98,9 @@ func (j *Job) unreleased() bool {
 
 // SkipsAllSteps reports whether the job has steps, and their conditions exclude all of them.
 func (j *Job) SkipsAllSteps() bool {
+	if a, _ := j.Current(); j.Status == Passed && j.Spec != nil && j.Spec.Runtime != nil && a.ranNoStep() {
+		return true // the supervisor has evaluated some of them
+	}
 	return j.Spec != nil && len(j.Spec.Steps) > 0 && !slices.ContainsFunc(j.Spec.Steps, runsWithoutFailure)
 }
 

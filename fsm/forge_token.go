@@ -50,12 +50,17 @@ func (p policy) usesRestrictedToken(j *Job) bool {
 func (j *Job) tokenRequest() (request credential.Permissions, wanted bool) {
 	request = j.Spec.Credentials.ForgePermissions()
 	switch {
-	case j.workflow() == nil:
+	case j.workflow() == nil && !j.expressionsReadToken():
 		return request, len(request.Listed()) > 0
 	case request == nil:
 		return defaultPermissions, true
 	}
 	return request, true
+}
+
+// expressionsReadToken reports whether a job of narwhal.yml has an action or an expression that reads the token.
+func (j *Job) expressionsReadToken() bool {
+	return j.Spec.Runtime != nil && slices.Contains(j.Spec.Runtime.Secrets, credential.ForgeTokenName)
 }
 
 // grantForgeToken adds the token of a job that wants one, unless g has the stored secret of that name.

@@ -32,12 +32,13 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		Level: string(level), Reason: p.explainTrust(b), SubmoduleCredentials: level != TrustFork,
 		Reservation: s.currentReservation(j), Shell: s.shellRequirement(b, j), Variables: s.Variables(j.Repo),
 	}
-	if j.Kind == KindPlan || j.workflow() != nil {
+	if j.Kind == KindPlan || j.stepRuntime() != nil {
 		g.NoEngine, g.NoBuilder = p.whyNotGranted(b, j, pipeline.CapDocker), p.whyNotGranted(b, j, pipeline.CapImageBuild)
 	}
 	switch {
 	case j.Kind == KindPlan:
 		g.Includes = p.includes(b)
+		s.grantSecretNames(&g, b)
 		return g
 	case j.Spec == nil || j.Spec.Skip != "":
 		return g
@@ -114,7 +115,7 @@ func (p policy) includes(b *Build) (all []grant.Include) {
 
 // actionRepos returns the repositories of a job's private actions that still allow b to use them.
 func (p policy) actionRepos(b *Build, j *Job) (used []grant.Include) {
-	spec := j.workflow()
+	spec := j.stepRuntime()
 	if spec == nil || !slices.ContainsFunc(spec.Actions, func(a jobspec.Action) bool { return a.Repo != "" }) {
 		return nil
 	}
@@ -155,7 +156,7 @@ func (p policy) withholdFromFork(g *grant.Grant, j *Job) {
 }
 
 // grantSecrets adds the secrets that the job references. If a restriction refuses the use of a secret, only skipped
-// steps use it, or the job would have been refused.
+// steps and expressions use it, or the job would have been refused.
 func (p policy) grantSecrets(g *grant.Grant, b *Build, j *Job) {
 	g.Secrets = make(map[string][]byte)
 	pluginOwner := j.Repo
@@ -166,7 +167,7 @@ func (p policy) grantSecrets(g *grant.Grant, b *Build, j *Job) {
 		}
 		rule := p.secretRefusal(b, secret)
 		if rule == "" && secret.Restriction.LimitsImages() && !runsWithSecret(j.Spec, name) {
-			rule = "it is restricted to plugins, and only skipped steps use it"
+			rule = "it is restricted to plugins, and only skipped steps or expressions use it"
 		}
 		if rule != "" {
 			g.UnusedSecrets = append(g.UnusedSecrets, name)

@@ -51,6 +51,7 @@ func internJob(spec, prev *pipeline.Job) {
 		intern(&step.Env, prevValue.Env)
 		intern(&step.Dependencies, prevValue.Dependencies)
 		intern(&step.Secrets, prevValue.Secrets)
+		intern(&step.Runtime, prevValue.Runtime)
 	}
 }
 

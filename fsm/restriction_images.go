@@ -96,7 +96,7 @@ func (r *Restriction) whyStepRefused(step *pipeline.Step) string {
 		return `is not a plugin; use the secret in the "settings" of a plugin`
 	case !r.admitsImage(step.Image):
 		return "uses the image " + pipeline.ImageName(step.Image)
-	case len(step.Env)+len(step.SecretEnv) > 0:
+	case len(step.Env)+len(step.SecretEnv) > 0, step.Runtime != nil && len(step.Runtime.Env) > 0:
 		return `has "env"` + remove
 	case c != nil && len(c.Entrypoint) > 0:
 		return `has "entrypoint"` + remove

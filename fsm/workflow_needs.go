@@ -27,6 +27,14 @@ func (j *Job) workflow() *jobspec.Spec {
 	return j.Spec.Workflow
 }
 
+// stepRuntime returns the job's pipeline.Job.StepRuntime, or nil.
+func (j *Job) stepRuntime() *jobspec.Spec {
+	if j.Spec == nil {
+		return nil
+	}
+	return j.Spec.StepRuntime()
+}
+
 // hasWorkflows reports whether a job of b belongs to a workflow.
 func (tx *txn) hasWorkflows(b *Build) (found bool) {
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) { found = found || j.workflow() != nil })
@@ -50,8 +58,11 @@ func (j *Job) needsResult() string {
 }
 
 // WorkflowNeeds returns the state of a workflow job's dependencies, and the results of its direct ones in the order in
-// which they ended. They must all have ended.
+// which they ended. They must all have ended. It also accepts a job of narwhal.yml.
 func (s *State) WorkflowNeeds(j *Job) (jobspec.States, []jobspec.Result) {
+	if j.workflow() == nil {
+		return s.pipelineNeeds(j)
+	}
 	var needs []*Job
 	for _, seq := range j.Needs {
 		if need, ok := s.Job(JobID{Build: j.ID.Build, Seq: seq}); ok && need.workflow() != nil && need.needsResult() != "" {

@@ -200,7 +200,7 @@ type Work struct {
 	// MustRun forbids the job to reuse a result, because it is a retry. It still stores its own.
 	MustRun bool `json:"must_run,omitempty"`
 
-	// Workflow is set for a job of a workflow, and for a plan job that reads workflows.
+	// Workflow is set for a plan job, and for a job whose Spec has a StepRuntime.
 	Workflow *jobspec.Assignment `json:"workflow,omitempty"`
 
 	// The settings of the repository. If one is zero, the node's flag or the default applies.

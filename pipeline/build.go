@@ -34,7 +34,7 @@ var buildSection = &section{id: "build", where: `in "build"`, fields: []field{
 var textMap = &shape{kind: isMap, elem: text, names: anyNames}
 
 // buildStepKeys lists the keys that a step with "build" may have.
-var buildStepKeys = []string{"build", "name", "needs", "when", "env", "timeout", "retry", "allow_failure", "checkpoint"}
+var buildStepKeys = []string{"build", "name", "id", "if", "needs", "when", "env", "timeout", "retry", "allow_failure", "checkpoint"}
 
 // buildStep reads the "build" key of a step, after the step's other keys. It reports whether the step has that key.
 func (r *reader) buildStep(step *Step, all []entry) bool {

@@ -75,7 +75,7 @@ func (j *Job) permissions() (needs []Permission) {
 	for i := range j.Steps {
 		add(j.Steps[i].Build != nil && j.Steps[i].Skip == "", CapImageBuild)
 	}
-	steps := j.Workflow.DockerUse()
+	steps := j.StepRuntime().DockerUse()
 	add(steps.Builder, CapImageBuild)
 	add(steps.Engine, CapDocker)
 	for h := range j.HostAccesses() {

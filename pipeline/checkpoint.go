@@ -23,7 +23,10 @@ func (r *reader) checkCheckpoints(steps []Step, items []*yaml.Node) {
 			continue
 		}
 		at := r.valueOf(items[i], "checkpoint")
+		action := slices.IndexFunc(steps[:i], func(s Step) bool { return s.runtimeKey() != "" })
 		switch count++; {
+		case action >= 0:
+			r.errorf(at, noCheckpoint, "the earlier step "+quote(steps[action].Name), steps[action].runtimeKey())
 		case count == maxCheckpoints+1:
 			r.errorf(at, "checkpoint: a job can have at most %d checkpoints; keep those after the slowest steps",
 				maxCheckpoints)
@@ -61,16 +64,9 @@ func (r *reader) checkRunsAlone(steps []Step, i int, at *yaml.Node) {
 
 // unawaitedStep returns the last step before i that step i does not wait for, directly or indirectly.
 func unawaitedStep(steps []Step, i int) (step int, found bool) {
-	awaited := map[int]bool{i: true}
-	for k := i; k >= 0; k-- {
-		if !awaited[k] {
+	for k, awaited := range slices.Backward(steps[i].awaited(steps[:i])) {
+		if !awaited {
 			return k, true
-		}
-		if !steps[k].Parallel {
-			break
-		}
-		for _, need := range steps[k].Needs {
-			awaited[need] = true
 		}
 	}
 	return 0, false

@@ -43,6 +43,7 @@ func (r *reader) env(n *yaml.Node) []*variable {
 			if v.text, ok = r.rawScalar(e.value, "env."+e.key, "a string or {from_secret: NAME}"); !ok {
 				continue
 			}
+			v.late = hasExpression(v.text)
 		}
 		if isBuiltIn(e.key) && !isCommitVariable(e.key) && !slices.Contains(valueFileVariables, e.key) {
 			r.warnf(e.at, "env: %s is set by narwhal, so this value has no effect", e.key)

@@ -24,7 +24,7 @@ func (f *File) Expand() ([]byte, error) {
 		}
 		enc := yaml.NewEncoder(&b)
 		enc.SetIndent(2)
-		if err := enc.Encode(printable(l.rewrite(part.root, nil), false)); err != nil {
+		if err := enc.Encode(printable(l.rewrite(part.root, nil, nil), false)); err != nil {
 			return nil, fmt.Errorf("expand the pipeline: %w", err)
 		}
 		if err := enc.Close(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // File is a parsed narwhal.yml that has passed every check that does not depend on a commit.
@@ -96,6 +97,9 @@ type Facts struct {
 	ChangedKnown bool
 	// Pending holds the changes of earlier pushes for which a job has not passed, by the name of the job.
 	Pending map[string]Changes
+	// Expressions holds the contexts github, vars, secrets and needs. If it is nil, an "if" that depends on them skips
+	// nothing.
+	Expressions *jobspec.Facts
 
 	Message        string // the first line of the commit message, or the title of the pull request
 	Author         string

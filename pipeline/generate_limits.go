@@ -46,10 +46,10 @@ func (r *reader) finishGenerate(job *Job, decl *jobDecl, parent *Generator) {
 	r.checkGeneratedJob(job, decl.entry.at, parent)
 }
 
-// commandsOnly returns a copy of the job without its services, plugins, image builds and skipped steps.
+// commandsOnly returns a copy of the job without its services, expressions, plugins, image builds and skipped steps.
 func (j *Job) commandsOnly() *Job {
 	commands := *j
-	commands.Services = nil
+	commands.Services, commands.Runtime = nil, nil
 	commands.Steps = slices.DeleteFunc(slices.Clone(j.Steps), func(s Step) bool {
 		return s.Skip != "" || s.Plugin != nil || s.Build != nil
 	})

@@ -111,7 +111,7 @@ func (l *loader) load(doc Document) *yaml.Node {
 	}
 	l.stack, l.included = []location{{path: doc.Path}}, map[string]bool{}
 	l.withJobs, l.repeated, l.foreign = nil, map[string]bool{}, foreignJobs{defined: map[string]bool{}}
-	root = l.withIncludes(l.rewrite(root, nil))
+	root = l.withIncludes(l.rewrite(root, nil, nil))
 	if len(l.errs) > before || l.stopped {
 		return nil
 	}
@@ -248,7 +248,8 @@ func (l *loader) include(in include) *yaml.Node {
 	if _, ok := l.entries(root, "top level"); !ok {
 		return nil
 	}
-	values, ok := l.includeInputs(in, l.declaredInputs(root))
+	declared := l.declaredInputs(root)
+	values, ok := l.includeInputs(in, declared)
 	key := fmt.Sprintf("%q %q", in.location, values)
 	if !ok || l.included[key] {
 		l.repeated[f.name] = true
@@ -257,7 +258,7 @@ func (l *loader) include(in include) *yaml.Node {
 	l.included[key] = true
 	l.stack = append(l.stack, in.location)
 	defer func() { l.stack = l.stack[:len(l.stack)-1] }()
-	_, root = cutKey(l.rewrite(root, values), "inputs")
+	_, root = cutKey(l.rewrite(root, declared, values), "inputs")
 	if in.repo != "" {
 		l.foreign.add(root)
 	}

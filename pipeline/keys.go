@@ -24,8 +24,6 @@ var foreignKeys = map[string]string{
 
 // unsupportedKeys maps keys of other CI systems that have no equivalent to advice on what to do instead.
 var unsupportedKeys = map[string]string{
-	"uses":          "narwhal has no actions; a step runs a command in an image, and the repository is already checked out",
-	"with":          "narwhal has no actions; a step runs a command in an image",
 	"stages":        `narwhal has no stages; order jobs with "needs"`,
 	"stage":         `narwhal has no stages; order jobs with "needs"`,
 	"before_script": "put these commands in the first step",
@@ -57,9 +55,10 @@ func (r *reader) unknownKey(e entry, sec *section) {
 // looksLikeJob reports whether n has a key that is typical of a job in narwhal or another CI system.
 func looksLikeJob(n *yaml.Node) bool { return hasKey(n, "steps", "script", "runs-on") }
 
-// hasForeignCommand reports whether a step uses another CI system's key for its command. unknownKey has then already
-// reported an error.
-func hasForeignCommand(n *yaml.Node) bool { return hasKey(n, "run", "script", "uses") }
+// hasOtherProgram reports whether a step has "uses" or "run", or else "script", which unknownKey has reported.
+func (r *reader) hasOtherProgram(step *yaml.Node) bool {
+	return slices.ContainsFunc([]string{"uses", "run", "script"}, func(key string) bool { return r.valueOf(step, key) != nil })
+}
 
 func hasKey(n *yaml.Node, keys ...string) bool {
 	n = resolve(n)

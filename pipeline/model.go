@@ -105,6 +105,9 @@ type Job struct {
 	// Workflow is set for a job of a GitHub Actions workflow. Steps then has only the names of its steps.
 	Workflow *jobspec.Spec `json:"workflow,omitempty" since:"11"`
 
+	// Runtime is set for a job of narwhal.yml that has actions, or expressions that the supervisor evaluates.
+	Runtime *jobspec.Spec `json:"runtime,omitempty" since:"11"`
+
 	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`
 }
@@ -145,6 +148,9 @@ type Step struct {
 
 	// Checkpoint saves the workspace, variables and outputs after the step. No other step runs at the same time.
 	Checkpoint bool `json:"checkpoint,omitempty" since:"10"`
+
+	// Runtime is set if the step has "id", "uses", "run" or expressions. With "uses" or "run", it has no Command.
+	Runtime *jobspec.Step `json:"runtime,omitempty" since:"11"`
 }
 
 // When is the part of a "when" condition that is evaluated at run time.

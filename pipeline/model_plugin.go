@@ -67,7 +67,7 @@ func (j *Job) HasCleanup() bool {
 		return true
 	}
 	for i := range j.Steps {
-		if s := &j.Steps[i]; s.Skip == "" && s.When.Cleanup != (Cleanup{}) {
+		if s := &j.Steps[i]; s.Skip == "" && (s.When.Cleanup != Cleanup{} || s.runtimeKey() == "uses") { // for its post step
 			return true
 		}
 	}

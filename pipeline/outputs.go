@@ -4,6 +4,7 @@ package pipeline
 // in which the values are unknown, and again by follow_up.go when they are known.
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,6 +37,8 @@ type outputScope struct {
 	used      map[string]bool   // the references found so far
 	variables map[string]string // the references in commands, by the name of their variable
 	reads     int               // counts the uses of values that come from outputs, also indirect ones
+	// awaitsResults is true if an expression needs the results of the job's dependencies.
+	awaitsResults bool
 }
 
 func newOutputScope(decl *jobDecl, facts *Facts) *outputScope {
@@ -133,7 +136,7 @@ func checkOutputUse(keyPath, ref string) error {
 // fixedKeys are the keys that decide a job's access or its programs, and those that affect the whole build.
 var fixedKeys = []string{
 	"secrets", "environment.name", "docker", "privileged", "volumes", "devices", "gpus", "entrypoint",
-	"generate.allow", "trigger.repo", "clone.merge", "needs", "permissions", "id_tokens", "vault",
+	"generate.allow", "trigger.repo", "clone.merge", "needs", "permissions", "id_tokens", "vault", "uses",
 }
 
 // finishOutputs completes a job after all its keys have been read. If the job refers to outputs that are not known
@@ -146,7 +149,7 @@ func (r *reader) finishOutputs(job *Job, o *outputScope, facts *Facts) {
 		return
 	}
 	r.useMatrixOutputs(o)
-	if len(o.used) == 0 || facts == nil {
+	if len(o.used) == 0 && !o.awaitsResults || facts == nil {
 		return
 	}
 	job.Deferred = &Deferred{Job: job.Name, Build: facts.Build, Outputs: slices.Sorted(maps.Keys(o.used))}
@@ -168,5 +171,5 @@ func (d *Deferred) String() string {
 	if d == nil {
 		return ""
 	}
-	return "completed during the build from " + strings.Join(d.Outputs, ", ")
+	return "completed during the build from " + cmp.Or(strings.Join(d.Outputs, ", "), "the results of its needs")
 }

@@ -169,7 +169,7 @@ func checkPlan(t *testing.T, p Pipeline) {
 				}
 			}
 			hasCommand := len(s.Command) > 0 && strings.TrimSpace(s.Command[0]) != ""
-			if s.Name == "" || hasCommand == (s.Plugin != nil || s.Build != nil) {
+			if s.Name == "" || hasCommand == (s.Plugin != nil || s.Build != nil || s.runtimeKey() != "") {
 				t.Errorf("job %q: step is not complete: %+v", j.Name, s)
 			}
 		}

@@ -163,6 +163,7 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 	sc.job, sc.matrix, sc.outputs = decl.name, inst.values, newOutputScope(decl, facts)
 	setShard(&job, &sc, inst.shard)
 	own := f.fileOf(decl)
+	sc.expressions = &expressionScope{file: own, decl: decl, facts: facts}
 	inner := sc.withEnv(r.variables(own.top.settings)).withEnv(r.variables(decl.settings))
 	r.withScope(inner, func() { r.jobInScope(&job, own, decl, facts) })
 	job.NeedOptions = decl.qualifyOptions(job.NeedOptions, f.jobs)
@@ -178,6 +179,7 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 func (r *reader) jobInScope(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	result := r.jobWhen(facts, decl, decl.settings, f.top.settings)
 	job.When, job.Skip = result.When, cmp.Or(job.Skip, result.skip)
+	r.jobIf(job, f, decl)
 	read := func() { r.fillJob(job, f, decl, facts) }
 	if job.Skip != "" {
 		r.ignoreErrors(read) // errors in a skipped job do not fail the plan
@@ -217,7 +219,9 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	}
 	if decl.steps.value != nil {
 		job.Steps = r.steps(decl.steps.value, defaults, facts)
+		r.jobRuntime(job)
 	}
+	r.checkUploads(job, decl)
 	r.checkReuse(job, f, decl)
 	r.checkResume(job, f, decl)
 	r.warnSharedGroup(job, f, decl)
@@ -269,6 +273,9 @@ func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 	for _, v := range l.order {
 		if v.secret != nil {
 			delete(env, v.name) // it overrides the enclosing layers
+			continue
+		}
+		if v.late {
 			continue
 		}
 		r.warnVariable(sc, l, v)

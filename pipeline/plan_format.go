@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // String formats the plan for users and golden files. It lists the jobs in file order, with defaults filled in.
@@ -70,6 +72,7 @@ func (j Job) write(b *strings.Builder) {
 	r("env", formatEnv(j.Env, j.SecretEnv))
 	r("secrets", strings.Join(j.Secrets, ", "))
 	r("requests", j.Credentials.String())
+	writeJobRuntime(r, j.Runtime)
 	r("deploys to", j.Environment+prefixed(" at ", j.EnvironmentURL))
 	r("retry", j.Retry.String())
 	r("clone", j.Clone.String())
@@ -118,6 +121,7 @@ func (s Step) write(b *strings.Builder, all []Step) {
 		r("needs", cmp.Or(strings.Join(names, ", "), "nothing"))
 	}
 	r("when", s.When.String())
+	writeStepRuntime(r, s.Runtime)
 	r("image", s.Image)
 	writeContainer(b, "    ", s.Container, s.Host)
 	r("plugin", s.Plugin.String())
@@ -277,4 +281,31 @@ func assignments(m map[string]string) string {
 		all = append(all, fmt.Sprintf("%s=%q", k, m[k]))
 	}
 	return strings.Join(all, " ")
+}
+
+func writeJobRuntime(row func(key, value string), spec *jobspec.Spec) {
+	if spec == nil {
+		return
+	}
+	if spec.Program != "{}" {
+		row("evaluates", spec.Program)
+	}
+	row("contexts", spec.Contexts)
+	row("may read", strings.Join(spec.Secrets, ", "))
+}
+
+func writeStepRuntime(row func(key, value string), s *jobspec.Step) {
+	if s == nil {
+		return
+	}
+	row("id", s.ID)
+	row("if", s.If)
+	row("evaluates", assignments(s.Env))
+	row("uses", s.Uses)
+	row("with", assignments(s.With))
+	if s.Run != "" {
+		row("run", quoted([]string{s.Run}))
+	}
+	row("shell", s.Shell)
+	row("workdir", s.Workdir)
 }

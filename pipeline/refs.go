@@ -2,13 +2,28 @@ package pipeline
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
 // segment is either literal text or a ${…} reference.
 type segment struct {
 	text string // for a reference, the text between ${ and }
 	ref  bool
+}
+
+// isExpression reports whether the segment is a ${{ … }}. Its text then has the inner pair of braces.
+func (s segment) isExpression() bool { return s.ref && strings.HasPrefix(s.text, "{") }
+
+// hasExpression reports whether a value has a ${{ that is not escaped.
+func hasExpression(s string) bool {
+	if !strings.Contains(s, "${{") {
+		return false
+	}
+	all, _ := splitRefs(s)
+	return slices.ContainsFunc(all, segment.isExpression)
 }
 
 // splitRefs splits a value into segments. ${X} is a reference, $${ is a literal ${, and any other $ is literal.
@@ -36,6 +51,9 @@ func splitRefs(s string) ([]segment, error) {
 			s = s[len("$${"):]
 		case strings.HasPrefix(s, "${"):
 			end := strings.IndexByte(s, '}')
+			if length := expr.Length(s); length > 0 {
+				end = length - 1
+			}
 			if end < 0 {
 				return nil, fmt.Errorf("%s has no closing }; write $${ for a literal ${", quote(s))
 			}

@@ -54,7 +54,11 @@ func (r *reader) checkReuse(job *Job, f *File, decl *jobDecl) {
 	}
 	settings := slices.Concat(decl.settings, f.top.settings)
 	e := settings[slices.IndexFunc(settings, isReuse)]
-	if conflict := reuseConflict(job); conflict != "" {
+	conflict := reuseConflict(job)
+	if r.scope.expressions.readsBuild {
+		conflict = "an expression reads github or runner, which narwhal cannot compare; use env.NARWHAL_… there"
+	}
+	if conflict != "" {
 		r.errorf(e.at, `reuse: %s; remove "reuse", or move that part to another job`, conflict)
 	}
 	for _, paths := range r.merged(e.value, "reuse") {
@@ -80,6 +84,8 @@ func reuseConflict(job *Job) string {
 			return "step " + quote(s.Name) + " is manual, and a reused result would skip its approval"
 		case s.Plugin != nil:
 			return "step " + quote(s.Name) + " is a plugin, which can read the commit and act outside the job"
+		case s.runtimeKey() != "":
+			return "step " + quote(s.Name) + " has " + quote(s.runtimeKey()) + ", which can read the commit and act outside the job"
 		case s.Build != nil:
 			return "step " + quote(s.Name) + " builds an image, and narwhal cannot compare its base images"
 		}

@@ -8,6 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/internal/lib/yamldoc"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
 // includePrefix starts the name of the variable that passes an input of an included file to a command.
@@ -28,6 +29,8 @@ const (
 	inReady
 	inCommands  // a step's script or list of scripts
 	inArguments // a service's script, or a list of arguments that no shell reads
+	inCondition // an "if"
+	inRun       // a step's "run", which has expressions but no references
 )
 
 // child returns the place of a key's value, or of a list's element if key is empty.
@@ -51,6 +54,10 @@ func (p place) child(key string) place {
 		return inCommands
 	case (p == inService || p == inReady) && key == "command":
 		return inArguments
+	case (p == inJob || p == inStep) && key == "if":
+		return inCondition
+	case p == inStep && key == "run":
+		return inRun
 	}
 	return inOther
 }
@@ -60,12 +67,13 @@ func (p place) child(key string) place {
 // A script gets a reference to a variable instead, so a value is never parsed as shell code either.
 type rewriter struct {
 	*loader
-	inputs map[string]string
-	used   map[string]*yaml.Node // the first script that uses an input, in the current step or service
+	inputs   map[string]string
+	declared []Input
+	used     map[string]*yaml.Node // the first script that uses an input, in the current step or service
 }
 
-func (l *loader) rewrite(root *yaml.Node, inputs map[string]string) *yaml.Node {
-	w := rewriter{loader: l, inputs: inputs, used: map[string]*yaml.Node{}}
+func (l *loader) rewrite(root *yaml.Node, declared []Input, inputs map[string]string) *yaml.Node {
+	w := rewriter{loader: l, declared: declared, inputs: inputs, used: map[string]*yaml.Node{}}
 	return w.node(root, inTop, "top level")
 }
 
@@ -85,8 +93,63 @@ func (w *rewriter) node(n *yaml.Node, at place, keyPath string) *yaml.Node {
 		return list
 	case at == inCommands || at == inArguments:
 		return w.script(n)
+	case at == inCondition || at == inRun:
+		return w.expressions(n, at, keyPath)
 	}
-	return w.text(n, keyPath)
+	return w.text(w.expressions(n, at, keyPath), keyPath)
+}
+
+// expressions replaces the file's inputs in the expressions of a scalar with literals.
+func (w *rewriter) expressions(n *yaml.Node, at place, keyPath string) *yaml.Node {
+	isBare := at == inCondition && !strings.Contains(n.Value, "${{")
+	if len(w.declared) == 0 || w.stopped || !isBare && !strings.Contains(n.Value, "${{") {
+		return n
+	}
+	replace := func(source string) string {
+		return expr.ReplaceMembers(source, "inputs", func(name string) (expr.Value, bool) { return w.inputValue(n, keyPath, name) })
+	}
+	var b strings.Builder
+	for rest := n.Value; rest != "" && !isBare; {
+		length := expr.Length(rest)
+		switch {
+		case at == inOther && strings.HasPrefix(rest, "$${"), length == 0 && strings.HasPrefix(rest, "${{"):
+			length = 3
+			b.WriteString(rest[:length])
+		case length == 0:
+			length = 1
+			b.WriteByte(rest[0])
+		default:
+			b.WriteString("${{" + replace(rest[len("${{"):length-len("}}")]) + "}}")
+		}
+		rest = rest[length:]
+	}
+	if isBare {
+		b.WriteString(replace(n.Value))
+	}
+	if b.String() == n.Value {
+		return n
+	}
+	return withValue(n, w.restoreBang(n, b.String()))
+}
+
+// inputValue returns the value of one of the file's inputs for an expression in n.
+func (w *rewriter) inputValue(n *yaml.Node, keyPath, name string) (expr.Value, bool) {
+	i := slices.IndexFunc(w.declared, func(in Input) bool { return strings.EqualFold(in.Name, name) })
+	if i < 0 {
+		return expr.Value{}, false
+	}
+	in := w.declared[i]
+	segments, _ := splitRefs(w.inputs[in.Name]) // includeInput has checked it
+	if slices.ContainsFunc(segments, func(s segment) bool { return s.ref }) {
+		w.errorf(n, `%s: the value of the input %s has a reference, so an expression cannot read it; `+
+			`set a variable to ${inputs.%s} under "env", and read that`, keyPath, quote(in.Name), in.Name)
+		return expr.Value{}, false
+	}
+	text := ""
+	if len(segments) > 0 {
+		text = segments[0].text
+	}
+	return in.typed(text), w.grow(n, yamldoc.Size{Bytes: 2 * len(text)})
 }
 
 func (w *rewriter) mapping(n *yaml.Node, at place, keyPath string) *yaml.Node {

@@ -45,6 +45,8 @@ var (
 		{"needs", listOf(either(text, object(needSection))), "Jobs that must pass before this one starts."},
 		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps, which run in order."},
 		{"matrix", either(outputRef, object(matrixSection)), "Lists of values, or an output with them as JSON; one job runs for each combination."},
+		{"if", text, "An expression that must be true for the job to run."},
+		{"outputs", &shape{kind: isMap, elem: text, names: anyNames}, "Outputs for other jobs, usually from ${{ steps.ID.outputs.NAME }}."},
 		{"generate", either(text, object(generateSection)), "A pipeline file that the steps write; its jobs join the build."},
 		{"parallel", number(1, maxJobs), "Run this many copies of the job; narwhal split divides the tests between them."},
 		{"fail_fast", boolean, "If true, the first failure of a matrix or parallel job cancels the others."},
@@ -53,12 +55,17 @@ var (
 		{"extends", textOrTexts, "Templates or jobs whose keys this job inherits; a later one overrides an earlier one."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
-	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings", "build"}}, fields: append([]field{
+	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings", "build", "uses", "run"}}, fields: append([]field{
 		{"name", text, "Display name of the step."},
 		{"command", &shape{kind: isCommands}, "A shell script, or a list of scripts."},
 		{"commands", &shape{kind: isCommands}, "Alias of command."},
 		{"build", either(text, object(buildSection)), "Build a container image, instead of running a command."},
 		{"settings", settingsMap, "Makes the step a plugin: it runs the entrypoint of its image, with these values as PLUGIN_ variables."},
+		{"uses", text, "An action to run instead of a command: OWNER/REPO@REF, OWNER/REPO/PATH@REF or ./PATH."},
+		{"with", withMap, "The inputs of the action. They can have ${{ }} expressions."},
+		{"run", text, "A script that runs as in a GitHub Actions workflow, with its ${{ }} expressions replaced."},
+		{"id", text, "The name under which later expressions read the step's outputs and result: steps.ID."},
+		{"if", text, "An expression that must be true for the step to run."},
 		{"dependencies", &shape{kind: isList, elem: text, nullable: true}, "Packages to install before the step. To order steps, use needs."},
 		{"needs", texts, "Earlier steps that must pass first; the step waits only for these."},
 		{"when", when, "When the step runs."},
@@ -69,7 +76,7 @@ var (
 		{"retry", retry, "How many times to retry the step, and after which failures."},
 		{"allow_failure", boolean, "If true, the job can pass even if this step fails."},
 		{"checkpoint", boolean, "If true, the workspace, variables and outputs are saved after the step, so that the job can continue from there."},
-		{"shell", choice("sh", string(ShellBash)), "The shell that runs the command."},
+		{"shell", either(choice("sh", string(ShellBash)), text), "The shell that runs the command: sh or bash. With run, any shell of a workflow."},
 	}, containerFields...)}
 )
 

@@ -23,6 +23,8 @@ type scope struct {
 	// checksums allows ${checksum:path}, which is left unexpanded.
 	checksums bool
 	operator  operatorVariables
+
+	expressions *expressionScope // nil outside a job
 }
 
 // operatorVariables holds the variables that are defined outside the file. Every "env" overrides them.
@@ -51,6 +53,7 @@ type variable struct {
 	fromOutput bool
 
 	secret *yaml.Node // the NAME in {from_secret: NAME}; text is then empty
+	late   bool       // text has an expression, which the supervisor evaluates
 }
 
 // withEnv returns a copy of sc with variables as its innermost layer.
@@ -187,6 +190,9 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 		return "", false, sc.unknownVariable(ref, len(r.errs) < 2*maxErrors)
 	case v.secret != nil:
 		return "", false, secretReferenceError(ref)
+	case v.late:
+		return "", false, fmt.Errorf("${%s} has an expression, which is not known until the job runs; "+
+			"use $%[1]s in a command, or ${{ env.%[1]s }} in a step", short(ref))
 	}
 	return r.resolve(sc, v, definedIn, ref)
 }
@@ -331,7 +337,7 @@ func invalidRef(ref string) error {
 	case strings.Contains(ref, "secrets."):
 		hint = `list the secret under "secrets", or write {from_secret: NAME} as a value in "env" or "settings"`
 	case strings.HasPrefix(ref, "{"):
-		hint = "expressions are not supported; " + hint
+		hint = `expressions work only in "if", "run", "with", "outputs" and the "env" of jobs and steps; ` + hint
 	}
 	return fmt.Errorf("${%s}: %s", short(ref), hint)
 }

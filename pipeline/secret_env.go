@@ -83,12 +83,14 @@ func formatEnv(env, secretEnv map[string]string) string {
 	return strings.TrimPrefix(text, " ")
 }
 
-// SecretNames returns the sorted, distinct names of the secrets that the job, its services and its steps use.
+// SecretNames returns the sorted, distinct names of the secrets that the job, its services and its steps use. Those
+// that only expressions read are in Runtime.Secrets too, and may be missing.
 func (j *Job) SecretNames() []string {
 	names := j.SharedSecretNames()
 	for i := range j.Steps {
 		names = append(names, j.Steps[i].SecretNames()...)
 	}
+	names = append(names, valueOf(j.Runtime).Secrets...)
 	return sortedSet(names)
 }
 

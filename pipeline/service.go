@@ -36,6 +36,9 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 	at = n
 	// A service receives only its own env, but the values can refer to the job's variables.
 	vs := r.variables(all)
+	for _, v := range vs {
+		v.late = false // a service starts before the supervisor, so expanding an expression reports it
+	}
 	serviceScope := r.scope.withEnv(vs)
 	if len(vs) > 0 {
 		s.Env = make(map[string]string)

@@ -22,16 +22,17 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 		all, ok := r.fields(item, "step", stepSection)
 		step := Step{Name: fmt.Sprintf("step-%d", i+1), Shell: defaults.shell}
 		if ok {
-			vs := r.variables(all)
+			vs, own, outer := r.variables(all), r.ownStepKeys(all), r.scope.env
 			sc := r.scope.withEnv(vs)
 			if len(vs) > 0 {
 				step.Env = make(map[string]string)
 				r.resolveLayer(sc, sc.env, step.Env)
 				step.SecretEnv = r.secretEnv(sc, r.scope.env)
 			}
-			r.withScope(sc, func() { r.step(&step, item, all, facts) })
-			r.withScope(sc, func() { r.stepContainer(&step, all, defaults.host) })
+			r.withScope(sc, func() { r.step(&step, item, own, facts) })
+			r.withScope(sc, func() { r.stepContainer(&step, own, defaults.host) })
 			r.stepNeeds(&step, all, indexes, i, items)
+			r.withScope(sc, func() { r.stepRuntime(&step, steps, item, all, outer) })
 		}
 		rawName := step.Name
 		for _, e := range all {
@@ -85,7 +86,7 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 		r.checkPluginStep(step, n, all)
 		return
 	}
-	if command == nil && !hasForeignCommand(n) {
+	if command == nil && !r.hasOtherProgram(n) {
 		hint := ""
 		if slices.ContainsFunc(all, func(e entry) bool { return e.key == "image" }) {
 			hint = `; to run the image as a plugin, add "settings: {}"`
@@ -232,7 +233,7 @@ func (r *reader) shellText(n *yaml.Node, keyPath, expected string) (string, bool
 		return "", false
 	}
 	if found, replacement := findExpression(s); found != "" {
-		r.warnf(n, "%s: %s: expressions are not supported, and the shell cannot expand this; write %s", keyPath, quote(found), replacement)
+		r.warnf(n, "%s: %s: a command has no expressions, and the shell cannot expand this; write %s", keyPath, quote(found), replacement)
 	}
 	r.warnIgnoredNegation(n, keyPath, s)
 	r.warnIgnoredAndList(n, keyPath, s)

@@ -13,7 +13,7 @@ const maxTriggerName = 255
 
 // triggerJobKeys lists the keys that apply to a job with "trigger", which runs on no node.
 var triggerJobKeys = []string{
-	"trigger", "needs", "when", "env", "matrix", "fail_fast", "allow_failure", "concurrency", "environment", "extends",
+	"trigger", "needs", "when", "if", "env", "matrix", "fail_fast", "allow_failure", "concurrency", "environment", "extends",
 }
 
 // checkTriggerJob rejects the keys that would have no effect in a job with "trigger".

@@ -82,8 +82,8 @@ type logFunc func(format string, args ...any)
 // fetchInputs fetches the job's caches and artifacts, and records in the task which archives to unpack and to pack.
 // It is called after the checkout and before the first step.
 func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
-	if t.Work.Spec.Workflow != nil { // its actions request archives while it runs
-		return listArtifacts(t)
+	if err := listArtifacts(t); err != nil || t.Work.Spec.Workflow != nil { // actions request archives while the job runs
+		return err
 	}
 	logMissingArtifacts(&t.Work, logf)
 	if len(t.Work.Spec.Cache) == 0 && !t.Work.Spec.BuildsImages() && len(t.Work.Artifacts) == 0 {
@@ -113,7 +113,7 @@ func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.O
 			o = at.collectArtifacts(ctx, t, o, logf)
 		}
 	}
-	if t.Work.Spec.Workflow != nil {
+	if t.Work.Spec.RunsActions() {
 		o = at.collectUploads(ctx, t, o, logf)
 	}
 	if o.Status == fsm.Passed {

@@ -50,6 +50,9 @@ func (at *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task,
 	overlaps := newOverlapFinder()
 	for i, job := range slices.Sorted(maps.Keys(t.Work.Artifacts)) {
 		a := t.Work.Artifacts[job]
+		if a.Uploaded() != nil { // an action downloads them
+			continue
+		}
 		file := fmt.Sprintf("artifacts-%d.tar.zst", i)
 		err := at.stageBlob(ctx, t, a.Archive, file)
 		if ctx.Err() != nil {

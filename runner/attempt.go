@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -253,17 +255,24 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // readable by the container user; the parent is private
 		return fmt.Errorf("create workspace: %w", err)
 	}
-	if a.work.Spec.Workflow != nil {
-		return r.stageSources(a, t, sysLog)
+	spec := a.work.Spec.StepRuntime()
+	if spec != nil {
+		client := r.actionClient(a, sysLog)
+		if err := client.Stage(a.prepCtx, spec, filepath.Join(runtimeDir(t), jobspec.ActionsDir)); err != nil {
+			return err
+		}
 	}
-	if a.work.Spec.Clone.Skip {
+	if fetchedClone(a.work.Spec).Skip {
 		return nil
 	}
 	if err := r.fetch(a, sysLog); err != nil {
 		return err
 	}
 	c, err := r.workspaceCommit(a, sysLog)
-	if err != nil {
+	if err == nil && spec != nil {
+		err = r.stageSources(a, c, runtimeDir(t))
+	}
+	if err != nil || a.work.Spec.Workflow != nil || a.work.Spec.Clone.Skip {
 		return err
 	}
 	return r.cfg.Checkout.Checkout(a.prepCtx, c, a.work.Spec.Clone, t.Workspace)

@@ -41,7 +41,7 @@ func fetchDepth(w *link.Work) int {
 	if w.Spec == nil { // a plan job
 		return 1
 	}
-	return w.Spec.Clone.Depth
+	return fetchedClone(w.Spec).Depth
 }
 
 // repoLocator is a Checkout that keeps the pushes of repositories with the same name apart; see Config.WithScope.

@@ -56,6 +56,9 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 		}
 		secrets[key(name)] = value
 	}
+	required := *w.Spec // in an expression, a missing secret is empty
+	required.Runtime = nil
+	missing = slices.DeleteFunc(missing, func(name string) bool { return !slices.Contains(required.SecretNames(), name) })
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("secret %s %w; %s", strings.Join(missing, ", "), errNoSecret,
 			r.cfg.SecretHelp(missing[0], w.Commit.Repo))

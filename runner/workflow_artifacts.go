@@ -27,7 +27,9 @@ func listArtifacts(t *executor.Task) error {
 	var all []channel.Artifact
 	for _, a := range t.Work.Artifacts {
 		for _, named := range a.Named {
-			all = append(all, channel.Artifact{ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType})
+			if named.ID != 0 { // the others are unpacked before the first step
+				all = append(all, channel.Artifact{ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType})
+			}
 		}
 	}
 	if len(all) == 0 {
@@ -63,9 +65,13 @@ func (s *channelServer) fetchArtifact(ctx context.Context, id uint64) (channel.R
 	return channel.Response{}, nil
 }
 
-// collectUploads saves the artifacts of a workflow's job, whatever its result is.
+// collectUploads saves the artifacts that a job's actions have uploaded, whatever its result is.
 func (at *archiveTransfer) collectUploads(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
-	o.Artifacts, o.DeletedArtifacts = nil, nil // the job can write to the journal that has its outcome
+	declared := t.Work.Spec.Artifacts != nil && len(artifactsToSave(t.Work.Spec.Artifacts, o.Status)) > 0
+	o.DeletedArtifacts = nil // the job can write to the journal that has its outcome
+	if !declared {
+		o.Artifacts = nil
+	}
 	m, err := readOutputJSON[channel.Manifest](t, channel.ManifestFile, channel.MaxManifestSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return o
@@ -75,6 +81,14 @@ func (at *archiveTransfer) collectUploads(ctx context.Context, t executor.Task, 
 	}
 	if err != nil {
 		return at.withoutArtifacts(t, o, fmt.Errorf("%w: the list of artifacts: %w", archive.ErrCorrupt, err), logf)
+	}
+	if len(m.Uploaded) > 0 && declared {
+		const problem = `the artifacts that an action has uploaded are not saved, because the job also has "artifacts"; use only one of them`
+		if o.Status == fsm.Passed {
+			o.Status, o.Cause, o.Message = fsm.Errored, fsm.CauseConfig, problem
+		}
+		logf("%s", problem)
+		return o
 	}
 	if len(m.Uploaded) > 0 {
 		a, err := at.storeUploads(ctx, t, m.Uploaded, logf)

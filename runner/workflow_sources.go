@@ -1,6 +1,6 @@
 package runner
 
-// This file gives a workflow's job its actions and its checkouts. The workspace stays empty.
+// This file gives a job its actions and the files for its checkout steps. The workspace of a workflow's job stays empty.
 
 import (
 	"cmp"
@@ -31,20 +31,23 @@ func (r *Runner) actionClient(a *attempt, sysLog *systemLog) actions.Client {
 	return c
 }
 
-// stageSources stages the actions and the checkouts of a workflow's job.
-func (r *Runner) stageSources(a *attempt, t executor.Task, sysLog *systemLog) error {
-	spec, client := a.work.Spec.Workflow, r.actionClient(a, sysLog)
-	actionsDir, checkoutDir := filepath.Join(t.Workspace, jobspec.ActionsDir), filepath.Join(t.Workspace, jobspec.CheckoutDir)
-	if err := client.Stage(a.prepCtx, spec, actionsDir); err != nil || a.work.Spec.Clone.Skip {
-		return err
+// runtimeDir returns the directory for the actions and the staged checkouts of a job.
+func runtimeDir(t executor.Task) string {
+	return jobspec.Root(t.Work.Spec.Workflow, t.Dir, t.Workspace)
+}
+
+// fetchedClone returns what the node must fetch for a job's workspace and its checkout steps.
+func fetchedClone(job *pipeline.Job) pipeline.Clone {
+	if job.Runtime == nil {
+		return job.Clone
 	}
-	if err := r.fetch(a, sysLog); err != nil {
-		return err
-	}
-	c, err := r.workspaceCommit(a, sysLog)
-	if err != nil {
-		return err
-	}
+	return actions.CloneFor(job.Runtime, job.Clone)
+}
+
+// stageSources stages the parts of the build's commit c that a job's steps use: its actions, and its checkouts.
+func (r *Runner) stageSources(a *attempt, c fsm.Commit, root string) error {
+	spec := a.work.Spec.StepRuntime()
+	actionsDir, checkoutDir := filepath.Join(root, jobspec.ActionsDir), filepath.Join(root, jobspec.CheckoutDir)
 	if i := slices.IndexFunc(spec.Actions, jobspec.Action.IsOwn); i >= 0 { // they share one directory
 		if err := r.checkOutInto(a, c, jobspec.Checkout{Depth: 1}, filepath.Join(actionsDir, spec.Actions[i].Dir())); err != nil {
 			return err
@@ -57,7 +60,7 @@ func (r *Runner) stageSources(a *attempt, t executor.Task, sysLog *systemLog) er
 // that a retry would repeat is left to the step, which may be skipped or may run the real action.
 func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string) error {
 	var list []nativecheckout.Staged
-	for i, want := range a.work.Spec.Workflow.Checkouts {
+	for i, want := range a.work.Spec.StepRuntime().Checkouts {
 		c := own
 		if want.Head {
 			c = a.work.Commit

@@ -36,7 +36,7 @@ func slack(j *fsm.Job) time.Duration {
 		return 0
 	}
 	declaresArchives := len(j.Spec.Cache) > 0 || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints()
-	if declaresArchives || j.Spec.BuildsImages() || j.Spec.Workflow != nil {
+	if declaresArchives || j.Spec.BuildsImages() || j.Spec.RunsActions() {
 		return uploadSlack
 	}
 	return timeoutSlack

@@ -81,9 +81,12 @@ func sizedSpec(j *fsm.Job) *pipeline.Job {
 // that it selects from them.
 func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][]string) {
 	if j.Spec.Workflow != nil {
-		return runArtifacts(s, j), nil
+		return nilIfEmpty(runArtifacts(s, j)), nil
 	}
 	out, names := make(map[string]fsm.Artifacts), make(map[string][]string)
+	if j.Spec.RunsActions() {
+		out = runArtifacts(s, j)
+	}
 	for _, seq := range j.Needs {
 		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: seq})
 		if !ok {
@@ -91,7 +94,7 @@ func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][
 		}
 		a, _ := need.Current()
 		options := j.Spec.NeedOf(need.Spec)
-		if a.Artifacts == nil || options.NoArtifacts {
+		if a.Artifacts == nil || options.NoArtifacts || a.Artifacts.Uploaded() != nil { // only an action downloads an upload
 			continue
 		}
 		for _, name := range options.Artifacts {
@@ -133,7 +136,7 @@ func images(spec *pipeline.Job) []string {
 	for i := range spec.Services {
 		out = append(out, spec.Services[i].Image)
 	}
-	out = append(out, spec.Workflow.DockerUse().Images...)
+	out = append(out, spec.StepRuntime().DockerUse().Images...)
 	return slices.DeleteFunc(out, func(image string) bool { return image == "" })
 }
 

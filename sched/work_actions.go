@@ -16,10 +16,10 @@ func actionSettings(s *fsm.State, j *fsm.Job) jobspec.ActionSettings {
 	seen := make(map[jobspec.Action]bool)
 	for other := range s.Jobs(j.ID.Build) {
 		for _, spec := range []*pipeline.Job{other.Spec, other.Placeholder} {
-			if spec == nil || spec.Workflow == nil {
+			if spec == nil || spec.StepRuntime() == nil {
 				continue
 			}
-			for _, a := range spec.Workflow.Actions {
+			for _, a := range spec.StepRuntime().Actions {
 				if !seen[a] {
 					seen[a], rules.Pinned = true, append(rules.Pinned, a)
 				}

@@ -29,6 +29,7 @@ func copyGrant(w *link.Work, s *fsm.State, g *grant.Grant) {
 	}
 	if w.Workflow != nil {
 		w.Workflow.Actions.Refused = dockerRefusals(s, g)
+		w.Workflow.Secrets, w.Workflow.VerifiedSecrets = nilIfEmpty(g.SecretNames), g.VerifiedSecretNames
 	}
 	if w.Spec == nil {
 		return
@@ -66,7 +67,7 @@ func neededLogins(w *link.Work, logins map[string][]byte) map[string][]byte {
 	for _, image := range w.Prefetch {
 		hosts = append(hosts, registryOf(image))
 	}
-	if spec := w.Spec.Workflow; spec != nil && spec.NodeJS {
+	if spec := w.Spec.StepRuntime(); spec != nil && spec.NodeJS {
 		hosts = append(hosts, registryOf(w.Workflow.Actions.NodeImage))
 	}
 	maps.DeleteFunc(logins, func(host string, _ []byte) bool { return !slices.Contains(hosts, host) })

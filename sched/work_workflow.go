@@ -7,17 +7,21 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// addWorkflow sets w.Workflow for a job of a workflow, and for a plan job that reads workflows.
+// sinceExpressions is the state version that has workflows, and actions and expressions in narwhal.yml.
+const sinceExpressions = 11
+
+// addWorkflow sets w.Workflow for a plan job, and for a job with actions or expressions.
 func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	ofWorkflow := j.Spec != nil && j.Spec.Workflow != nil
-	if !ofWorkflow && (j.ID.Seq != 0 || !s.RunsWorkflows(j.Repo)) {
+	if s.Version() < sinceExpressions || j.Kind != fsm.KindPlan && (j.Spec == nil || j.Spec.StepRuntime() == nil) {
 		return
 	}
 	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}
-	if j.Kind == fsm.KindPlan {
+	a.Off = !ofWorkflow && (j.ID.Seq != 0 || !s.RunsWorkflows(j.Repo))
+	if j.Kind == fsm.KindPlan && !a.Off {
 		a.Runners, a.Skip = workflowRunners(s, j.Repo), settings.For(s, j.Repo).SkippedWorkflows()
 	}
-	if ofWorkflow {
+	if ofWorkflow || j.IsFollowUp() {
 		a.State, a.Needs = s.WorkflowNeeds(j)
 	}
 	if j.IsFollowUp() {

@@ -24,7 +24,7 @@ func (h *execHost) commandIn(ctx context.Context, dir string, step int, argv, en
 	if err != nil {
 		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))
 	}
-	if h.task.Workflow != nil && out.script == nil {
+	if h.task.runtime() != nil && out.script == nil {
 		h.task.joinCgroups(pid)
 	}
 	h.task.lowerPriority(pid)

@@ -117,10 +117,10 @@ func gitLogin(token string) string {
 
 // renewGitCredentials updates the files in which checkout steps have persisted the token.
 func (r *run) renewGitCredentials(replacer *strings.Replacer) {
-	if r.task.Workflow == nil {
+	if r.task.runtime() == nil {
 		return
 	}
-	files, _ := filepath.Glob(filepath.Join(r.task.Workflow.Temp, "git-credentials-*.config")) // the pattern is valid
+	files, _ := filepath.Glob(filepath.Join(r.task.runtime().Temp, "git-credentials-*.config")) // the pattern is valid
 	for _, file := range files {
 		if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
 			continue

@@ -90,3 +90,18 @@ func (g *graph) allDependencies(i int, cond func(stepState) bool) bool {
 	}
 	return true
 }
+
+// awaitedBy returns a function that reports whether step i waits for another step, directly or indirectly.
+func awaitedBy(steps []Step, i int) func(k int) bool {
+	awaited, allBefore := map[int]bool{i: true}, 0
+	for k := i; k >= 0; k-- { // dependencies come first, so one pass is enough
+		if awaited[k] && !steps[k].Parallel {
+			allBefore = k
+			break
+		}
+		for _, need := range steps[k].Needs {
+			awaited[need] = awaited[need] || awaited[k]
+		}
+	}
+	return func(k int) bool { return k < i && (k < allBefore || awaited[k]) }
+}

@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,8 +15,15 @@ func makeRemovable(t *Task) error {
 	if !t.Open {
 		return nil
 	}
+	if t.Runtime != nil {
+		return errors.Join(openDirectories(t.Dir), openDirectories(t.Runtime.Root))
+	}
+	return openDirectories(t.root())
+}
+
+func openDirectories(root string) error {
 	uid := os.Geteuid()
-	return filepath.WalkDir(t.root(), func(path string, entry fs.DirEntry, err error) error {
+	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
 // Context causes for timeouts. withTimeout adds the duration.
@@ -33,6 +34,7 @@ type exitResult struct {
 	usage    usage
 	allowed  bool              // the step failed, but the job continues (allow_failure)
 	built    imagebuild.Result // set by a build step that passed
+	effects  steps.Effects     // of a step with "uses" or "run"
 }
 
 func configError(format string, args ...any) exitResult {

@@ -172,7 +172,7 @@ func (r *run) reinstall(ctx context.Context) exitResult {
 		if err != nil {
 			return internalError("%v", err)
 		}
-		step.InstallOnly, step.Workdir, step.Env = true, "", slices.Concat(r.values.exportedTo(i), step.Env)
+		step.InstallOnly, step.Workdir, step.Env = true, "", slices.Concat(r.inheritedEnv(i), step.Env)
 		res := runner.runOnce(ctx, i, &step, r.secretEnv(&step))
 		runner.close()
 		if !passed(res) {

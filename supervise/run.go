@@ -39,6 +39,7 @@ type run struct {
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
 	values         *jobValues
+	runtime        *runtimeSteps // nil without Task.Runtime
 
 	credentials    *channel.CredentialClient
 	idTokens       idTokenCache
@@ -137,7 +138,7 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
-	if task.Workflow != nil {
+	if task.runtime() != nil {
 		r.mask = steps.NewMask(task.SecretValues)
 	}
 	if r.mask == nil && task.Credentials != nil {
@@ -148,7 +149,7 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 	}
 	r.values = newJobValues(r)
 	r.hasSecrets = len(values) > 0 || slices.ContainsFunc(task.Steps, func(s Step) bool {
-		return len(s.secretNames()) > 0 || s.Plugin != nil
+		return len(s.secretNames()) > 0 || s.Plugin != nil || task.Runtime != nil
 	})
 	r.host = &execHost{task: task, launcher: l, logf: log.Printf, onStart: r.recordProcess,
 		installLock: newInstallLock(), oom: newOOMTracker()}
@@ -216,6 +217,9 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	r.firstForgeToken(ctx)
 	if r.task.Workflow != nil {
 		return r.task.withDiskLimit(ctx, r.task.root(), "the workspace", r.runWorkflow)
+	}
+	if r.task.Runtime != nil {
+		return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runWithRuntime)
 	}
 	return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runSteps)
 }

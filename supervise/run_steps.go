@@ -5,7 +5,11 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
+
+// maxCondition limits the text of a condition in the log, in bytes.
+const maxCondition = 200
 
 // stepEnd is the result of the step with the given index.
 type stepEnd struct {
@@ -42,7 +46,10 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 			r.skipStep(i)
 		}
 		for _, i := range start {
-			failed := !passed(jobResult) || ctx.Err() != nil
+			if plugin := r.task.Steps[i].Plugin; plugin != nil && (!passed(jobResult) || ctx.Err() != nil) {
+				plugin.Failed = true
+			}
+			failed := graph.dependencyFailed(i)
 			workers.Go(func() { results <- stepEnd{i, r.runInContext(ctx, cleanupCtx, i, failed)} })
 		}
 		if running += len(start); running == 0 {
@@ -62,15 +69,18 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 	return jobResult
 }
 
-// runInContext runs step i in the context that stepContext selects. failed says whether the job has failed so far.
+// runInContext runs step i in the context that stepContext selects, unless its condition is false. failed says whether
+// a step that it waits for has failed.
 func (r *run) runInContext(ctx, cleanupCtx context.Context, i int, failed bool) exitResult {
-	step := &r.task.Steps[i]
-	if step.Plugin != nil && failed {
-		step.Plugin.Failed = true
+	step := r.withRuntime(ctx, i, failed)
+	if step == nil {
+		r.log.Printf("step %s skipped: its condition is false: %s", r.label(i), display.Line(r.task.Steps[i].Runtime.If, maxCondition))
+		r.recordResult(i, r.newResult(i))
+		return exitResult{status: fsm.Passed}
 	}
 	stepCtx, release := stepContext(ctx, cleanupCtx, step)
 	defer release()
-	return r.runStep(stepCtx, i)
+	return r.runStep(stepCtx, i, step)
 }
 
 // addResult returns the job's result after a step has ended. It names only the first failure; later ones are logged.

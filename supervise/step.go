@@ -35,6 +35,9 @@ func (l localStepRunner) close() {
 
 // stepRunner returns the runner for step i.
 func (r *run) stepRunner(i int) (stepRunner, error) {
+	if r.task.Steps[i].Runtime.Source() != "" {
+		return r.newRuntimeStepRunner(i)
+	}
 	if r.task.Steps[i].Satellite != "" {
 		return r.stepContainers.runner(i)
 	}
@@ -46,9 +49,8 @@ func (r *run) stepRunner(i int) (stepRunner, error) {
 }
 
 // runStep runs step i to completion and records its result.
-func (r *run) runStep(ctx context.Context, i int) exitResult {
-	step := &r.task.Steps[i]
-	res, tries := r.awaitStart(ctx, i), 0
+func (r *run) runStep(ctx context.Context, i int, step *Step) exitResult {
+	res, tries := r.awaitStart(ctx, i, step), 0
 	result := r.newResult(i)
 	result.StartedAt = time.Now().UTC()
 	if passed(res) {
@@ -79,8 +81,8 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 }
 
 // awaitStart blocks until step i may start, and then returns Passed. Any other result ends the step.
-func (r *run) awaitStart(ctx context.Context, i int) exitResult {
-	if m := r.task.Steps[i].Missing; m != nil { // do not ask for approval of a step that cannot run
+func (r *run) awaitStart(ctx context.Context, i int, step *Step) exitResult {
+	if m := step.Missing; m != nil { // do not ask for approval of a step that cannot run
 		return exitResult{status: fsm.Errored, cause: m.Cause, message: m.Message}
 	}
 	return r.awaitApproval(ctx, i)

@@ -17,6 +17,9 @@ func (r *run) title(i int) string {
 	if step.Build != nil {
 		return script.Summary(r.mask.String(step.Build.Title))
 	}
+	if source := step.Runtime.Source(); source != "" {
+		return script.Summary(r.mask.String(source))
+	}
 	if step.Plugin != nil {
 		return script.Summary(r.mask.String(step.Plugin.Image))
 	}
@@ -48,6 +51,9 @@ func (r *run) describe(i int, res exitResult) string {
 	prefix := "step " + name + ": "
 	if script.Unnamed(i, name) {
 		prefix = ""
+	}
+	if source := r.task.Steps[i].Runtime.Source(); source != "" && res.status == fsm.Failed {
+		return prefix + res.message // it names the script or the action
 	}
 	return cmp.Or(r.describeCommand(prefix, res), "step "+r.label(i)+": "+res.message)
 }

@@ -14,6 +14,7 @@
 package supervise
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -34,6 +36,8 @@ type Task struct {
 	Steps []Step   `json:"steps"`
 	// Workflow is set for a job of a workflow. Its program runs instead of Steps, which have only names.
 	Workflow *steps.Job `json:"workflow,omitempty"`
+	// Runtime is set instead for a job of narwhal.yml that has actions or expressions.
+	Runtime *steps.Job `json:"runtime,omitempty"`
 	// Timeout limits the total time of all steps. 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Grace is the time between SIGTERM and SIGKILL when a step is stopped. 0 means DefaultGrace.
@@ -174,6 +178,8 @@ type Step struct {
 	Entrypoint []string `json:"entrypoint,omitempty"`
 	// Build is set for a step that builds an image. It has no Command, and its step container is a BuilderContainer.
 	Build *ImageBuild `json:"build,omitempty"`
+	// Runtime has the step's ID and expressions. With an action or a script, the step has no Command.
+	Runtime *jobspec.Step `json:"runtime,omitempty"`
 	// Where describes the step container for messages. It defaults to Task.Where.
 	Where string `json:"where,omitempty"`
 }
@@ -234,6 +240,9 @@ func readSpec(dir string) (Task, error) {
 	}
 	return t, nil
 }
+
+// runtime returns Workflow or Runtime, or nil.
+func (t *Task) runtime() *steps.Job { return cmp.Or(t.Workflow, t.Runtime) }
 
 // root returns the directory with all files that the job has on the node's disk.
 func (t *Task) root() string {

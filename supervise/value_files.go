@@ -138,13 +138,13 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 		return lookupEnv(r.task.Env, name) != "" || lookupEnv(step.Env, name) != ""
 	})
 	withValues := *step
-	withValues.Env = slices.Concat(r.values.exportedTo(i), step.Env, fileEnv)
+	withValues.Env = r.withToolPath(i, slices.Concat(r.inheritedEnv(i), step.Env, fileEnv))
 	res := runner.runOnce(ctx, i, &withValues, secrets)
 	testLists, err := files.splitReport()
 	if err != nil && passed(res) {
 		res = splitFailure(res, errors.New(r.mask.String(err.Error())))
 	}
-	switch err := cmp.Or(step.Build.writeOutputs(files, res.built), r.values.collect(i, files, testLists)); {
+	switch err := cmp.Or(step.Build.writeOutputs(files, res.built), r.values.collect(i, files, testLists, res.effects)); {
 	case err == nil:
 	case passed(res):
 		invalid := configError("%v", err)

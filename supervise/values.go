@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/testlist"
 	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/joblog/mask"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -43,6 +44,10 @@ type stepValues struct {
 	summary      string
 	literal      []string // as in fsm.Outcome.LiteralOutputs
 	testLists    []string // the digests of the lists that `narwhal split` has divided
+
+	// ownOutputs and path come from GITHUB_OUTPUT and GITHUB_PATH. These outputs are not masked, and stay in the job.
+	ownOutputs map[string]string
+	path       []string // newest first
 }
 
 func newJobValues(r *run) *jobValues {
@@ -51,14 +56,16 @@ func newJobValues(r *run) *jobValues {
 	}
 }
 
-// collect reads the files of step i. If it returns an error, the step has no variables and no outputs.
-func (v *jobValues) collect(i int, files valueFiles, testLists []string) error {
+// collect reads the files of step i, and adds the effects of its action or script. If it returns an error, the step has no
+// variables, and gives the job no outputs.
+func (v *jobValues) collect(i int, files valueFiles, testLists []string, effects steps.Effects) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.summary -= len(v.steps[i].summary)
 	v.steps[i] = stepValues{summary: v.readSummary(files, summaryFileVariable), testLists: testLists}
 	v.summary += len(v.steps[i].summary)
-	env, err := v.readEnv(files)
+	v.steps[i].ownOutputs, v.steps[i].path = effects.Outputs, effects.Path
+	env, err := v.readEnv(files, effects.Env)
 	if err != nil {
 		return err
 	}
@@ -74,16 +81,24 @@ func (v *jobValues) collect(i int, files valueFiles, testLists []string) error {
 	return nil
 }
 
-func (v *jobValues) readEnv(files valueFiles) (map[string]string, error) {
-	env, err := files.assignments(envFileVariable, checkVariableName)
+// readEnv returns the variables from $NARWHAL_ENV, and those from $GITHUB_ENV that it does not override.
+func (v *jobValues) readEnv(files valueFiles, fromAction map[string]string) (map[string]string, error) {
+	own, err := files.assignments(envFileVariable, checkVariableName)
+	env := make(map[string]string)
+	maps.Copy(env, fromAction)
+	maps.Copy(env, own)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
+		file := githubEnvVariable
+		if _, ok := own[name]; ok {
+			file = envFileVariable
+		}
 		switch {
 		case v.reserved(name):
-			v.logf("$%s: ignoring %s, which is a secret or one of narwhal's variables", envFileVariable, name)
+			v.logf("$%s: ignoring %s, which is a secret or one of narwhal's variables", file, name)
 			delete(env, name)
 		case len(name)+len(env[name]) > maxExportedValue:
 			return nil, fmt.Errorf("$%s: %s is longer than %d KiB; pass large data in a file in the workspace",
-				envFileVariable, name, maxExportedValue>>10)
+				file, name, maxExportedValue>>10)
 		}
 	}
 	return env, err
@@ -170,26 +185,20 @@ func (v *jobValues) outputs() map[string]string {
 
 // exportedTo returns the environment entries that step i receives from the steps that it waits for, directly or
 // indirectly. Other steps do not count even if they have ended, so the result does not depend on timing.
-func (v *jobValues) exportedTo(i int) (env []string) {
-	steps := v.task.Steps
-	if steps[i].NoExports {
+func (v *jobValues) exportedTo(i int) []string {
+	if v.task.Steps[i].NoExports {
 		return nil
 	}
-	awaited, allBefore := map[int]bool{i: true}, 0
-	for k := i; k >= allBefore; k-- { // dependencies come first, so one pass is enough
-		if awaited[k] && !steps[k].Parallel {
-			allBefore = k
-			break
-		}
-		for _, need := range steps[k].Needs {
-			awaited[need] = awaited[need] || awaited[k]
-		}
-	}
+	return v.exported(awaitedBy(v.task.Steps, i))
+}
+
+// exported returns the environment entries from the selected steps.
+func (v *jobValues) exported(selected func(i int) bool) (env []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	merged := make(map[string]string)
-	for k := range i {
-		if k < allBefore || awaited[k] {
+	for k := range v.task.Steps {
+		if selected(k) {
 			maps.Copy(merged, v.steps[k].env)
 		}
 	}

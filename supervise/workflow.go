@@ -25,6 +25,7 @@ type workflowHost struct {
 	// jobCtx ends when the job is stopped for any reason, and cleanupCtx when no step may continue.
 	jobCtx, cleanupCtx context.Context
 
+	first   int              // the index of the first step that the host records
 	results []fsm.StepResult // of the steps that have ended
 	current fsm.StepResult
 	used    usage // by the current step
@@ -57,12 +58,7 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	cleanupCtx, release := stepContext(ctx, limit, workflowStep)
 	defer release()
 	host := &workflowHost{run: r, jobCtx: ctx, cleanupCtx: cleanupCtx, filesDir: filesDir}
-	o := steps.Run(ctx, r.task.Workflow, steps.Config{
-		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),
-		Env:        slices.Concat(r.host.env, r.tokenServerEnv),
-		RenewToken: r.renewForgeToken,
-		Secrets:    r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: cleanupCtx,
-	})
+	o := steps.Run(ctx, r.task.Workflow, r.stepsConfig(host, hooks))
 	if host.results != nil {
 		r.results = host.results
 	}
@@ -73,7 +69,15 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	return exitResult{status: o.Status, cause: o.Cause, exitCode: o.ExitCode, message: o.Message}
 }
 
-func (h *workflowHost) index() int { return len(h.results) }
+func (r *run) stepsConfig(host *workflowHost, hooks steps.Hooks) steps.Config {
+	return steps.Config{
+		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),
+		Env: slices.Concat(r.host.env, r.tokenServerEnv), RenewToken: r.renewForgeToken,
+		Secrets: r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: host.cleanupCtx,
+	}
+}
+
+func (h *workflowHost) index() int { return h.first + len(h.results) }
 
 func (h *workflowHost) Begin(title string, total int) steps.Result {
 	r, i := h.run, h.index()
@@ -164,5 +168,5 @@ func (v *jobValues) setWorkflowOutputs(outputs map[string]string, environmentURL
 }
 
 func (h *workflowHost) files() valueFiles {
-	return valueFiles(fmt.Sprintf("%s/process-%d.", h.filesDir, h.processes+1))
+	return valueFiles(fmt.Sprintf("%s/process-%d-%d.", h.filesDir, h.first, h.processes+1))
 }

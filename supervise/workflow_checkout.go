@@ -13,7 +13,7 @@ import (
 
 // newCheckoutMover returns the runner of the checkout steps of a workflow's job.
 func (r *run) newCheckoutMover() *nativecheckout.Mover {
-	return &nativecheckout.Mover{Job: r.task.Workflow, Git: r.runGit, Mask: func(value string) { r.mask.Add(value) }}
+	return &nativecheckout.Mover{Job: r.task.runtime(), Git: r.runGit, Mask: func(value string) { r.mask.Add(value) }}
 }
 
 // runGit implements nativecheckout.Mover.Git. The error has git's output.

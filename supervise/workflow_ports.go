@@ -12,7 +12,7 @@ import (
 // publishPorts forwards the ports of a workflow's services, and describes the job's containers in hooks. The caller
 // calls stop also after an error.
 func (r *run) publishPorts(ctx context.Context, hooks *steps.Hooks) (stop func(), err error) {
-	job := r.task.Workflow
+	job := r.task.runtime()
 	hooks.Container = job.Container
 	hooks.Services, stop, err = services.Forward(ctx, job.Ports, job.Services)
 	return stop, err
@@ -20,7 +20,7 @@ func (r *run) publishPorts(ctx context.Context, hooks *steps.Hooks) (stop func()
 
 // allowServiceOutput tells the node that its own mask is enough for the output of the job's services.
 func (r *run) allowServiceOutput() {
-	if r.task.Workflow.Services.Len() > 0 {
+	if r.task.runtime().Services.Len() > 0 {
 		_ = os.WriteFile(filepath.Join(r.task.SocketDir, services.NoMasksFile), nil, 0o644) // otherwise it is omitted
 	}
 }

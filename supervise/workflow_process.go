@@ -105,7 +105,7 @@ func withScript(files []uintptr, script *os.File) []uintptr {
 
 // joinCgroups moves a workflow's process into the job's cgroups. A shell with a script does that itself, with Task.Prelude.
 func (t *Task) joinCgroups(pid int) {
-	for _, dir := range t.Workflow.Cgroups {
+	for _, dir := range t.runtime().Cgroups {
 		_ = os.WriteFile(dir+"/cgroup.procs", []byte(strconv.Itoa(pid)), 0o644) // it fails if the process has exited
 	}
 }

@@ -31,7 +31,7 @@ func (r *run) newActionServices() *actionServices {
 			Mask: r.mask.Add, Warnf: r.warnf,
 		},
 		tools: &toolcache.Cache{
-			Dir: r.task.Workflow.ToolCache, Node: node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
+			Dir: r.task.runtime().ToolCache, Node: node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
 			Printf: r.log.Printf,
 		},
 	}

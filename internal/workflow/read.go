@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -175,7 +176,7 @@ func (r *reader) uses(n *node) string {
 		return ""
 	}
 	text := strings.TrimSpace(n.text())
-	if _, err := ParseUses(text); errors.Is(err, errUsesFormat) {
+	if _, err := ParseUses(text); errors.Is(err, jobspec.ErrUsesFormat) {
 		r.errorf(n.pos, "uses: %v", err)
 	}
 	return text

@@ -28,6 +28,9 @@ type Grant struct {
 	PluginSecrets []string
 	// UnusedSecrets names the restricted secrets that only skipped steps reference.
 	UnusedSecrets []string
+	// SecretNames reports for each stored name of a secret whether the build may use it. It is set for a plan job, whose
+	// conditions can test that. VerifiedSecretNames replaces it if that job has yet to verify the commit, and succeeds.
+	SecretNames, VerifiedSecretNames map[string]bool
 	// Registries holds the encrypted logins that the job may use, by registry host.
 	Registries map[string][]byte
 	// Variables holds the variables from the settings, and PluginVariables names those that isolated plugins get.

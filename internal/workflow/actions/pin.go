@@ -32,6 +32,8 @@ const maxLookups = 8
 type Steps struct {
 	File string // the file that has them, for messages
 	List []workflow.Step
+	// Files replaces File for the steps of narwhal.yml, which includes can take from several files. It has one for each.
+	Files []string
 	// Tree has the files of the build's own commit.
 	Tree pipeline.Tree
 	// Contexts has the contexts that are known before the job runs. It must have github.
@@ -45,11 +47,11 @@ type Steps struct {
 //
 // A placeholder never gets a Failure, because its follow-up plan may skip the job.
 func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) error {
-	spec := job.Workflow
+	spec := job.StepRuntime()
 	spec.Actions, spec.Checkouts = nil, nil
 	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: defaultServer(r.settings(), spec.File),
 		placeholder: job.Deferred != nil}
-	top := frame{file: steps.File, origin: steps.Origin, values: values{
+	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, values: values{
 		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
 	}}
 	if err := p.walk(ctx, top, steps.List); err != nil {
@@ -58,15 +60,18 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	if len(p.failures) > 0 && !p.placeholder {
 		spec.Failure, spec.Actions, spec.Checkouts = p.failures[0].Error(), nil, nil
 	}
-	job.Clone = cloneFor(spec.Checkouts, job.Clone.Merge)
-	job.Clone.Skip = job.Clone.Skip && !slices.ContainsFunc(spec.Actions, jobspec.Action.IsOwn)
+	if job.Workflow != nil { // in narwhal.yml, Clone describes the workspace
+		job.Clone = CloneFor(spec, pipeline.Clone{Skip: true, Merge: job.Clone.Merge})
+	}
 	return nil
 }
 
-// cloneFor returns what the node must fetch for the given checkouts.
-func cloneFor(checkouts []jobspec.Checkout, merge bool) pipeline.Clone {
-	clone := pipeline.Clone{Depth: 1, Skip: len(checkouts) == 0, Merge: merge}
-	for _, c := range checkouts {
+// CloneFor returns what the node must fetch for the checkouts and own actions of spec, in addition to clone.
+func CloneFor(spec *jobspec.Spec, clone pipeline.Clone) pipeline.Clone {
+	if clone.Skip {
+		clone.Depth, clone.Skip = 1, len(spec.Checkouts) == 0 && !slices.ContainsFunc(spec.Actions, jobspec.Action.IsOwn)
+	}
+	for _, c := range spec.Checkouts {
 		clone.Submodules, clone.LFS = clone.Submodules || c.Submodules, clone.LFS || c.LFS
 		if c.Depth == 0 || clone.Depth != 0 && c.Depth > clone.Depth {
 			clone.Depth = c.Depth
@@ -93,6 +98,7 @@ type pinner struct {
 type frame struct {
 	values
 	file    string
+	files   []string        // as in Steps
 	origin  *jobspec.Action // the repository that has the file; nil for the build's own
 	callers []string        // the files of the enclosing composite actions
 	via     string          // the position of the job's step that leads here
@@ -127,6 +133,9 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 	_ = lookups.Wait() // always nil
 	for i := range steps {
 		step := &steps[i]
+		if f.files != nil {
+			f.file = f.files[i]
+		}
 		if step.Uses == "" || p.visited > maxUses {
 			continue
 		}

@@ -65,12 +65,18 @@ func isPermanent(err error) bool {
 	return ok && p.Permanent()
 }
 
+// TakeWarnings returns the warnings that no earlier call has returned.
+func (r *Resolver) TakeWarnings() (all pipeline.Errors) {
+	for _, message := range slices.Sorted(slices.Values(r.warnings)) {
+		all = append(all, pipeline.Error{Message: message})
+	}
+	r.warnings = nil
+	return all
+}
+
 // Finish adds the warnings to a plan, and pins the reusable workflows in its placeholders.
 func (r *Resolver) Finish(plan *pipeline.Pipeline) {
-	slices.Sort(r.warnings)
-	for i, message := range r.warnings {
-		plan.Warnings = slices.Insert(plan.Warnings, i, pipeline.Error{Message: message})
-	}
+	plan.Warnings = append(r.TakeWarnings(), plan.Warnings...)
 	for i := range plan.Jobs {
 		if job := &plan.Jobs[i]; job.Deferred != nil {
 			job.Workflow.Actions = slices.Concat(job.Workflow.Actions, r.workflows)

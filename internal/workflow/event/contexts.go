@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Contexts returns an object with the contexts github and vars of a job. The members of github that describe the job's
@@ -44,17 +45,27 @@ func Contexts(w *link.Work, build fsm.BuildID, narwhalURL string) expr.Value {
 	return contexts
 }
 
+// PipelineContexts is Contexts for a job of narwhal.yml, or for a plan job that reads that file. A manual build is a
+// workflow_dispatch unless it simulates another event, and github.sha is a merge result only with clone.merge.
+func PipelineContexts(w *link.Work, build fsm.BuildID, narwhalURL string) expr.Value {
+	own := *w
+	if cmp.Or(w.Commit.WhenEvent, w.Commit.Event) == fsm.EventManual {
+		own.Commit.Workflow = pipeline.FileNames()[0]
+	}
+	if w.Spec == nil || !w.Spec.Clone.Merge {
+		own.Merge = fsm.Merge{}
+	}
+	contexts := Contexts(&own, build, narwhalURL)
+	if w.Spec == nil {
+		return contexts
+	}
+	return w.Spec.Runtime.Describe(contexts)
+}
+
 // WithWorkflow returns a result of Contexts with the members of github that describe a job and its workflow. It reads
 // File, Workflow, Key and EventInputs. github.job is null if Key is empty.
 func WithWorkflow(contexts expr.Value, spec *jobspec.Spec) expr.Value {
-	github := contexts.Get("github")
-	github = github.Merge(expr.Strings(map[string]string{
-		"workflow": spec.Workflow, "workflow_sha": github.Get("sha").String(),
-		"workflow_ref": github.Get("repository").String() + "/" + spec.File + "@" + github.Get("ref").String(),
-	}))
-	if spec.Key != "" {
-		github = github.With("job", expr.Str(path.Base(spec.Key)))
-	}
+	github := spec.Describe(contexts).Get("github")
 	if name := github.Get("event_name").String(); name == Dispatch || name == Schedule {
 		github = github.With("event", github.Get("event").With("workflow", expr.Str(spec.File)))
 	}

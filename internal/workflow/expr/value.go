@@ -72,12 +72,17 @@ func Map(fields ...Field) Value { return newObject(fields, false) }
 func ExactMap(fields ...Field) Value { return newObject(fields, true) }
 
 // Strings returns an object of strings, sorted by key.
-func Strings(m map[string]string) Value {
+func Strings(m map[string]string) Value { return Map(stringFields(m)...) }
+
+// ExactStrings is like Strings, for an object in which the case of a key matters.
+func ExactStrings(m map[string]string) Value { return ExactMap(stringFields(m)...) }
+
+func stringFields(m map[string]string) []Field {
 	fields := make([]Field, 0, len(m))
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		fields = append(fields, Field{key, Str(m[key])})
 	}
-	return Map(fields...)
+	return fields
 }
 
 func newObject(fields []Field, exactKeys bool) Value {

@@ -2,9 +2,15 @@ package jobspec
 
 import "path"
 
-// Assignment is the workflow part of an attempt's work. A plan job has it if the repository's workflows are turned on.
+// Assignment is the workflow part of an attempt's work. Plan jobs have it, and so do the jobs that have a Spec.
 type Assignment struct {
-	// State and Needs are set for a job of a workflow and for its follow-up plan job. Needs has all jobs that it depends
+	// Off is true for a plan job that reads only narwhal.yml.
+	Off bool `json:"off,omitempty"`
+	// Secrets and VerifiedSecrets are the SecretNames and VerifiedSecretNames of a plan job's grant.
+	Secrets         map[string]bool `json:"secrets,omitempty"`
+	VerifiedSecrets map[string]bool `json:"verified_secrets,omitempty"`
+
+	// State and Needs are set for a job of a workflow, and for a follow-up plan job. Needs has all jobs that it depends
 	// on directly, in the order in which they ended.
 	State States   `json:"state,omitempty"`
 	Needs []Result `json:"needs,omitempty"`

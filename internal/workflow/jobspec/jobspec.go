@@ -7,7 +7,8 @@
 // Start reading at Spec.
 package jobspec
 
-// Spec is the workflow part of a planned job. It is replicated state.
+// Spec is the workflow part of a planned job. It is replicated state. A job of narwhal.yml has one for its actions and
+// expressions, without the fields that order jobs. Its Program has no steps, because each has a Step.
 type Spec struct {
 	File     string `json:"file,omitempty"`     // the workflow that the event started
 	Workflow string `json:"workflow,omitempty"` // its name, or else File
@@ -65,4 +66,12 @@ type Port struct {
 	Port    int    `json:"port"`
 	Local   int    `json:"local,omitempty"` // 0 means any free port
 	UDP     bool   `json:"udp,omitempty"`
+}
+
+// SameRun reports whether two jobs of a build belong to the same workflow, or are both nil and so belong to narwhal.yml.
+func (s *Spec) SameRun(other *Spec) bool {
+	if s == nil || other == nil {
+		return s == other
+	}
+	return s.File == other.File
 }

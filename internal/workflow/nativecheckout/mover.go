@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/internal/lib/filetree"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -24,6 +25,7 @@ type Mover struct {
 	// Git runs git in a directory. It returns exec.ErrNotFound if the job has no git.
 	Git func(ctx context.Context, dir string, env []string, args ...string) error
 
+	mu          sync.Mutex // steps of narwhal.yml can run in parallel
 	loaded      bool
 	unused      []Staged
 	credentials map[string]string // the files with a token, by the directory of their checkout
@@ -39,6 +41,8 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 	if !Matches(step.Uses) {
 		return false, nil
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	in := inputs{step.Inputs}
 	dir, err := destination(step.GitHub.Get("workspace").String(), in.text("path"))
 	if err != nil {

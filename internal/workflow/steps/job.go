@@ -4,7 +4,7 @@
 // Invariant: all state of the steps is in the supervisor's memory, so a restart of the node repeats no step. This
 // package writes no secret to a disk.
 //
-// Start reading at Run.
+// Start reading at Run. session.go runs single steps for a job of narwhal.yml.
 package steps
 
 import (

@@ -151,6 +151,9 @@ func (r *runner) apply(c *call, effects commands.Effects, files FileValues) {
 			continue
 		}
 		added = append(added, text(name, env[name]))
+		if r.exported != nil {
+			r.exported[name] = env[name]
+		}
 	}
 	if len(added) > 0 {
 		r.env = r.env.Merge(expr.ExactMap(added...))

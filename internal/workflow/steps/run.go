@@ -39,6 +39,8 @@ type runner struct {
 	total  int        // the job's own steps that are known so far
 	result Result     // the first failure
 
+	exported map[string]string // the variables from GITHUB_ENV; nil except for a Single
+
 	log commands.Log // for messages in the current step; nil until there is one
 	// nestedFailure is set once a part of the current step has failed it.
 	nestedFailure bool
@@ -92,29 +94,34 @@ func countActions(steps []*step) (n int) {
 	return n
 }
 
-// runOwnStep runs or skips a step of the job itself, and records its result.
-func (r *runner) runOwnStep(s *step, at stage) {
+// runOwnStep runs or skips a step of the job itself, and records and returns its result.
+func (r *runner) runOwnStep(s *step, at stage) Result {
 	c := r.prepare(s, at)
 	if !c.runs || r.Host.Aborted() {
 		r.Host.Skip(c.title, r.total, c.skipReason())
 		c.record(skipped)
 		r.addResult(success)
-		return
+		return skipped
 	}
 	res := r.Host.Begin(c.title, r.total)
 	r.nestedFailure = false
 	if !res.Failed() {
 		res = r.execute(r.Cleanup, c)
 	}
-	if r.log != nil {
-		r.log.Close()
-		r.log = nil
-	}
+	r.closeLog()
 	if !r.result.Failed() && r.jobCtx.Err() != nil && !res.canceled { // a later step does not change the cause
 		r.result = r.Host.Stopped(r.jobCtx)
 	}
 	r.Host.End(res)
 	r.addResult(res)
+	return res
+}
+
+func (r *runner) closeLog() {
+	if r.log != nil {
+		r.log.Close()
+		r.log = nil
+	}
 }
 
 func (r *runner) addResult(res Result) {

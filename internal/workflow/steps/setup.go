@@ -34,6 +34,17 @@ func NewMask(secrets map[string]string) *mask.Set {
 
 // setUp evaluates the contexts, variables and defaults of the job.
 func (r *runner) setUp() (err error) {
+	if err := r.setUpContexts(); err != nil {
+		return err
+	}
+	if r.root, err = r.newList(nil, r.job.Program.File, r.job.Program.Steps); err != nil {
+		return err
+	}
+	return r.evaluateJobValues()
+}
+
+// setUpContexts sets the contexts and the variables that do not depend on the job's file.
+func (r *runner) setUpContexts() error {
 	debug := strings.EqualFold(cmp.Or(r.Secrets[debugSecret], r.job.Contexts.Get("vars", debugSecret).String()), "true")
 	r.commands = &commands.Job{Workspace: r.Workspace, Mask: r.Mask, Debug: debug}
 	r.contexts = withGitHub(r.job.Contexts, expr.Map(
@@ -52,10 +63,7 @@ func (r *runner) setUp() (err error) {
 			"unless this is a fork's build", tokenSecret)
 	}
 	r.setBaseEnv()
-	if r.root, err = r.newList(nil, r.job.Program.File, r.job.Program.Steps); err != nil {
-		return err
-	}
-	return r.evaluateJobValues()
+	return nil
 }
 
 // evaluateJobValues evaluates the workflow's and the job's env, and then their defaults.

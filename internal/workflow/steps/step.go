@@ -124,10 +124,14 @@ func (c *call) record(res Result) {
 	if c.ID == "" || c.stage != mainStage {
 		return
 	}
-	c.list.results = c.list.results.With(c.ID, expr.Map(
-		expr.Field{Key: "outputs", Value: expr.Strings(c.outputs)},
-		text("outcome", res.outcome()), text("conclusion", res.conclusion()),
-	))
+	c.list.results = c.list.results.With(c.ID, res.describe(c.outputs))
+}
+
+// describe returns a member of the steps context.
+func (r Result) describe(outputs map[string]string) expr.Value {
+	return expr.Map(
+		expr.Field{Key: "outputs", Value: expr.Strings(outputs)}, text("outcome", r.outcome()), text("conclusion", r.conclusion()),
+	)
 }
 
 // timeout returns the step's timeout-minutes, or 0. As at GitHub, an invalid value does not fail the step.

@@ -11,11 +11,18 @@ import (
 // lastAttempt is the attempt after which the leader no longer retries a failed checkout.
 const lastAttempt = 3
 
+// resolver returns the plan job's resolver of actions.
+func (p *Planner) resolver() *actions.Resolver {
+	if p.actions == nil {
+		p.actions = &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity, LastAttempt: p.attempt >= lastAttempt}
+		p.actions.Work = new(p.verifiedWork())
+	}
+	return p.actions
+}
+
 // withActions lets the plan of in resolve actions and the reusable workflows of other repositories.
 func (p *Planner) withActions(ctx context.Context, in workflows.Input) workflows.Input {
-	r := &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity, LastAttempt: p.attempt >= lastAttempt}
-	r.Work = new(p.verifiedWork())
-	p.actions = r
+	r := p.resolver()
 	in.Open = func(file, uses string) (pipeline.Tree, error) {
 		tree, _, err := r.OpenWorkflow(ctx, file, uses)
 		if err != nil && !actions.IsTransient(err) {

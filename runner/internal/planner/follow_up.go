@@ -21,6 +21,9 @@ func (p *Planner) planFollowUp(ctx context.Context) fsm.Outcome {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
 	plan, err := p.buildPlan(ctx, file)
+	if err == nil {
+		err = p.pinActions(ctx, &plan, p.work.Merge)
+	}
 	if err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}

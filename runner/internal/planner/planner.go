@@ -71,7 +71,8 @@ type Planner struct {
 	logf    Logf
 	attempt int
 
-	actions    *actions.Resolver // set once the job reads workflows
+	actions    *actions.Resolver // nil until resolver is called
+	verified   bool              // the remote has confirmed the commit
 	onNoBranch bool              // the job is for a pull request whose commit is on no branch
 }
 
@@ -101,6 +102,7 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 		return p.planFollowUp(ctx)
 	}
 	p.onNoBranch = found.onNoBranch(p.work.Commit)
+	p.verified = found.verification != nil && found.verification.Result == fsm.Verified
 	o := p.planCommit(ctx)
 	o.Ref, o.Verification, o.SkipMarker = found.check, found.verification, p.skipMarker(ctx)
 	return o
@@ -110,7 +112,7 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 func (p *Planner) planCommit(ctx context.Context) (o fsm.Outcome) {
 	c := p.work.Commit
 	switch {
-	case p.work.Workflow != nil:
+	case p.readsWorkflows():
 		o = p.planWithWorkflows(ctx)
 	case c.Workflow != "": // the setting has changed since the build, or the one that it retries, was added
 		return failure.Outcome(fmt.Errorf("the build is for %s, but workflows are off; turn them on with "+
@@ -132,7 +134,7 @@ func (p *Planner) readSchedules(ctx context.Context) *[]pipeline.Schedule {
 	} else if !errors.Is(err, errNoPipeline) {
 		return nil
 	}
-	if p.work.Workflow == nil {
+	if !p.readsWorkflows() {
 		return &all
 	}
 	more, err := workflows.Schedules(CommitTree(ctx, p.cfg.Checkout, p.work.Commit), p.work)
@@ -152,6 +154,9 @@ func (p *Planner) planPipeline(ctx context.Context) fsm.Outcome {
 			return failure.Outcome(err, fsm.CauseCheckout)
 		}
 		name, plan, err = p.planFile(ctx, withSHA(p.work.Commit, merge.SHA))
+	}
+	if err == nil {
+		err = p.pinActions(ctx, &plan, merge)
 	}
 	if err != nil {
 		o := failure.Outcome(err, fsm.CauseConfig)
@@ -256,6 +261,7 @@ func (p *Planner) planJobs(ctx context.Context, file *pipeline.File) (none pipel
 			return none, checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
 		}
 	}
+	facts.Expressions = p.expressionFacts(facts)
 	plan, err := file.Plan(facts)
 	if err != nil {
 		return none, err

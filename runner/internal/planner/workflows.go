@@ -40,6 +40,9 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 	if err == nil {
 		plan, err = p.finishPlan(ctx, plan)
 	}
+	if err == nil {
+		err = p.pinActions(ctx, &plan, parts.merge)
+	}
 	if err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}

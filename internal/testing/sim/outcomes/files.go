@@ -89,6 +89,7 @@ func (j *jobDef) text(v variant) string {
 	}
 	f.add(needs != nil, "needs", list(needs))
 	f.add(j.When != nil, "when", whenText(j.When, j.Reads))
+	f.add(j.If != nil, "if", j.If.text(j.Reads))
 	f.add(j.Reads != "", "env", `{FLAG: "${needs.`+j.Reads+`.outputs.flag}"}`)
 	f.add(j.Dynamic || j.Adjusted || j.Matrix > 0, "matrix", j.matrixText())
 	f.add(j.Parallel > 0, "parallel", strconv.Itoa(j.copies(v)))
@@ -104,6 +105,7 @@ func (j *jobDef) text(v variant) string {
 	f.add(j.Trigger, "trigger", fmt.Sprintf(`{repo: %s, ref: main, inputs: {go: "yes"}, wait: %t}`, downstreamRepo, j.Wait))
 	step := fields{"command: make"}
 	step.add(j.Step != nil, "when", whenText(j.Step, j.Reads))
+	step.add(j.StepIf != nil, "if", j.StepIf.text(""))
 	f.add(!j.Trigger, "steps", "["+step.String()+"]")
 	return f.String()
 }

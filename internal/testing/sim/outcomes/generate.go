@@ -84,7 +84,7 @@ func (g *generator) jobs(n int, others []string, o jobOptions) (jobs []jobDef) {
 			j.Needs = append(j.Needs, needDef{pick(g, others...), g.use("optional", 0.4)})
 		}
 		if g.use("optional", 0.05) {
-			j.Needs = append(j.Needs, needDef{"absent", true})
+			j.Needs = append(j.Needs, needDef{absent, true})
 		}
 		g.fillJob(&j, o)
 		jobs = append(jobs, j)
@@ -97,6 +97,9 @@ func (g *generator) jobs(n int, others []string, o jobOptions) (jobs []jobDef) {
 
 func (g *generator) fillJob(j *jobDef, o jobOptions) {
 	j.When, j.AllowFailure = g.when(j, o), g.use("allow_failure", 0.15)
+	if g.use("if", 0.3) {
+		j.If = g.jobIf(j, o)
+	}
 	g.fillCopies(j)
 	if g.use("group", 0.25) {
 		j.Group = g.group()
@@ -123,6 +126,8 @@ func (g *generator) fillJob(j *jobDef, o jobOptions) {
 	} else if g.use("step", 0.2) {
 		j.Step = []condition{g.filter(o.inputs)}
 		j.Step[0].Flag = j.Reads != "" && g.chance(0.3)
+	} else if g.use("if", 0.1) {
+		j.StepIf = &ifDef{Input: o.inputs, Schedule: !o.inputs}
 	}
 }
 

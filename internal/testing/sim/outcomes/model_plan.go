@@ -55,6 +55,7 @@ func (m *model) plan(b *build) {
 		}
 		m.evaluate(j, nil, jobs)
 		j.excluded = j.excluded || !scheduled(j, jobs)
+		j.applyIf(nil)
 	}
 	m.add(b, jobs)
 }
@@ -148,7 +149,7 @@ func (m *model) evaluate(j, planner *job, jobs []*job) {
 	}
 	gateOpen := j.pipeline.Name == "" || !inRepository || len(matching(j.pipeline.When)) > 0
 	entries := matching(when)
-	j.excluded, j.works = !gateOpen || len(entries) == 0, len(matching(j.def.Step)) > 0
+	j.excluded, j.works = !gateOpen || len(entries) == 0, len(matching(j.def.Step)) > 0 && j.def.StepIf.holdsFor(j.build)
 	j.after, j.manual = combine(entries)
 }
 
@@ -203,6 +204,7 @@ func (m *model) followUp(p *job) {
 	for _, j := range jobs {
 		j.needs = slices.Concat(p.needs, j.needs)
 		m.evaluate(j, p, jobs)
+		j.applyIf(p)
 	}
 	m.extend(p, jobs)
 	m.end(p, passed, 0)
@@ -230,7 +232,7 @@ func (p *job) outputs(needs []need) (last jobResult) {
 	position := -1
 	for _, n := range needs {
 		at := slices.Index(p.jobs, n.job)
-		if n.def.Reads != "" && n.kind == runsSteps {
+		if n.parent != nil && n.parent.kind == placeholder {
 			at = slices.Index(p.jobs, n.parent)
 		}
 		if n.declared == p.qualify(p.def.Reads) && n.written && at >= position {

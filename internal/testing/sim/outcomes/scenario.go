@@ -45,7 +45,9 @@ type jobDef struct {
 	Needs   []needDef   `yaml:"needs,omitempty,flow"`
 	When    []condition `yaml:"when,omitempty,flow"`
 	Step    []condition `yaml:"step,omitempty,flow"` // the "when" of the job's only step
-	Extends bool        `yaml:"extends,omitempty"`   // its keys come from a template
+	If      *ifDef      `yaml:"if,omitempty,flow"`
+	StepIf  *ifDef      `yaml:"step_if,omitempty,flow"` // only its parts that describe the build
+	Extends bool        `yaml:"extends,omitempty"`      // its keys come from a template
 
 	Matrix   int  `yaml:"matrix,omitempty"`   // the number of values
 	Adjusted bool `yaml:"adjusted,omitempty"` // the matrix excludes its first value, and includes the value 9
@@ -67,7 +69,10 @@ type jobDef struct {
 	Wait        bool      `yaml:"wait,omitempty"`
 }
 
-const retryAny = "any"
+const (
+	retryAny = "any"
+	absent   = "absent" // a job that no file has
+)
 
 type needDef struct {
 	Job      string `yaml:"job"` // JOB, PIPELINE/JOB or PIPELINE/*

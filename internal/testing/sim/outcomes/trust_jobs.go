@@ -32,16 +32,19 @@ var jobCatalog = map[string]string{
 	"generate": `needs: [build], generate: {file: jobs.yml, allow: [docker, trigger]}`,
 	"dmz":      `needs: [build], environment: production, labels: {node: dmz-node}, when: {event: push}`,
 
-	"ship-app":     `needs: [build], ` + triggerKey(appRepo),
-	"secret":       `secrets: [APP_TOKEN]`,
-	"group-key":    `secrets: [GROUP_KEY]`,
-	"plugin-key":   `secrets: [PLUGIN_KEY]`,
-	"environment":  `environment: production, secrets: [DEPLOY_KEY]`,
-	"registry":     `image: registry.example/private:1`,
-	"cancel":       `concurrency: {group: acme/app/production, cancel_in_progress: true}`,
-	"queue":        `concurrency: {group: acme/app/production}`,
-	"dmz-label":    `labels: {node: dmz-node}`,
-	"app-label":    `labels: {node: app-node}`,
+	"ship-app":    `needs: [build], ` + triggerKey(appRepo),
+	"secret":      `secrets: [APP_TOKEN]`,
+	"group-key":   `secrets: [GROUP_KEY]`,
+	"plugin-key":  `secrets: [PLUGIN_KEY]`,
+	"environment": `environment: production, secrets: [DEPLOY_KEY]`,
+	"registry":    `image: registry.example/private:1`,
+	"cancel":      `concurrency: {group: acme/app/production, cancel_in_progress: true}`,
+	"queue":       `concurrency: {group: acme/app/production}`,
+	"dmz-label":   `labels: {node: dmz-node}`,
+	"app-label":   `labels: {node: app-node}`,
+	"if-secret":   `if: "secrets.GROUP_KEY != ''", steps: [{run: "echo ${{ secrets.GROUP_KEY }} ${{ secrets.PLUGIN_KEY }}"}]`,
+	"if-result": `needs: [build], if: "always() && needs.build.outputs.marks",
+		env: {KEYS: "${{ secrets.release_key }} ${{ secrets.APP_TOKEN }} ${{ toJSON(needs) }}"}`,
 	"generate-any": `generate: {file: jobs.yml, allow: [concurrency, labels]}`,
 }
 
@@ -57,7 +60,7 @@ var generatedFiles = map[string]string{
 
 var (
 	allJobs   = slices.Sorted(maps.Keys(jobCatalog))
-	ownerJobs = strings.Fields("deploy release publish docker sign manual plugin ship ship-any secret generate dmz")
+	ownerJobs = strings.Fields("deploy release publish docker sign manual plugin ship ship-any secret generate dmz if-secret if-result")
 )
 
 func triggerKey(repo string) string {

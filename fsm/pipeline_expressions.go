@@ -1,0 +1,83 @@
+package fsm
+
+// This file has the facts that the conditions of narwhal.yml read in a plan job.
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+// pipelineNeeds is WorkflowNeeds for a job of narwhal.yml. The results are in the order of their jobs' matrices.
+func (s *State) pipelineNeeds(j *Job) (state jobspec.States, results []jobspec.Result) {
+	var needs []*Job
+	for _, seq := range j.Needs {
+		if need, ok := s.Job(JobID{Build: j.ID.Build, Seq: seq}); ok && need.Spec != nil && need.needsResult() != "" {
+			needs = append(needs, need)
+		}
+	}
+	// The jobs that replace placeholders are appended in any order, so their position is that of the placeholder.
+	slices.SortStableFunc(needs, func(a, b *Job) int { return cmp.Compare(cmp.Or(a.Parent, a.ID.Seq), cmp.Or(b.Parent, b.ID.Seq)) })
+	own := j.declared().Spec
+	for _, need := range needs {
+		name := need.declared().Spec.DeclaredName()
+		if own.GeneratedBy != "" {
+			name = strings.TrimPrefix(name, own.GeneratedBy+"/")
+		}
+		result := jobspec.Result{Key: name, Result: need.needsResult(), Outputs: need.Outputs}
+		switch {
+		case need.Cause == CauseNeeds:
+			result.Result = resultSkipped
+		case need.Status == Canceled: // as for on_failure, a rejection is no failure
+			result.Result = resultCanceled
+		}
+		results = append(results, result)
+	}
+	if s.NeedFailed(j) {
+		return jobspec.Failed, results
+	}
+	for need := range s.Dependencies(j) {
+		if need != nil && !j.satisfiedBy(need) {
+			return jobspec.Skipped, results
+		}
+	}
+	return jobspec.Succeeded, results
+}
+
+// grantSecretNames tells a plan job which secrets the jobs of b would get.
+func (s *State) grantSecretNames(g *grant.Grant, b *Build) {
+	g.SecretNames = s.secretNames(b)
+	if b.Verification == "" && len(g.SecretNames) > 0 && s.NeedsVerification(b) {
+		verified := *b
+		verified.Verification = Verified
+		g.VerifiedSecretNames = s.secretNames(&verified)
+	}
+}
+
+// secretNames reports for each stored name of a secret of b's repository whether b may use it. It is nil for a fork.
+func (s *State) secretNames(b *Build) map[string]bool {
+	p := s.policy()
+	if p.isFork(b) {
+		return nil
+	}
+	names, scopes := make(map[string]bool), SecretScopes(b.Commit.Repo)
+	for _, scope := range scopes {
+		if setting, ok := p.settings.Get(nameKey(scope, settingVaultSecrets)); ok {
+			for entry := range strings.FieldsSeq(setting.Value) {
+				name, _, _ := strings.Cut(entry, "=")
+				names[name] = p.identityRefusal(b) == ""
+			}
+		}
+	}
+	for _, scope := range slices.Backward(scopes) { // a stored secret wins, and then the narrowest scope
+		each(p.secrets, nameKey(scope, ""), func(secret *Secret) { names[secret.Name] = p.secretRefusal(b, secret) == "" })
+	}
+	if token, _ := s.forgeToken(b); token != nil {
+		names[credential.ForgeTokenName] = true
+	}
+	return names
+}

@@ -1,0 +1,98 @@
+package expr
+
+import "slices"
+
+// Truth is the value of a condition whose contexts are only partly known.
+type Truth uint8
+
+// The values of Truth, in the order that makes "and" their minimum.
+const (
+	False Truth = iota
+	Unknown
+	True
+)
+
+// Decide evaluates a condition, without its implicit success(). It calls known for the operands of &&, || and !, and
+// evaluates only those for which it returns true. A nil known accepts all. After an error, the result is Unknown.
+func (s Scope) Decide(t *Template, known func(operand *Template) bool) (Truth, error) {
+	if len(t.parts) != 1 {
+		return True, nil
+	}
+	d := decider{evaluator: evaluator{Scope: s}, known: known}
+	truth, err := d.decide(t.parts[0])
+	return truth, describe(t.source, err)
+}
+
+type decider struct {
+	evaluator
+	known func(*Template) bool
+}
+
+func (d *decider) decide(e *Expr) (Truth, error) {
+	switch {
+	case e.op == opNot:
+		truth, err := d.decide(e.args[0])
+		return True - truth, err
+	case e.op == opAnd:
+		return d.decideChain(e.args, False)
+	case e.op == opOr:
+		return d.decideChain(e.args, True)
+	case d.known != nil && !d.known(&Template{parts: []*Expr{e}}):
+		return Unknown, nil
+	}
+	v, err := d.eval(e)
+	switch {
+	case err != nil:
+		return Unknown, err
+	case v.Truthy():
+		return True, nil
+	}
+	return False, nil
+}
+
+// decideChain decides a chain of operands that ends at the first one with the value decisive.
+func (d *decider) decideChain(operands []*Expr, decisive Truth) (Truth, error) {
+	result := True - decisive
+	for _, operand := range operands {
+		switch truth, err := d.decide(operand); {
+		case err != nil && result != Unknown: // after an unknown operand, this one may never be evaluated
+			return Unknown, err
+		case truth == decisive:
+			return decisive, nil
+		case truth == Unknown:
+			result = Unknown
+		}
+	}
+	return result, nil
+}
+
+// Calls reports whether the template calls a function, whose name is in lower case.
+func (t *Template) Calls(name string) bool {
+	var calls func(e *Expr) bool
+	calls = func(e *Expr) bool { return e.op == opCall && e.name == name || slices.ContainsFunc(e.args, calls) }
+	return slices.ContainsFunc(t.parts, calls)
+}
+
+// ValueReferences is like References for a condition, but omits the uses that only test whether a value is empty.
+func (t *Template) ValueReferences() (refs References) {
+	for _, part := range t.parts {
+		refs = part.appendValueReferences(refs)
+	}
+	return refs
+}
+
+func (e *Expr) appendValueReferences(refs References) References {
+	isMember := func(e *Expr) bool { return len(e.path()) > 1 }
+	isEmpty := func(e *Expr) bool { return e.op == opLiteral && e.value.String() == "" }
+	isEquality := e.op == opCompare && (e.name == "==" || e.name == "!=")
+	switch {
+	case e.op == opNot, e.op == opAnd, e.op == opOr:
+		for _, arg := range e.args {
+			refs = arg.appendValueReferences(refs)
+		}
+		return refs
+	case isMember(e), isEquality && slices.ContainsFunc(e.args, isMember) && slices.ContainsFunc(e.args, isEmpty):
+		return refs
+	}
+	return e.appendReferences(refs)
+}

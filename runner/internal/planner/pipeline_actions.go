@@ -1,0 +1,77 @@
+package planner
+
+// This file gives the jobs of narwhal.yml their actions, and the facts that their conditions read.
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/actions"
+	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// readsWorkflows reports whether the repository's workflows are turned on.
+func (p *Planner) readsWorkflows() bool { return p.work.Workflow != nil && !p.work.Workflow.Off }
+
+// expressionFacts returns the facts for the conditions of a pipeline file. An older leader sends none.
+func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
+	assignment := p.work.Workflow
+	if assignment == nil {
+		return &jobspec.Facts{Unsupported: true}
+	}
+	work, secrets := p.verifiedWork(), assignment.Secrets
+	work.Commit.Message, work.Commit.Author = facts.Message, facts.Author
+	result := &jobspec.Facts{Contexts: event.PipelineContexts(&work, p.build, ""), State: assignment.State, Needs: assignment.Needs}
+	if p.plansFork() {
+		return result
+	}
+	if p.verified && assignment.VerifiedSecrets != nil {
+		secrets = assignment.VerifiedSecrets
+	}
+	result.IsSet = func(environment, name string) bool {
+		if granted, exists := secrets[fsm.EnvironmentSecret(environment, name)]; exists {
+			return granted
+		}
+		return secrets[name]
+	}
+	return result
+}
+
+// pinActions resolves the actions of the jobs of narwhal.yml that will run. A placeholder's wait for its follow-up plan.
+// merge is the build's merge result, or zero.
+func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge fsm.Merge) error {
+	for i := range plan.Jobs {
+		job := &plan.Jobs[i]
+		if job.Runtime == nil || job.Skip != "" || job.Deferred != nil {
+			continue
+		}
+		var all actions.Steps
+		for _, s := range job.Steps {
+			if s.Skip == "" && s.Runtime.Source() != "" {
+				all.List, all.Files = append(all.List, workflow.PipelineStep(s.Runtime)), append(all.Files, s.Runtime.File)
+			}
+		}
+		if !slices.ContainsFunc(all.List, func(s workflow.Step) bool { return s.Uses != "" }) {
+			continue
+		}
+		work := p.verifiedWork()
+		work.Spec, work.Merge = job, merge
+		own, _ := expr.ParseJSON([]byte(job.Runtime.Contexts)) // package pipeline has encoded it
+		all.Contexts = event.PipelineContexts(&work, p.build, "").Merge(own)
+		all.Tree = CommitTree(ctx, p.cfg.Checkout, withSHA(work.Commit, all.Contexts.Get("github", "sha").String()))
+		if err := p.resolver().Pin(ctx, job, all); err != nil {
+			return err
+		}
+		if job.Runtime.Failure != "" {
+			return errors.New(job.Runtime.Failure)
+		}
+	}
+	plan.Warnings = append(p.resolver().TakeWarnings(), plan.Warnings...)
+	return nil
+}

@@ -48,11 +48,11 @@ func TestPlannerDecidesConditions(t *testing.T) {
 		"secrets.IN_VAULT":                   true,
 		"secrets.DEPLOY":                     true,
 	} {
-		job := planWith(t, `jobs: {test: {environment: production, vault: {secrets: {IN_VAULT: "a#b"}}, if: "`+condition+`", steps: [{command: a}]}}`, withContexts()).Jobs[0]
+		job := planWith(t, `jobs: {test: {environment: production, vault: {secrets: {IN_VAULT: "kv/data/a#b"}}, if: "`+condition+`", steps: [{command: a}]}}`, withContexts()).Jobs[0]
 		if runs != (job.Skip == "") || job.Runtime != nil || job.Deferred != nil {
 			t.Errorf("job with %s: %+v", condition, job)
 		}
-		job = planWith(t, `jobs: {test: {environment: production, vault: {secrets: {IN_VAULT: "a#b"}}, steps: [{if: "`+condition+`", command: a}]}}`, withContexts()).Jobs[0]
+		job = planWith(t, `jobs: {test: {environment: production, vault: {secrets: {IN_VAULT: "kv/data/a#b"}}, steps: [{if: "`+condition+`", command: a}]}}`, withContexts()).Jobs[0]
 		if runs != (job.Steps[0].Skip == "") || job.Runtime != nil {
 			t.Errorf("step with %s: %+v", condition, job)
 		}

@@ -94,7 +94,7 @@ var mayImport = map[string]string{
 	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
 		internal/lib/display internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
-	"internal/forge":            "fsm internal/forge/activity internal/lib/tlstrust",
+	"internal/forge":            "fsm internal/lib/backoff internal/forge/activity internal/lib/tlstrust",
 	"internal/origin":           "fsm",
 	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
 	"internal/forge/health":     "fsm internal/origin",

@@ -121,6 +121,15 @@ func (s *workflowSuite) testTokenOfFork(t *testing.T, r workflowRepo) {
 // testTokenRenewal has a step that outlasts a sixth of a token's lifetime. The job's variable and the checkout then have
 // a new token.
 func (s *workflowSuite) testTokenRenewal(t *testing.T, r workflowRepo) {
+	r.commit("narwhal.yml", smallJob+`jobs:
+  own:
+    permissions: {contents: read, issues: read}
+    env: {TOKEN: "${{ github.token }}"}
+    steps:
+      - command: echo $TOKEN >old; sleep 5
+      - command: test $TOKEN != $(cat old) && test $TOKEN = $GITHUB_TOKEN
+      - {uses: acme/actions/echo@v1, with: {text: "${{ github.token }}"}}
+      - run: `+r.fetchWith("${{ secrets.GITHUB_TOKEN }}", r.path)+"\n")
 	b := r.run(readsIssues+"env: {TOKEN: '${{ github.token }}'}\n"+oneJob("ubuntu-latest", `
 - uses: actions/checkout@v4
 - run: echo $TOKEN >old; sleep 5
@@ -131,7 +140,8 @@ func (s *workflowSuite) testTokenRenewal(t *testing.T, r workflowRepo) {
     `+r.fetchWith("$TOKEN", r.path)+`
     cat old; echo $TOKEN`), fsm.Passed)
 	r.wantLines(b, "ci/test", "fetched", "***", "***")
-	r.awaitTokens(2)
+	r.wantLines(b, "own", "main: ***", "fetched")
+	r.awaitTokens(4)
 }
 
 func (s *workflowSuite) testTokenAfterHostCrash(t *testing.T, r workflowRepo) {

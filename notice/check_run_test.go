@@ -147,3 +147,17 @@ func TestChangeOfTheChecksPermission(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusalOfANewTokenIsRetried(t *testing.T) {
+	fx, f := startApp(t, "write", false)
+	f.App.TokenLag = 1
+	fx.plan(fx.push(f.CloneURL("acme/api"), sha), pipeline.Job{Name: "test"})
+	target := firstTarget(fx.State())
+	n := slices.Collect(fx.State().Notifications(target.Name))[0]
+	nt := fx.notifier()
+	for _, want := range []fsm.DeliveryStatus{fsm.DeliveryFailed, fsm.Delivered} {
+		if got := nt.post(t.Context(), target, n); got.Fate != want {
+			t.Errorf("got %+v, want %s", got, want)
+		}
+	}
+}

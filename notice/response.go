@@ -62,6 +62,8 @@ func transient(target *fsm.NotificationTarget, code int) bool {
 	switch {
 	case target.Kind == fsm.KindWebhook:
 		return code != http.StatusGone
+	case code == http.StatusUnauthorized && isApp(target): // GitHub can refuse a new token for some seconds
+		return true
 	case code == http.StatusNotImplemented, code == http.StatusHTTPVersionNotSupported:
 		return false
 	}

@@ -69,7 +69,7 @@ func (r *run) runWithTokens(ctx context.Context, runner stepRunner, i int, step 
 	if step.Build != nil { // a Dockerfile gets only the secrets that the step names
 		return r.runWithValues(ctx, runner, i, step, secrets)
 	}
-	step, secrets = r.withForgeToken(ctx, step, secrets)
+	secrets = slices.Concat(secrets, r.forgeTokenEnv(ctx))
 	tokens, err := r.idTokenEnv(ctx)
 	switch {
 	case ctx.Err() != nil && err != nil:

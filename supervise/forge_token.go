@@ -135,20 +135,24 @@ func (r *run) renewGitCredentials(replacer *strings.Replacer) {
 	}
 }
 
-// withForgeToken returns a step of narwhal.yml and its secrets with the current token. Only a job that lists
-// permissions has it in a variable.
-func (r *run) withForgeToken(ctx context.Context, step *Step, secrets []string) (*Step, []string) {
-	first := r.task.SecretValues[credential.ForgeTokenName]
-	if !r.task.ForgeToken || first == "" {
-		return step, secrets
+// forgeTokenEnv renews the token for a step of narwhal.yml. It returns the token's variable if the job lists permissions.
+func (r *run) forgeTokenEnv(ctx context.Context) []string {
+	replace, first := r.renewForgeToken(ctx), r.task.SecretValues[credential.ForgeTokenName]
+	if !r.task.ForgeToken || first == "" || !r.listsPermissions() {
+		return nil
 	}
-	replace, renewed := r.renewForgeToken(ctx), *step
-	renewed.Env = slices.Clone(step.Env)
-	for i, entry := range renewed.Env {
-		renewed.Env[i] = replace(entry)
+	return []string{credential.ForgeTokenName + "=" + replace(first)}
+}
+
+// replaceIn puts the current token in place of the earlier ones in a step's variables.
+func (t *forgeToken) replaceIn(env []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.issued) < 2 {
+		return
 	}
-	if r.listsPermissions() {
-		secrets = append(slices.Clip(secrets), credential.ForgeTokenName+"="+replace(first))
+	replacer := t.replacer()
+	for i, entry := range env {
+		env[i] = replacer.Replace(entry)
 	}
-	return &renewed, secrets
 }

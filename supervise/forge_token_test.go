@@ -75,11 +75,11 @@ runs: {using: composite, steps: [{shell: sh, run: 't=${{ inputs.token }}; echo "
 }
 
 func TestStepsKeepTheTokenIfItsRenewalFails(t *testing.T) {
-	const show = `echo "= ${GITHUB_TOKEN#*-}"`
-	j := workflowJob{newJob(t, show, show, show)}
+	const show = `echo "= ${GITHUB_TOKEN#*-} ${SAVED#*-}"`
+	j := workflowJob{newJob(t, `echo SAVED=$GITHUB_TOKEN >>$NARWHAL_ENV`, show, show, show)}
 	j.task.Credentials = &credential.Spec{Permissions: credential.Permissions{"contents": credential.Read}}
-	j.runWithForgeTokens(forgeTokens[0], forgeTokens[1], "", forgeTokens[2])
-	j.expectPrinted("1", "1", "1") // the third step does not wait for another request
+	j.runWithForgeTokens(forgeTokens[0], forgeTokens[1], forgeTokens[2], "", forgeTokens[3])
+	j.expectPrinted("2 2", "2 2", "2 2") // the last step does not wait for another request
 	j.expectLogged("cannot renew GITHUB_TOKEN")
 }
 

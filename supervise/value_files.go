@@ -139,6 +139,7 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 	})
 	withValues := *step
 	withValues.Env = r.withToolPath(i, slices.Concat(r.inheritedEnv(i), step.Env, fileEnv))
+	r.forgeToken.replaceIn(withValues.Env)
 	res := runner.runOnce(ctx, i, &withValues, secrets)
 	testLists, err := files.splitReport()
 	if err != nil && passed(res) {

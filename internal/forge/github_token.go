@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-github/v88/github"
+
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // ErrOtherRepository is returned by CreateToken if the repository at a path has another ID than the request.
@@ -33,7 +35,7 @@ type Token struct {
 }
 
 func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Token, err error) {
-	err = g.withInstallation(ctx, r.Repo, func(in *installation, _, name string) error {
+	err = g.withInstallation(ctx, r.Repo, func(in *installation, owner, name string) error {
 		// Without any permission in the request, the token would have all of the installation's.
 		request, granted := map[string]string{"metadata": "read"}, make(map[string]string)
 		for scope, level := range r.Permissions {
@@ -51,13 +53,32 @@ func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Toke
 		if err != nil {
 			return err
 		}
-		if r.RepoID != 0 && slices.ContainsFunc(created.Repositories, func(got *github.Repository) bool { return got.GetID() != r.RepoID }) {
+		g.awaitToken(ctx, created.GetToken(), owner, name)
+		isOther := func(got *github.Repository) bool { return r.RepoID != 0 && got.GetID() != r.RepoID }
+		if slices.ContainsFunc(created.Repositories, isOther) {
 			return errors.Join(ErrOtherRepository, g.RevokeToken(ctx, created.GetToken()))
 		}
 		token = Token{Value: created.GetToken(), ExpiresAt: created.GetExpiresAt().UTC(), Permissions: granted}
 		return nil
 	})
 	return token, err
+}
+
+// replicationDelays are the waits for a new token to reach all of GitHub's servers.
+var replicationDelays = []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second}
+
+// awaitToken waits briefly while GitHub refuses a new token. A job would otherwise fail with "repository not found", and
+// the refusal of an early revocation would count as a success.
+func (g *gitHubApp) awaitToken(ctx context.Context, token, owner, name string) {
+	api, err := newGitHubAPI(g.transport, g.transport, github.WithAuthToken(token))
+	if err != nil {
+		return
+	}
+	for _, delay := range replicationDelays {
+		if _, _, err := api.Repositories.Get(ctx, owner, name); !outdatesInstallation(err) || !backoff.Sleep(ctx, delay) {
+			return
+		}
+	}
 }
 
 func (g *gitHubApp) RevokeToken(ctx context.Context, token string) error {

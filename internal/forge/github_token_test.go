@@ -47,8 +47,9 @@ func TestAppTokenNeedsThePathAndTheID(t *testing.T) {
 	}
 }
 
-func TestRevokeToken(t *testing.T) {
+func TestTokenWorksUntilItIsRevoked(t *testing.T) {
 	fake, client := startApp(t, time.Hour)
+	fake.App.TokenLag = 1
 	token, err := client.(App).CreateToken(t.Context(), TokenRequest{Repo: "acme/api", RepoID: 1})
 	must(t, err)
 	job := clientOf(t, fake, Config{Secret: token.Value})

@@ -29,6 +29,8 @@ type App struct {
 	Permissions map[string]string
 	// TokenLifetime is how long an installation token is valid.
 	TokenLifetime time.Duration
+	// TokenLag is the number of requests for which a new token is still unknown, as while GitHub replicates it.
+	TokenLag int
 	// WebhookURL is the URL of the App's own webhook, if it has one.
 	WebhookURL string
 
@@ -42,6 +44,7 @@ type InstallationToken struct {
 	User
 	Revoked bool
 	expires time.Time
+	uses    int
 }
 
 var appKeyOnce = sync.OnceValue(func() *rsa.PrivateKey {
@@ -98,10 +101,13 @@ func (a *App) userOf(token string) *User {
 	if a == nil {
 		return nil
 	}
-	for _, t := range a.tokens {
-		if t.Token == token && !t.Revoked && time.Now().Before(t.expires) {
-			return &t.User
-		}
+	i := slices.IndexFunc(a.tokens, func(t InstallationToken) bool { return t.Token == token })
+	if i < 0 {
+		return nil
+	}
+	a.tokens[i].uses++
+	if t := a.tokens[i]; t.uses > a.TokenLag && !t.Revoked && time.Now().Before(t.expires) {
+		return &t.User
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ var otherKeys = map[string]string{
 		artifacts.name artifacts.paths artifacts.exclude artifacts.when artifacts.expire_in artifacts.reports reports.junit
 		reports.coverage
 		build.context build.file build.target build.args build.secrets build.labels build.platforms build.cache build.tags
+		permissions id_tokens vault id_token.aud id_token.expire_in vault.role vault.secrets
 		build.push from_secret.from_secret step.uses step.with step.run step.id job.outputs`,
 	"it only affects where or at what time a job starts": `
 		labels resources priority resources.cpu resources.memory resources.disk retry.backoff schedule.timezone`,

@@ -82,9 +82,11 @@ func (r *reader) checkGeneratedJob(job *Job, at *yaml.Node, g *Generator) {
 	if job.Environment != "" && job.Environment != g.Generate.Environment {
 		fail("has environment "+job.Environment, `set that job's "environment"`)
 	}
-	// Without the environment, a name could stand for a secret of the repository that the generator does not get.
-	if env := g.Generate.Environment; env != "" && job.Environment == "" && len(job.SecretNames()) > 0 {
-		r.errorf(at, `job %s has secrets, so it needs the environment of job %s, which generated it; add "environment: %s"`,
+	// Without the environment, a name could stand for a secret of the repository that the generator does not get, and an
+	// ID token would have another subject.
+	hasCredentials := len(job.SecretNames()) > 0 || job.Credentials.WantsIDTokens()
+	if env := g.Generate.Environment; env != "" && job.Environment == "" && hasCredentials {
+		r.errorf(at, `job %s has secrets or ID tokens, so it needs the environment of job %s, which generated it; add "environment: %s"`,
 			quote(job.Name), quote(g.Name), env)
 	}
 	if job.Clone.Merge && !g.Merged {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/origin"
+	"github.com/codepr/narwhal/internal/settings"
 )
 
 // ErrNotMoved is returned when narwhal does not follow the rename that a webhook reports.
@@ -27,7 +29,8 @@ type Mover struct {
 //
 // The ID in a webhook does not prove a rename. The sender can choose it, and a reinstalled forge reuses IDs. Equal
 // refs prove nothing either, because a mirror has them. So the forge must confirm that the old path leads to the new
-// one. If the secret is not valid for the new name, that name must also not give the repository further secrets.
+// one. If the secret is not valid for the new name, that name must also not give the repository further secrets,
+// or the ID tokens of another owner.
 func (m Mover) Follow(ctx context.Context, from string, claim origin.Claim, sameSecret bool) error {
 	s := m.State()
 	claim = origin.Connected(s, claim)
@@ -41,6 +44,9 @@ func (m Mover) Follow(ctx context.Context, from string, claim origin.Claim, same
 	}
 	if scope := gainedScope(s, from, target.Move.Name); scope != "" && !sameSecret {
 		return fmt.Errorf("%w: the new name would get the secrets of %s", ErrNotMoved, scope)
+	}
+	if _, issues := s.Setting("", settings.OIDCIssuer); issues && !sameSecret && path.Dir(from) != path.Dir(target.Move.Name) {
+		return fmt.Errorf("%w: the new name would get the ID tokens of another owner", ErrNotMoved)
 	}
 	if !claim.KnownForge && !addedClusterWide(s, r) {
 		return fmt.Errorf("%w: %s is not a configured forge host", ErrNotMoved, r.Host())

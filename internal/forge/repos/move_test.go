@@ -46,6 +46,7 @@ type moveCase struct {
 	kind, prefix, addedBy string
 	forge                 routes
 	ssh, unknownHost, app bool
+	ownSecret, issuer     bool
 	want                  bool
 }
 
@@ -59,12 +60,15 @@ func TestFollowRequiresEvidence(t *testing.T) {
 		"/Lab/api/v4/projects/acme%2Fapi": "/Lab/api/v4/projects/7", "/Lab/api/v4/projects/7": `{"path_with_namespace":"beta/core"}`,
 	}
 	for name, tc := range map[string]moveCase{
-		"Gitea":               {kind: "gitea", forge: gitea, want: true},
-		"GitHub":              {kind: "github", forge: github, want: true},
-		"GitHub over SSH":     {kind: "github", forge: github, ssh: true, want: true},
-		"GitLab below a path": {kind: "gitlab", forge: gitlab, prefix: "/Lab", want: true},
-		"GitHub App":          {kind: "github", forge: github, ssh: true, app: true, want: true},
-		"unreadable":          {kind: "github"},
+		"Gitea":                     {kind: "gitea", forge: gitea, want: true},
+		"GitHub":                    {kind: "github", forge: github, want: true},
+		"GitHub over SSH":           {kind: "github", forge: github, ssh: true, want: true},
+		"GitLab below a path":       {kind: "gitlab", forge: gitlab, prefix: "/Lab", want: true},
+		"GitHub App":                {kind: "github", forge: github, ssh: true, app: true, want: true},
+		"its own secret":            {kind: "gitea", forge: gitea, ownSecret: true, want: true},
+		"ID tokens":                 {kind: "gitea", forge: gitea, issuer: true, want: true},
+		"its own secret, ID tokens": {kind: "gitea", forge: gitea, ownSecret: true, issuer: true},
+		"unreadable":                {kind: "github"},
 		"mirror": {kind: "github", forge: routes{
 			oldRefs: "refs", newRefs: "refs", "/api/v3/repos/acme/api": `{"full_name":"acme/api"}`,
 		}},
@@ -98,6 +102,10 @@ func (tc moveCase) run(t *testing.T) {
 		{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
 		{AddRepo: add}, {AddBuild: &fsm.AddBuild{Key: push.Key(), Commit: push}},
 	}
+	if tc.issuer {
+		issuer := []fsm.SettingValue{{Name: "oidc-issuer", Value: "https://ci.example.com"}}
+		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: issuer, By: fsm.ByAdmin}})
+	}
 	if tc.ssh {
 		add.CloneURL = "ssh://git@127.0.0.1/acme/api.git"
 		forge := fsm.NotificationTarget{
@@ -118,7 +126,7 @@ func (tc moveCase) run(t *testing.T) {
 	mover := Mover{Renamer: Renamer{State: func() *fsm.State { return c.state }, Sealer: c, Opener: c, Proposer: c}}
 	mover.AppLogin = func(context.Context, *fsm.ForgeCredentials, string) (string, error) { return "app:token", nil }
 	claim := origin.Claim{Name: "beta/core", CloneURL: base + "/beta/core.git", ForgeID: "7", KnownForge: !tc.unknownHost}
-	err := mover.Follow(t.Context(), "acme/api", claim, true)
+	err := mover.Follow(t.Context(), "acme/api", claim, !tc.ownSecret)
 	if _, moved := c.state.Repo("beta/core"); moved != tc.want || errors.Is(err, ErrNotMoved) == tc.want {
 		t.Errorf("moved: %t, error: %v; want moved: %t", moved, err, tc.want)
 	}

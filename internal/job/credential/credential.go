@@ -9,6 +9,7 @@
 package credential
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -93,9 +94,12 @@ func (s *Spec) Excess(limit *Spec) string {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Vault)) {
-		if s.Vault[name] != limit.Vault[name] || s.VaultRole != limit.VaultRole {
+		if s.Vault[name] != limit.Vault[name] {
 			return "the Vault secret " + name
 		}
+	}
+	if s.VaultRole != limit.VaultRole && (s.VaultRole != "" || len(s.Vault) > 0) {
+		return "the Vault role " + cmp.Or(s.VaultRole, "of the settings")
 	}
 	return ""
 }
@@ -148,6 +152,7 @@ type Request struct {
 type Response struct {
 	Value     string            `json:"value,omitempty"`
 	ExpiresAt time.Time         `json:"expires_at,omitzero"` // on the clock of its issuer
+	Subject   string            `json:"subject,omitempty"`   // of an IDToken
 	Secrets   map[string]string `json:"secrets,omitempty"`   // for VaultSecrets, by name
 
 	// RenewIn is the time after which a request for a ForgeToken gets a new one.

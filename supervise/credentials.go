@@ -5,20 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/internal/identity/tokenserver"
 	"github.com/codepr/narwhal/internal/job/credential"
 )
 
-const (
-	// tokenReuse is how long further steps get the same ID token. It keeps a job with many short steps from waiting for
-	// the leader before each one.
-	tokenReuse = 10 * time.Second
-	// credentialPatience is the wait after which the log says that a credential is pending.
-	credentialPatience = 5 * time.Second
-)
+// credentialPatience is the wait after which the log says that a credential is pending.
+const credentialPatience = 5 * time.Second
 
 // credential asks the node for a credential, and masks it. It waits while the node restarts.
 func (r *run) credential(ctx context.Context, request credential.Request) (credential.Response, error) {
@@ -31,36 +25,28 @@ func (r *run) credential(ctx context.Context, request credential.Request) (crede
 	return response, err
 }
 
-// idTokenCache holds the latest variables of "id_tokens".
-type idTokenCache struct {
-	mu       sync.Mutex
-	env      []string
-	issuedAt time.Time
+// idToken returns a new ID token. The log names the subject once, because clouds do not say why they reject a token.
+func (r *run) idToken(ctx context.Context, token credential.Token) (string, error) {
+	response, err := r.credential(ctx, credential.Request{Kind: credential.IDToken, Token: token})
+	if err == nil {
+		r.subjectLogged.Do(func() { r.log.Printf("the job's ID tokens have the subject %s", response.Subject) })
+	}
+	return response.Value, err
 }
 
 // idTokenEnv returns the variables of the job's "id_tokens" for a step that is about to start.
-func (r *run) idTokenEnv(ctx context.Context) ([]string, error) {
-	spec, cache := r.task.Credentials, &r.idTokens
-	if spec == nil || len(spec.IDTokens) == 0 {
+func (r *run) idTokenEnv(ctx context.Context) (env []string, err error) {
+	if r.task.Credentials == nil {
 		return nil, nil
 	}
-	cache.mu.Lock()
-	env, fresh := cache.env, time.Since(cache.issuedAt) < tokenReuse
-	cache.mu.Unlock()
-	if fresh {
-		return env, nil
-	}
-	env, requestedAt := nil, time.Now()
-	for _, name := range slices.Sorted(maps.Keys(spec.IDTokens)) {
-		response, err := r.credential(ctx, credential.Request{Kind: credential.IDToken, Token: spec.IDTokens[name]})
+	tokens := r.task.Credentials.IDTokens
+	for _, name := range slices.Sorted(maps.Keys(tokens)) {
+		value, err := r.idToken(ctx, tokens[name])
 		if err != nil {
 			return nil, fmt.Errorf("ID token %s: %w", name, err)
 		}
-		env = append(env, name+"="+response.Value)
+		env = append(env, name+"="+value)
 	}
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
-	cache.env, cache.issuedAt = env, requestedAt
 	return env, nil
 }
 
@@ -87,11 +73,11 @@ func (r *run) serveIDTokens(ctx context.Context) (stop func(), err error) {
 		return func() {}, nil
 	}
 	server, err := tokenserver.Start(ctx, func(ctx context.Context, token credential.Token) (string, error) {
-		response, err := r.credential(ctx, credential.Request{Kind: credential.IDToken, Token: token})
+		value, err := r.idToken(ctx, token)
 		if err != nil && ctx.Err() == nil { // the clients show only the status
 			r.log.Printf("cannot issue an ID token: %v", err)
 		}
-		return response.Value, err
+		return value, err
 	})
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ type run struct {
 	runtime        *runtimeSteps // nil without Task.Runtime
 
 	credentials    *channel.CredentialClient
-	idTokens       idTokenCache
+	subjectLogged  sync.Once
 	forgeToken     forgeToken
 	tokenServerEnv []string // set before the first step
 

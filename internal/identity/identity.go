@@ -81,6 +81,7 @@ func (i Issuer) sign(s *fsm.State, g grant.Grant, want credential.Token) (respon
 		want.Audiences = []string{issuer}
 	}
 	now := time.Now()
+	response.Subject = g.Identity.Subject
 	response.ExpiresAt = now.Add(cmp.Or(want.Lifetime, credential.DefaultLifetime))
 	response.Value, err = jwt.Signed(signer).Claims(g.Identity).Claims(jwt.Claims{
 		Issuer: issuer, Audience: want.Audiences, ID: rand.Text(), IssuedAt: jwt.NewNumericDate(now),

@@ -6,14 +6,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 func oidcCommand() *cobra.Command {
@@ -98,6 +101,7 @@ func (r *remote) exportDocument(dir, issuer, name string, document json.RawMessa
 func oidcRotate() *cobra.Command {
 	var r remote
 	var rotation api.IssuerRotation
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "rotate",
 		Short: "Sign with the next key, and create a new next key",
@@ -111,15 +115,38 @@ command with --revoke. Clouds then reject all tokens until they have the new key
 		Args:    cobra.NoArgs,
 	}
 	cmd.Flags().BoolVar(&rotation.Revoke, "revoke", false, "replace all keys at once, and stop publishing the former ones")
+	cmd.Flags().BoolVar(&force, "force", false, "rotate even if the issuer's URL does not publish the next key")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		issuer, err := r.client.Issuer(ctx)
-		if err == nil && len(issuer.Keys) > 0 {
-			rotation.Signing = issuer.Keys[0].ID
-			issuer, err = r.client.RotateIssuerKeys(ctx, rotation)
-		}
 		if err != nil {
+			return err
+		}
+		if !rotation.Revoke && !force && lacksKey(ctx, issuer.URL, issuer.Keys[1].ID) {
+			return fmt.Errorf("%s does not publish the next key, so clouds would reject the new tokens; "+
+				"publish the files of `narwhal oidc export` first, or use --force", issuer.URL)
+		}
+		rotation.Signing = issuer.Keys[0].ID
+		if issuer, err = r.client.RotateIssuerKeys(ctx, rotation); err != nil {
 			return err
 		}
 		return r.print(issuer, func(w io.Writer) { printIssuer(w, issuer) })
 	}))
+}
+
+// lacksKey reports whether the key set at an issuer's URL is outdated. It is false if this machine cannot read the set.
+func lacksKey(ctx context.Context, issuer, id string) bool {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, issuer+"/.well-known/jwks.json", nil)
+	if err != nil {
+		return false
+	}
+	site := &http.Client{Transport: tlstrust.NewTransport(""), Timeout: 10 * time.Second}
+	defer site.CloseIdleConnections()
+	resp, err := site.Do(req)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var set struct{ Keys []struct{ Kid string } }
+	err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&set)
+	return err == nil && len(set.Keys) > 0 && !slices.Contains(set.Keys, struct{ Kid string }{id})
 }

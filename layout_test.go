@@ -114,14 +114,16 @@ var mayImport = map[string]string{
 	"internal/workflow/jobspec": "internal/workflow/expr",
 
 	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
-		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline`,
+		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline
+		internal/job/imagebuild`,
 
 	"internal/workflow/event": `fsm internal/forge/activity internal/lib/display internal/workflow internal/workflow/expr
 		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
 
 	"internal/workflow/filter": "",
 
-	"internal/workflow/services": "internal/lib/backoff internal/workflow/expr internal/workflow/jobspec",
+	"internal/workflow/services": `internal/lib/backoff internal/workflow/expr internal/workflow/jobspec
+		internal/job/dockerproxy`,
 
 	"internal/workflow/plan": `fsm internal/lib/display internal/workflow internal/workflow/dockerflags
 		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline
@@ -136,14 +138,19 @@ var mayImport = map[string]string{
 	"internal/workflow": `internal/forge/activity internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline
 		internal/job/credential`,
 
-	"internal/workflow/lint": "internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline",
+	"internal/workflow/lint": `internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline
+		internal/workflow/dockerinputs internal/workflow/expr`,
 
 	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
 	"internal/workflow/results/channel": `internal/lib/backoff internal/job/credential`,
 	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
 
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
-		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline`,
+		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline
+		internal/workflow/dockerinputs`,
+	"internal/workflow/dockerinputs": "internal/workflow internal/workflow/expr",
+	"internal/workflow/nativedocker": `archive internal/job/imagebuild internal/workflow/dockerinputs internal/workflow/expr
+		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline`,
 	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
 	"internal/lib/filetree":  "",
@@ -184,7 +191,8 @@ var mayImport = map[string]string{
 		internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
-		internal/job/credential internal/identity/tokenserver internal/workflow/expr`,
+		internal/job/credential internal/identity/tokenserver internal/workflow/expr
+		internal/workflow/nativedocker`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",

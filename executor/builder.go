@@ -87,6 +87,7 @@ func (d *Docker) builderConfig() *BuilderConfig { return cmp.Or(d.cfg.Builder, &
 
 // withBuilder returns a copy of t whose build steps have the builder's image, and none of the job's container settings.
 func (d *Docker) withBuilder(t Task) Task {
+	t.builderImage = d.builderConfig().image()
 	if !t.Work.Spec.BuildsImages() {
 		return t
 	}
@@ -94,7 +95,7 @@ func (d *Docker) withBuilder(t Task) Task {
 	spec.Steps = slices.Clone(spec.Steps)
 	for i := range spec.ImageBuilds() {
 		step := &spec.Steps[i]
-		step.Image, step.Container, step.Host = d.builderConfig().image(), nil, nil
+		step.Image, step.Container, step.Host = t.builderImage, nil, nil
 	}
 	t.Work.Spec = &spec
 	return t
@@ -162,24 +163,32 @@ func (t Task) layerMounts() []mount.Mount {
 // makeBuilder makes c the builder of step i. It has its own network namespace on the job's network. Other steps can
 // therefore neither reach its registry proxy nor write its /etc/hosts.
 func (d *Docker) makeBuilder(c *containerSpec, t Task, i int) {
-	c.builder, c.networkOf, c.input = true, "", jsonInput(d.buildConfig(t, i))
-	c.config.User = "0:0"
-	c.config.Entrypoint = d.superviseCommand("--builder", "--satellite", c.name, containerJobDir)
-	for k := range c.mounts {
-		c.mounts[k].ReadOnly = c.mounts[k].ReadOnly || c.mounts[k].Target == containerWorkspace
-	}
-	c.mounts = append(c.mounts, mount.Mount{Type: mount.TypeVolume, Target: imagebuild.StorageDir,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels(t, label.RoleVolume, "")}})
+	config := d.buildConfig(t)
+	config.Build, c.networkOf = *t.Work.Spec.Steps[i].Build, ""
+	d.asBuilder(c, t, config, false)
 	if id, ok := t.Work.Spec.LayerCaches()[i]; ok {
 		c.mounts = append(c.mounts,
 			mount.Mount{Type: mount.TypeBind, Source: filepath.Join(t.Dir, layersDir, id), Target: imagebuild.LayersDir})
 	}
 }
 
-func (d *Docker) buildConfig(t Task, i int) *imagebuild.Config {
+// asBuilder makes the step container c run the builds of config.
+func (d *Docker) asBuilder(c *containerSpec, t Task, config *imagebuild.Config, writesWorkspace bool) {
+	c.builder, c.input = true, jsonInput(config)
+	c.config.User = "0:0"
+	c.config.Entrypoint = d.superviseCommand("--builder", "--satellite", c.name, containerJobDir)
+	for k := range c.mounts {
+		c.mounts[k].ReadOnly = c.mounts[k].ReadOnly || c.mounts[k].Target == containerWorkspace && !writesWorkspace
+	}
+	c.mounts = append(c.mounts, mount.Mount{Type: mount.TypeVolume, Target: imagebuild.StorageDir,
+		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels(t, label.RoleVolume, "")}})
+}
+
+// buildConfig returns the parts of a builder's configuration that do not depend on the build.
+func (d *Docker) buildConfig(t Task) *imagebuild.Config {
 	extraRoots, _ := os.ReadFile(d.builderConfig().RootsFile) // usually not set
 	config := &imagebuild.Config{
-		Build: *t.Work.Spec.Steps[i].Build, Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
+		Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
 		Insecure: d.builderConfig().InsecureRegistries, Roots: tlstrust.Join(tlstrust.SystemRoots(), extraRoots, []byte(t.Work.CABundle)),
 	}
 	config.Mirrors, _ = d.builderConfig().mirrors() // Validate reports the error

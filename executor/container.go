@@ -257,6 +257,9 @@ func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 		list = append(list, shared(supervise.SpecFile, true), shared(supervise.LogFile, false),
 			shared(supervise.JournalFile, false), shared(supervise.InDir, true), shared(supervise.OutDir, false))
 		list = append(list, t.layerMounts()...)
+		if dockerUse(t.Work.Spec).Builder {
+			list = append(list, t.actionLayersMount(filepath.Join(containerJobDir, actionLayersDir)))
+		}
 		if d.lease != nil { // mounted for every job, so that a warm container suits any job
 			list = append(list, bind(d.leaseFile(), filepath.Join(containerJobDir, supervise.LeaseFile), true))
 		}

@@ -124,10 +124,14 @@ func (d *Docker) proxyConfig(s *attemptSetup) dockerproxy.Config {
 	}
 	own := labels(s.t, "", "")
 	delete(own, label.Role)
-	return dockerproxy.Config{
+	config := dockerproxy.Config{
 		Engine: containerEngineSocket, Label: d.ownerLabel(), Value: refName(s.t.Ref), Paths: paths, ReadOnly: readOnly,
 		Hidden: []string{label.Role, ownerLabelPrefix}, Own: own,
 	}
+	if gateway, known := d.nets.Gateway(s.network); known && s.workflowSpec != nil {
+		config.Gateway = gateway.String()
+	}
+	return config
 }
 
 // connectToEngine changes the settings of the containers of an attempt with a proxy.

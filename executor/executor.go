@@ -70,6 +70,8 @@ type Task struct {
 
 	images   *resolvedImages // set by Docker.ResolveImages
 	workflow *steps.Job      // set by loadWorkflow; it has no paths
+
+	builderImage string // set by withBuilder
 }
 
 // Types that are shared with package supervise.

@@ -77,6 +77,7 @@ func imagesOf(t Task) []string {
 	if name := t.nodeImage(); name != "" {
 		names = append(names, name)
 	}
+	names = append(names, t.actionImages()...)
 	slices.Sort(names[1:])
 	return slices.Compact(names)
 }
@@ -129,11 +130,14 @@ func (d *Docker) ensureImages(
 }
 
 // imageUsers determines the effect of an unavailable image. allowed is true if only steps with allow_failure use the
-// image. Otherwise step is the first step that requires the image, or empty if the job itself or a service requires
-// it.
+// image. Otherwise step is the first step that requires the image, or empty if the job itself, an action or a service
+// requires it.
 func imageUsers(t Task, image string) (step string, allowed bool) {
 	spec := t.Work.Spec
 	if image == spec.Image || slices.ContainsFunc(spec.Services, func(s pipeline.Service) bool { return s.Image == image }) {
+		return "", false
+	}
+	if slices.Contains(t.actionImages(), image) {
 		return "", false
 	}
 	for _, s := range spec.Steps {

@@ -42,6 +42,11 @@ func rootOnly(t Task, images map[string]imageInfo) bool {
 			return false
 		}
 	}
+	for _, image := range dockerUse(t.Work.Spec).Images {
+		if !isRoot(images[image].user) {
+			return false
+		}
+	}
 	return isRoot(jobProfile(t.Work.Spec).runsAs(images))
 }
 

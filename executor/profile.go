@@ -34,6 +34,10 @@ func jobProfile(job *pipeline.Job) profile {
 	if replacesRunner(job) {
 		p.User = "0"
 	}
+	if dockerUse(job).Engine {
+		p.host = new(*cmp.Or(p.host, new(pipeline.HostAccess)))
+		p.host.Docker = true
+	}
 	return p
 }
 

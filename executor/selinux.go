@@ -13,7 +13,7 @@ import (
 // labelForSELinux gives a container that is confined by SELinux access to its bind mounts.
 func labelForSELinux(host *container.HostConfig, t Task) {
 	relabelMounts(host)
-	if len(stepContainerNames(t)) > 0 {
+	if hasStepContainers(t) {
 		// The supervisor can connect to a step container's socket only if both containers have the same SELinux
 		// level.
 		host.SecurityOpt = append(host.SecurityOpt, "label=level:"+selinuxLevel(t))

@@ -37,7 +37,7 @@ func stepContainerNames(t Task) map[int]string {
 }
 
 func hasSidecars(t Task) bool {
-	return len(t.Work.Spec.Services) > 0 || len(stepContainerNames(t)) > 0 || usesDocker(t)
+	return len(t.Work.Spec.Services) > 0 || hasStepContainers(t) || usesDocker(t)
 }
 
 // stepContainerSpecs returns the containers for the steps that have their own image. They join the network namespace
@@ -52,14 +52,8 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		if shared || s.images[image].unavailable != nil {
 			continue
 		}
-		spec := containerSpec{role: label.RoleStepContainer, name: name, image: image,
-			mounts: d.mounts(s.t, false), networkOf: job,
-			commands: s.t.Work.Spec.Steps[i].Plugin == nil && s.t.Work.Spec.Steps[i].Build == nil,
-			config: container.Config{
-				Entrypoint: d.superviseCommand("--satellite", name, containerJobDir),
-				WorkingDir: containerWorkspace,
-				StopSignal: supervise.StopSignalName,
-			}}
+		spec := d.stepContainerSpec(s.t, name, image, job)
+		spec.commands = s.t.Work.Spec.Steps[i].Plugin == nil && s.t.Work.Spec.Steps[i].Build == nil
 		if s.t.Work.Spec.Steps[i].Build != nil {
 			d.makeBuilder(&spec, s.t, i)
 		}
@@ -68,7 +62,16 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		}
 		specs = append(specs, spec)
 	}
-	return specs
+	return append(specs, d.actionContainerSpecs(s.t, job)...)
+}
+
+func (d *Docker) stepContainerSpec(t Task, name, image, job string) containerSpec {
+	return containerSpec{role: label.RoleStepContainer, name: name, image: image, mounts: d.mounts(t, false), networkOf: job,
+		config: container.Config{
+			Entrypoint: d.superviseCommand("--satellite", name, containerJobDir),
+			WorkingDir: containerWorkspace,
+			StopSignal: supervise.StopSignalName,
+		}}
 }
 
 // serviceSpecs returns the service containers. They must be started before the job's container.

@@ -88,6 +88,7 @@ func (t Task) addWorkflow(spec *supervise.Task, attemptDir string) error {
 	job, root := *t.workflow, jobspec.Root(t.Work.Spec.Workflow, attemptDir, spec.Dir)
 	job.Root, job.Checkout = root, filepath.Join(root, jobspec.CheckoutDir)
 	job.Temp, job.ToolCache = filepath.Join(root, workflowTempDir), filepath.Join(root, workflowToolDir)
+	job.Docker.NoBuilder = "this node runs jobs as plain processes; run the job on a node with Docker" // unless describeDocker runs
 	job.Actions = make(map[string]string)
 	for _, action := range t.Work.Spec.StepRuntime().Actions {
 		job.Actions[action.Uses] = filepath.Join(root, jobspec.ActionsDir, action.Dir())

@@ -43,6 +43,10 @@ func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 	job, image := runtimeOf(spec), s.images[t.Work.Spec.Image]
 	job.Container, job.Services = d.containerContexts(t, d.nets.Shared())
 	s.workflowSpec = spec
+	var err error
+	if job.Docker, err = describeDocker(s, job); err != nil {
+		return err
+	}
 	if t.nodeImage() != "" {
 		job.Node = nodejs.Command()
 	}

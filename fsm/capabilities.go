@@ -112,6 +112,9 @@ func (p policy) usesRestrictedCapability(j *Job) bool {
 			all = append(all, allowed.Capability)
 		}
 	}
+	if j.Spec.Deferred != nil && j.Spec.Workflow == nil && j.Spec.RunsActions() { // its follow-up plan reads the actions
+		all = append(all, pipeline.CapImageBuild)
+	}
 	return slices.ContainsFunc(all, func(c pipeline.Capability) bool {
 		return slices.Contains(p.grants(j.Repo), string(c)+protectedSuffix)
 	})

@@ -15,7 +15,10 @@ import (
 
 // workflowKey returns a key of a request as it is stored in the cache index.
 func workflowKey(r channel.Request, key string) string {
-	if r.Tools {
+	switch {
+	case r.Layers:
+		return cachekey.Layers(runtime.GOARCH, "action-"+key) // not those of the build steps, which may push with stored logins
+	case r.Tools:
 		return cachekey.Tools(runtime.GOARCH, key)
 	}
 	return cachekey.Versioned(r.Version, key)
@@ -43,7 +46,7 @@ func (s *channelServer) restoreCache(ctx context.Context, r channel.Request) (ch
 // matches exactly or else as a prefix of the newest cache.
 func (s *channelServer) findCache(ctx context.Context, r channel.Request) (fsm.CacheEntry, bool, error) {
 	repo, exact := s.task.Work.Commit.Repo, workflowKey(r, r.Key)
-	if r.Tools {
+	if r.Tools || r.Layers {
 		return s.caches.Find(ctx, repo, s.task.Work.Scopes, exact, nil)
 	}
 	prefixes := []string{exact}
@@ -84,6 +87,6 @@ func (s *channelServer) saveCache(ctx context.Context, r channel.Request, file s
 	if err := r.CheckKeys(); err != nil || len(s.task.Work.Scopes) == 0 {
 		return err
 	}
-	pending := pendingCache{Key: workflowKey(r, r.Key), Scope: s.task.Work.Scopes[0], File: file, Replace: r.Tools}
+	pending := pendingCache{Key: workflowKey(r, r.Key), Scope: s.task.Work.Scopes[0], File: file, Replace: r.Tools || r.Layers}
 	return s.collectCache(ctx, s.task, pending)
 }

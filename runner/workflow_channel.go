@@ -105,6 +105,9 @@ func (s *channelServer) handle(ctx, running context.Context, n int, r channel.Re
 	if r.Op != channel.SaveCache && running.Err() != nil {
 		return channel.Response{}, errors.New("the job has ended")
 	}
+	if r.Layers && !s.task.Work.Spec.StepRuntime().DockerUse().Builder { // a fork could otherwise read private base images
+		return channel.Response{}, errors.New("the job has no builder")
+	}
 	defer s.beat(running)()
 	switch r.Op {
 	case channel.FetchArtifact:

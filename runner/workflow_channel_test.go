@@ -266,3 +266,24 @@ func TestInvalidUploadsAreAnError(t *testing.T) {
 		t.Errorf("the journal's artifacts were kept: %+v", o)
 	}
 }
+
+func TestOnlyJobsWithABuilderGetLayers(t *testing.T) {
+	fx := newArchiveFixture(t)
+	layers := channel.Request{Layers: true, Key: "a"}
+	builds := fx.channelJob("main")
+	builds.task.Work.Spec.Workflow.Docker = &jobspec.Docker{Builder: true}
+	defer builds.serve()()
+	builds.save(layers, "old")
+	builds.save(layers, "new")
+	if got := builds.restore(layers); got != "a=new" {
+		t.Errorf("a job with a builder got %q", got)
+	}
+
+	fork := fx.channelJob("fork", "main")
+	defer fork.serve()()
+	for _, r := range []channel.Request{layers, {Tools: true, Key: "a"}, {Key: "a"}} {
+		if got := fork.restore(r); got != "" {
+			t.Errorf("%+v: a job without a builder got %q", r, got)
+		}
+	}
+}

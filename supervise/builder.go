@@ -5,6 +5,7 @@ package supervise
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -38,17 +39,21 @@ func BuilderContainer(ctx context.Context, name, dir string, environ []string, i
 	return 0
 }
 
-// runBuild runs the container's build. env is the step's environment.
-func (h *execHost) runBuild(ctx context.Context, i int, env []string, out *output) exitResult {
+// runBuild runs the container's build. env is the step's environment, and ownEnv is that without the image's.
+func (h *execHost) runBuild(ctx context.Context, i int, env, ownEnv []string, out *output) exitResult {
 	path := lookupEnv(os.Environ(), "PATH") // the builder image's, even if the job sets another
 	program := lookPath("buildah", []string{"PATH=" + path})
 	if program == "" {
 		return configError("%s has no buildah in its PATH; change the node's --builder-image", h.task.where())
 	}
+	builder, err := h.builder.For(h.build)
+	if err != nil {
+		return configError("%v", err)
+	}
 	return h.task.withDiskLimit(ctx, imagebuild.StorageDir, "the builder's storage", func(ctx context.Context) exitResult {
-		commands := &buildCommands{host: h, step: i, program: program, out: out}
-		built, err := h.builder.Run(ctx, imagebuild.Step{
-			Workspace: h.task.Dir, Path: path, Logf: h.logf, Exec: commands.run,
+		commands := &buildCommands{host: h, step: i, program: program, out: out, programEnv: ownEnv}
+		built, err := builder.Run(ctx, imagebuild.Step{
+			Workspace: h.task.Dir, Path: path, Logf: h.logf, Exec: commands.run, Launch: commands.launch,
 			Getenv: func(name string) string { return lookupEnv(env, name) },
 		})
 		res := commands.result(ctx, err)
@@ -63,6 +68,8 @@ type buildCommands struct {
 	step    int
 	program string
 	out     *output
+
+	programEnv []string // for launch
 
 	last exitResult
 	used usage
@@ -81,6 +88,25 @@ func (c *buildCommands) run(ctx context.Context, args, env []string, quiet bool)
 	return string(tail.text), passed(c.last)
 }
 
+// launch implements imagebuild.Step.Launch. The launcher is StartService.
+func (c *buildCommands) launch(ctx context.Context, args, env, argv []string) bool {
+	data, _ := json.Marshal(ServiceStart{Program: Program{Argv: argv, Env: c.programEnv}}) // strings always encode
+	input, err := memoryFile(string(data))
+	if err == nil {
+		defer func() { _ = input.Close() }() // nothing is buffered
+		_, err = input.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		c.last = internalError("%v", err)
+		return false
+	}
+	null := c.out.null
+	c.out.null = input
+	defer func() { c.out.null = null }()
+	_, ok := c.run(ctx, args, env, false)
+	return ok
+}
+
 // result converts the error of a build.
 func (c *buildCommands) result(ctx context.Context, err error) exitResult {
 	_, misconfigured := errors.AsType[imagebuild.ConfigError](err)
@@ -89,7 +115,7 @@ func (c *buildCommands) result(ctx context.Context, err error) exitResult {
 		return exitResult{status: fsm.Passed}
 	case ctx.Err() != nil:
 		return stoppedResult(ctx)
-	case c.last.cause == fsm.CauseOOM || c.last.status == fsm.Errored:
+	case c.last.cause == fsm.CauseOOM || c.last.status == fsm.Errored || errors.Is(err, imagebuild.ErrProgramFailed):
 		return c.last
 	case misconfigured:
 		return configError("%v", err)

@@ -27,6 +27,8 @@ type execHost struct {
 	installLock chan bool
 	oom         *oomTracker         // shared by all execHosts in the container
 	builder     *imagebuild.Builder // if set, it runs in place of any step
+	build       *imagebuild.Request // for the builder
+	action      *actionProcess      // if set, it runs in place of the step
 
 	mu       sync.Mutex
 	sessions []int // sessions whose leader exited and left processes behind
@@ -54,7 +56,10 @@ func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []str
 		env = mergeEnv(h.env, step.Env, secrets)
 	}
 	if h.builder != nil {
-		return h.runBuild(ctx, i, env, out)
+		return h.runBuild(ctx, i, env, mergeEnv(h.task.Env, secrets), out)
+	}
+	if h.action != nil {
+		return h.runAction(ctx, i, env, out)
 	}
 	if res, ok := h.checkWorkdir(step); !ok {
 		return res

@@ -30,6 +30,10 @@ type stepRequest struct {
 	Step    Step     `json:"step"`
 	Index   int      `json:"index"`
 	Secrets []string `json:"secrets,omitempty"` // KEY=VALUE
+
+	// At most one of these is set, and replaces Step. Secrets then has all variables of the step.
+	Action *actionProcess      `json:"action,omitempty"`
+	Build  *imagebuild.Request `json:"build,omitempty"`
 }
 
 // stepResponse is the result of a stepRequest.

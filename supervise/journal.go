@@ -269,7 +269,7 @@ func validResult(status fsm.Status, cause fsm.Cause) bool {
 }
 
 var validCauses = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseOOM, fsm.CauseCanceled,
-	fsm.CauseConfig, fsm.CauseRejected, fsm.CauseNodeLost}
+	fsm.CauseConfig, fsm.CauseRejected, fsm.CauseNodeLost, fsm.CauseDenied}
 
 func sanitizeStep(s *fsm.StepResult) bool {
 	s.Name, s.Title = truncateText(s.Name), truncateText(s.Title)

@@ -33,7 +33,7 @@ func (r *run) initOwnership(job user) error {
 		apply: newChowner(r.task.root()).apply, printf: r.log.Printf,
 		job: job, uids: []int{job.UID}, running: make(map[int]int),
 	}
-	if job.UID != 0 && slices.ContainsFunc(r.task.Steps, func(s Step) bool { return s.Satellite != "" }) {
+	if job.UID != 0 && r.task.hasStepContainers() {
 		helper, err := startChownHelper(r.host.launcher, r.task.root())
 		if err != nil {
 			return err
@@ -88,6 +88,13 @@ func (o *ownership) acquire(u user) (done func()) {
 		if o.shared && o.owner == mixedOwners && !o.usedByOtherThan(0) {
 			o.transfer(o.job, o.uids)
 		}
+	}
+}
+
+// returnToJob makes the workspace writable for the job's user again. It may be called on a nil ownership.
+func (o *ownership) returnToJob() {
+	if o != nil {
+		o.acquire(o.job)()
 	}
 }
 

@@ -23,15 +23,20 @@ type Plugin struct {
 // have ended with its container in Woodpecker and Drone.
 func (h *execHost) runPlugin(ctx context.Context, i int, step *Step, env []string, out *output) exitResult {
 	argv := slices.Clone(step.Plugin.Argv)
-	if strings.Contains(argv[0], "/") && !filepath.IsAbs(argv[0]) {
-		argv[0] = filepath.Join(h.workdir(step), argv[0])
-	}
-	if argv[0] = lookPath(argv[0], env); argv[0] == "" {
+	if argv[0] = lookProgram(argv[0], h.workdir(step), env); argv[0] == "" {
 		return configError("the entrypoint %s is not an executable file in %s", step.Plugin.Argv[0], h.task.where())
 	}
 	out.sink.Command(strings.Join(step.Plugin.Argv, " "))
 	defer h.killSessions()
 	return h.commandIn(ctx, h.workdir(step), i, argv, mergeEnv(env, step.Plugin.statusEnv(time.Now())), out)
+}
+
+// lookProgram is like lookPath, for a process that starts in dir.
+func lookProgram(name, dir string, env []string) string {
+	if strings.Contains(name, "/") && !filepath.IsAbs(name) {
+		name = filepath.Join(dir, name)
+	}
+	return lookPath(name, env)
 }
 
 // statusEnv returns the variables of Woodpecker and Drone that depend on when the step starts.

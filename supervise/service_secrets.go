@@ -72,7 +72,7 @@ func (p Program) exec(environ []string) error {
 	env := mergeEnv(environ, p.Env)
 	path := lookPath(p.Argv[0], env)
 	if path == "" {
-		return fmt.Errorf("%s is not an executable file in the service's image", p.Argv[0])
+		return fmt.Errorf("%s is not an executable file in the image", p.Argv[0])
 	}
 	null, err := unix.Open(os.DevNull, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err == nil {

@@ -199,7 +199,7 @@ func (c *stepConn) copyUntilDisconnect(ctx context.Context, out *output) {
 func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 	return &execHost{
 		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), killNow: req.killNow,
-		installLock: a.installLock, oom: a.oom, builder: a.builder,
+		installLock: a.installLock, oom: a.oom, builder: a.builder, action: req.Action, build: req.Build,
 		logf:    func(f string, args ...any) { _ = c.enc.Send(frameLog, fmt.Appendf(nil, f, args...)) },
 		onStart: func(_, pid int) { _ = c.enc.SendJSON(framePid, pid) },
 	}

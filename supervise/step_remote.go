@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/remoteexec"
-	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 )
 
 const (
@@ -30,7 +30,9 @@ const (
 type stepContainers struct {
 	run     *run
 	timeout time.Duration
-	runners map[int]*remoteStepRunner // by step index
+	runners map[int]*remoteStepRunner   // by step index; negative for those of actions
+	actions map[string]*actionContainer // by container name
+	layers  *nativedocker.Layers        // of the actions' builder
 
 	mu        sync.Mutex
 	peaks     map[string]int64         // peak memory in bytes, by container name
@@ -40,7 +42,7 @@ type stepContainers struct {
 func newStepContainers(r *run) *stepContainers {
 	return &stepContainers{run: r, timeout: stepContainerTimeout,
 		runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64),
-		throttled: make(map[string]time.Duration)}
+		throttled: make(map[string]time.Duration), actions: make(map[string]*actionContainer)}
 }
 
 // connect opens one connection for each step that runs in a step container.
@@ -52,16 +54,25 @@ func (s *stepContainers) connect(ctx context.Context) error {
 		if step.Satellite == "" || step.Missing != nil {
 			continue
 		}
-		conn, err := s.dial(ctx, step)
-		if err != nil {
+		if _, err := s.open(ctx, i, step, s.run.log.Stream(i)); err != nil {
 			return err
 		}
-		runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: remoteexec.NewEncoder(conn),
-			responses: make(chan stepResponse, 1), disconnected: make(chan struct{}), stream: s.run.log.Stream(i)}
-		s.runners[i] = runner
-		s.run.background.Go(runner.read)
 	}
-	return nil
+	return s.connectActions(ctx)
+}
+
+// open connects to the container of step i, whose output goes to stream.
+func (s *stepContainers) open(ctx context.Context, i int, step *Step, stream sink) (*remoteStepRunner, error) {
+	conn, err := s.dial(ctx, step)
+	if err != nil {
+		stream.Close()
+		return nil, err
+	}
+	runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: remoteexec.NewEncoder(conn),
+		responses: make(chan stepResponse, 1), disconnected: make(chan struct{}), stream: stream}
+	s.runners[i] = runner
+	s.run.background.Go(runner.read)
+	return runner, nil
 }
 
 func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error) {
@@ -117,7 +128,7 @@ type remoteStepRunner struct {
 	enc          *remoteexec.Encoder
 	responses    chan stepResponse
 	disconnected chan struct{} // closed when the connection ends
-	stream       *joblog.Stream
+	stream       sink
 }
 
 func (r *remoteStepRunner) close() { _ = r.enc.Send(frameClose, nil) }
@@ -125,7 +136,12 @@ func (r *remoteStepRunner) close() { _ = r.enc.Send(frameClose, nil) }
 func (r *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult {
 	ctx, cancel := withTimeout(ctx, step.Timeout, errStepTimeout)
 	defer cancel()
-	if err := r.enc.SendJSON(frameRun, r.newRequest(i, step, secrets)); err != nil {
+	return r.send(ctx, r.newRequest(i, step, secrets))
+}
+
+// send runs a request. If ctx ends, it stops the request.
+func (r *remoteStepRunner) send(ctx context.Context, req stepRequest) exitResult {
+	if err := r.enc.SendJSON(frameRun, req); err != nil {
 		return internalError("cannot send the step to its container: %v", err)
 	}
 	select {
@@ -185,7 +201,7 @@ func (r *remoteStepRunner) stop(ctx context.Context) exitResult {
 // ctx.
 func (r *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitResult {
 	r.containers.mu.Lock()
-	if r.containers.run.task.Steps[r.index].User == "" { // otherwise the job's container has counted it
+	if r.index < 0 || r.containers.run.task.Steps[r.index].User == "" { // otherwise the job's container has counted it
 		r.containers.peaks[r.name] = max(r.containers.peaks[r.name], resp.Container)
 		r.containers.throttled[r.name] = max(r.containers.throttled[r.name], resp.Throttled)
 	}

@@ -3,6 +3,7 @@ package supervise
 import (
 	"context"
 
+	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -20,8 +21,19 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 	if err != nil {
 		return hooks, stop, err
 	}
-	hooks.Native = r.newCheckoutMover().Run
+	job := r.task.runtime()
+	checkouts := r.newCheckoutMover()
+	docker := &nativedocker.Runner{Job: job, Mask: func(value string) { r.mask.Add(value) }}
+	hooks.Native = func(ctx context.Context, step *steps.NativeStep) (bool, error) {
+		if handled, err := checkouts.Run(ctx, step); handled || err != nil {
+			return handled, err
+		}
+		return docker.Run(ctx, step)
+	}
 	services := r.newActionServices()
+	r.stepContainers.layers = &nativedocker.Layers{
+		Dir: job.Docker.Layers, Node: services.config.Node, Limit: r.task.CacheLimit, Printf: r.log.Printf,
+	}
 	hooks.Action, stops = services.beforeAction, append(stops, services.close)
 	return hooks, stop, ctx.Err()
 }

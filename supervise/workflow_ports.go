@@ -9,13 +9,21 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
-// publishPorts forwards the ports of a workflow's services, and describes the job's containers in hooks. The caller
+// publishPorts forwards the ports of a workflow's services and containers, and describes the former in hooks. The caller
 // calls stop also after an error.
 func (r *run) publishPorts(ctx context.Context, hooks *steps.Hooks) (stop func(), err error) {
 	job := r.task.runtime()
 	hooks.Container = job.Container
 	hooks.Services, stop, err = services.Forward(ctx, job.Ports, job.Services)
-	return stop, err
+	if err != nil || job.Docker.Socket == "" {
+		return stop, err
+	}
+	stopServices := stop
+	stopPublished, err := services.ForwardPublished(ctx, job.Docker.Socket, r.warnf)
+	return func() {
+		stopPublished()
+		stopServices()
+	}, err
 }
 
 // allowServiceOutput tells the node that its own mask is enough for the output of the job's services.

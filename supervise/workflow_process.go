@@ -58,19 +58,25 @@ func (h *workflowHost) Run(ctx context.Context, p steps.Process) (steps.Result, 
 		res.message = cmp.Or(h.run.describeCommand("", res), res.message)
 	}
 	h.run.values.addSummary(files)
-	return stepsResult(res), files.workflowValues()
+	values := files.workflowValues()
+	values.Built = res.built
+	return stepsResult(res), values
 }
 
 func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files valueFiles) exitResult {
 	r := h.run
+	if _, err := files.create(workflowFileVariables); err != nil {
+		p.Output.Close()
+		return internalError("%v", err)
+	}
+	if p.Container != "" {
+		return r.runInContainer(ctx, h.index(), p)
+	}
 	out, err := openOutput(p.Output)
 	if err != nil {
 		return internalError("%v", err)
 	}
 	defer localStepRunner{r, out}.close()
-	if _, err := files.create(workflowFileVariables); err != nil {
-		return internalError("%v", err)
-	}
 	argv := p.Argv
 	if p.Script != "" {
 		// The added code has no line end, so it does not shift the line numbers in the shell's messages.

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 	"github.com/codepr/narwhal/internal/workflow/results"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
@@ -57,7 +58,12 @@ func (s *actionServices) beforeAction(
 	if main {
 		after = s.tools.Restore(ctx, uses, env)
 	}
-	return server.Env(uses, func(name string) string { return lookupEnv(env, name) }), after, nil
+	extra = server.Env(uses, func(name string) string { return lookupEnv(env, name) })
+	if changed := nativedocker.WithoutGitHubCache(uses, env); changed != nil {
+		s.tools.Printf("the cache type=gha is not used, because BuildKit cannot reach it; use type=registry")
+		extra = append(extra, changed...)
+	}
+	return extra, after, nil
 }
 
 func (s *actionServices) start(ctx context.Context) (server *results.Server, err error) {

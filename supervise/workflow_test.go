@@ -239,8 +239,8 @@ func TestWorkflowErrorsNameTheirCause(t *testing.T) {
 		`{uses: ./invalid}`:                                     "invalid/action.yml:",
 		`{uses: ./unbuilt}`:                                     "has no file dist/main.js",
 		`{uses: ./loop}`:                                        "nested more than 10 deep",
-		`{uses: ./docker, continue-on-error: true}`:             "Docker actions are not supported",
-		`{uses: "docker://alpine"}`:                             "Docker actions are not supported",
+		`{uses: ./docker, continue-on-error: true}`:             "needs the image builder",
+		`{uses: "docker://alpine"}`:                             "a Docker action needs a container",
 		`{run: "printf 'A=%200000s' x >$GITHUB_ENV"}, {run: x}`: "A is longer than Linux's limit",
 	} {
 		j := newWorkflowJob(t, "\nsteps: ["+step+"]")

@@ -117,9 +117,13 @@ func checkActionPattern(entry string) error {
 	name, _, _ := strings.Cut(entry, "@")
 	parts := strings.Split(name, "/")
 	_, err := path.Match(entry, "")
+	if image, ok := strings.CutPrefix(entry, "docker://"); ok && image != "" && err == nil && !strings.Contains(image, "**") {
+		return nil
+	}
 	if entry != "*" && (err != nil || len(parts) < 2 || len(parts) > 3 || slices.Contains(parts, "") ||
 		strings.HasSuffix(entry, "@") || strings.Contains(name, "**")) {
-		return fmt.Errorf("invalid pattern %.80q: use [HOST/]OWNER/NAME[@REF], in which * matches any text without a slash", entry)
+		return fmt.Errorf("invalid pattern %.80q: use [HOST/]OWNER/NAME[@REF] or docker://IMAGE, in which * matches any "+
+			"text without a slash", entry)
 	}
 	return nil
 }

@@ -29,8 +29,12 @@ var (
 	compositeRun, compositeUses = stepShapes(actionNames, actionNames, keys{})
 
 	compositeRuns = mapping(keys{"using": name, "steps": listOf(&shape{variant: compositeStepVariant})}, "using", "steps")
-	dockerRuns    = &shape{keys: keys{"using": name, "image": name}, required: []string{"using"}, others: ignored}
-	nodeRuns      = mapping(keys{
+	dockerRuns    = &shape{required: []string{"using"}, others: ignored, keys: keys{
+		"using": name, "image": name, "entrypoint": text, "pre-entrypoint": text, "post-entrypoint": text,
+		"args": listOf(text).with(actionNames), "env": env.with(actionNames),
+		"pre-if": condition(actionNames), "post-if": condition(actionNames),
+	}}
+	nodeRuns = mapping(keys{
 		"using": name, "main": name, "pre": name, "post": name, "pre-if": condition(actionNames), "post-if": condition(actionNames),
 	}, "using")
 )
@@ -79,7 +83,8 @@ func ReadAction(path string, data []byte) (*Action, pipeline.Errors) {
 	case a.Using == "composite":
 		required, a.Outputs = "steps", outputs(root.get("outputs"))
 	case a.Using == "docker":
-		required = "image"
+		required, a.Image, a.Args, a.Env = "image", runs.get("image").text(), runs.get("args").value(), runs.get("env").value()
+		a.Entrypoint, a.Pre, a.Post = runs.get("entrypoint").text(), runs.get("pre-entrypoint").text(), runs.get("post-entrypoint").text()
 	case !nodeVersion.MatchString(a.Using):
 		r.errorf(runs.get("using").pos, "using: unknown value %.60q; expected composite, docker or a version of node such as node24", a.Using)
 	}

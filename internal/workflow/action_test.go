@@ -22,7 +22,7 @@ runs:
   using: composite
   steps:
     - {id: a, run: x, shell: "${{ inputs.shell }}"}
-    - uses: docker://alpine
+    - uses: actions/deploy-pages@v4
 `
 )
 
@@ -47,7 +47,7 @@ func TestReadAction(t *testing.T) {
 		t.Errorf("got %+v", a)
 	}
 	errs, _ = a.Unsupported()
-	wantMessages(t, errs, "6:13 Docker actions")
+	wantMessages(t, errs, "6:13 Pages")
 }
 
 var invalidActions = [][2]string{

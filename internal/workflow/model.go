@@ -128,6 +128,11 @@ type Action struct {
 	Main, Pre, Post string // the scripts of a node action, relative to its directory
 	PreIf, PostIf   string // empty means always()
 
+	// These describe a Docker action, whose Pre and Post are entrypoints. Image has DockerScheme, or is the path of a
+	// Dockerfile in its directory.
+	Image, Entrypoint string
+	Args, Env         expr.Value
+
 	Steps []Step // of a composite action
 
 	path     string

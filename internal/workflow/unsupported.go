@@ -12,9 +12,6 @@ import (
 
 const keepAtForge = "leave this workflow to the forge with the setting skip-workflows"
 
-// NoDockerActions is the message for an action that runs in a container of its own.
-const NoDockerActions = `Docker actions are not supported; run the tool in a "run" step, or use its image as the job's "container"`
-
 // Unsupported returns what is valid at GitHub but does not work in narwhal. An error prevents a job or the whole
 // workflow from running. A warning describes a key that has no effect, or another effect than at GitHub.
 func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
@@ -25,9 +22,6 @@ func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
 	for i := range w.Jobs {
 		r.unsupportedJob(w, &w.Jobs[i])
 		r.foreignRunners(w.Jobs[i].source)
-		if errs := EngineStep(w.Path, w.Jobs[i].Steps); errs != nil && !w.HasEngine(&w.Jobs[i]) {
-			r.errs = append(r.errs, errs...)
-		}
 	}
 	return Sorted(r.errs), Sorted(r.warnings)
 }
@@ -43,9 +37,6 @@ func (w *Workflow) UnsupportedIn(job *Job) pipeline.Errors {
 // Unsupported is like Workflow.Unsupported, for an action.
 func (a *Action) Unsupported() (errs, warnings pipeline.Errors) {
 	r := &report{path: a.path, warnings: slices.Clone(a.warnings)}
-	if a.Using == "docker" {
-		r.errorf(a.source.get("runs", "using").pos, "using: %s", NoDockerActions)
-	}
 	r.unsupportedSteps(a.source.get("runs", "steps"))
 	return Sorted(r.errs), Sorted(r.warnings)
 }
@@ -196,7 +187,9 @@ func actionProblem(text string) string {
 	case err != nil:
 		return err.Error()
 	case uses.Docker != "":
-		return fmt.Sprintf("%.100q: %s", text, NoDockerActions)
+		if err := pipeline.CheckImage(uses.Docker); err != nil {
+			return err.Error()
+		}
 	case isHosted:
 		return fmt.Sprintf("%s needs GitHub's %s, which narwhal cannot use; %s, or %s", uses.Repo, hosted[0], hosted[1], keepAtForge)
 	}

@@ -68,9 +68,19 @@ func (p *proxy) hides(labels map[string]string) bool {
 
 // serveList forwards a request for a list, and filters the response.
 func (p *proxy) serveList(client *net.UnixConn, req *http.Request, filter filterFunc) {
+	p.serveWhole(client, req, func(status int, body []byte) ([]byte, error) {
+		if status != http.StatusOK {
+			return body, nil
+		}
+		return filter(body)
+	})
+}
+
+// serveWhole forwards a request, and passes the whole response through handle.
+func (p *proxy) serveWhole(client *net.UnixConn, req *http.Request, handle func(status int, body []byte) ([]byte, error)) {
 	resp, body, err := p.roundTrip(req) //nolint:bodyclose // roundTrip has closed it
-	if err == nil && resp.StatusCode == http.StatusOK {
-		body, err = filter(body)
+	if err == nil {
+		body, err = handle(resp.StatusCode, body)
 	}
 	if err != nil {
 		writeError(client, http.StatusBadGateway, err)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/client"
@@ -24,6 +25,8 @@ type engineAPI interface {
 	createVolume(ctx context.Context, options volume.CreateOptions) error
 	// imageVolumes returns the VOLUME paths of an image, or an error if the image is not present.
 	imageVolumes(ctx context.Context, image string) (map[string]struct{}, error)
+	// running returns the running containers that have a label, as KEY=VALUE.
+	running(ctx context.Context, label string) ([]container.Summary, error)
 }
 
 type engineClient struct{ api *client.Client }
@@ -66,6 +69,7 @@ func (p *proxy) editContainer(ctx context.Context, body object) error {
 	}
 	return errors.Join(p.addLabel(body), updateObject(body, "HostConfig", func(config object) error {
 		return errors.Join(
+			p.addGatewayBindings(config),
 			update(config, "Binds", func(binds []string) ([]string, error) {
 				return binds, p.editBinds(ctx, binds, host.VolumeDriver)
 			}),

@@ -2,7 +2,7 @@
 // that the job creates, so that the executor can remove them, and translates the job's paths in bind mounts. It omits
 // the objects of other jobs from lists. That prevents accidents; the proxy is not a security boundary.
 //
-// Invariant: a connection carries one request. Unless the response is a list, bytes are then copied unchanged in both
+// Invariant: a connection carries one request. Unless the response is short, bytes are then copied unchanged in both
 // directions, so streamed and hijacked connections work without being parsed.
 //
 // Start reading at Main.
@@ -45,6 +45,9 @@ type Config struct {
 	Hidden []string `json:"hidden"`
 	// Own holds labels that together identify the objects that the executor has created for the job.
 	Own map[string]string `json:"own"`
+
+	// Gateway is the host's address on the job's network. It is set only if the supervisor calls WatchPorts.
+	Gateway string `json:"gateway,omitempty"`
 }
 
 // WriteConfig stores cfg in dir, where Main reads it.
@@ -108,11 +111,17 @@ type proxy struct {
 	cfg      Config
 	engine   engineAPI
 	creating sync.RWMutex // read-locked while a request creates an object
+	watcher  portWatcher
 }
 
 // serve forwards one request and everything that follows it.
 func (p *proxy) serve(ctx context.Context, client *net.UnixConn) {
-	defer func() { _ = client.Close() }()
+	var kept bool
+	defer func() {
+		if !kept {
+			_ = client.Close()
+		}
+	}()
 	in := bufio.NewReader(client)
 	start, err := in.Peek(len(http2Preface))
 	if err != nil {
@@ -125,6 +134,10 @@ func (p *proxy) serve(ctx context.Context, client *net.UnixConn) {
 	req, err := http.ReadRequest(in)
 	if err != nil {
 		writeError(client, http.StatusBadRequest, err)
+		return
+	}
+	if req.URL.Path == portsPath {
+		kept = p.watcher.accept(client, in)
 		return
 	}
 	prepare(req)
@@ -140,6 +153,17 @@ func (p *proxy) serve(ctx context.Context, client *net.UnixConn) {
 	if filter := p.filterOf(req); filter != nil {
 		p.serveList(client, req, filter)
 		return
+	}
+	switch {
+	case p.cfg.Gateway == "":
+	case changesPorts(req):
+		p.serveWhole(client, req, func(_ int, body []byte) ([]byte, error) {
+			p.syncPorts(ctx)
+			return body, nil
+		})
+		return
+	case awaitExit.MatchString(route(req, http.MethodPost)):
+		defer p.syncPorts(ctx)
 	}
 	p.forward(client, func(engine *net.UnixConn) {
 		if req.Write(engine) != nil {

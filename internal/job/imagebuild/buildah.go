@@ -118,8 +118,11 @@ func (b *buildah) adaptToDockerfile(ctx context.Context) error {
 }
 
 func (b *buildah) run(ctx context.Context, quiet bool, args ...string) (output string, ok bool) {
-	global := []string{"--registries-conf=" + b.path("registries.conf"), "--registries-conf-dir=" + b.path("registries.d")}
-	return b.step.Exec(ctx, append(global, args...), b.env(), quiet)
+	return b.step.Exec(ctx, append(b.globalArgs(), args...), b.env(), quiet)
+}
+
+func (b *buildah) globalArgs() []string {
+	return []string{"--registries-conf=" + b.path("registries.conf"), "--registries-conf-dir=" + b.path("registries.d")}
 }
 
 func (b *buildah) env() []string {
@@ -146,27 +149,29 @@ func (b *buildah) env() []string {
 // interprets.
 func secretVariable(index int) string { return "NARWHAL_SECRET_" + strconv.Itoa(index) }
 
+// builtImage is buildah's name for the result of a build.
+const builtImage = "localhost/narwhal:image"
+
 // build builds the image for the step's platform with the given index. An empty platform is the node's. Platforms share
 // no cached images, because buildah before 1.41 ignores the platform when it looks for one.
 func (b *buildah) build(ctx context.Context, platform string, index int) (v1.Image, error) {
-	const name = "localhost/narwhal:image"
-	if index > 0 {
+	if index > 0 || b.cfg.OnRequest { // an earlier request may have used other base images
 		if output, ok := b.run(ctx, true, "rmi", "--all", "--force"); !ok {
-			return nil, fmt.Errorf("remove the images of the previous platform: %s", lastLine(output))
+			return nil, fmt.Errorf("remove the images of the previous build: %s", lastLine(output))
 		}
 	}
 	tag := strconv.Itoa(index)
 	cache := cacheRepositoryPrefix + tag
 	b.preload(ctx, cache)
-	if output, ok := b.run(ctx, false, b.buildArgs(platform, name, b.repository(cache))...); !ok {
+	if output, ok := b.run(ctx, false, b.buildArgs(platform, builtImage, b.repository(cache))...); !ok {
 		return nil, buildError(output, platform)
 	}
-	if output, ok := b.run(ctx, true, "push", "--quiet", name, "docker://"+b.repository(imageRepository)+":"+tag); !ok {
+	if output, ok := b.run(ctx, true, "push", "--quiet", builtImage, "docker://"+b.repository(imageRepository)+":"+tag); !ok {
 		return nil, fmt.Errorf("export the built image: %s", lastLine(output))
 	}
 	image, err := b.layers.image(manifestFile(imageRepository, tag))
 	if err == nil {
-		err = image.addLabels(b.cfg.Build.Labels)
+		err = errors.Join(image.addLabels(b.cfg.Build.Labels), image.annotate(b.cfg.annotations()))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the built image: %w", err)

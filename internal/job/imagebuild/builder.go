@@ -29,8 +29,10 @@ import (
 const (
 	// StorageDir must be a volume: buildah cannot use overlayfs on top of the container's own overlay.
 	StorageDir = "/var/lib/containers"
-	// LayersDir holds the layer cache. It is mounted only if the step uses the cache.
-	LayersDir = "/narwhal/layers"
+	// LayersDir holds the layer cache, or with OnRequest one for each Request.Cache. It is mounted only if it is used.
+	LayersDir = jobDir + "/layers"
+	// jobDir contains the mounts of narwhal's binary and of the job's files.
+	jobDir = "/narwhal"
 	// MemoryDir must be a tmpfs without nosuid, nodev and noexec. Buildah 1.28 cannot mount a secret from it otherwise.
 	MemoryDir = "/dev/shm"
 )
@@ -52,6 +54,14 @@ type Config struct {
 	Mirrors []Mirror `json:"mirrors,omitempty"`
 	// Roots holds PEM certificates to trust in addition to those of the builder image.
 	Roots []byte `json:"roots,omitempty"`
+
+	// OnRequest replaces Build with a Request for each run. The job then chooses the tags, so Logins are only for pulls.
+	OnRequest bool `json:"on_request,omitempty"`
+	// Launcher is the command line that starts a Program in an image; see Step.Launch.
+	Launcher []string `json:"launcher,omitempty"`
+
+	request    Request
+	pullLogins map[string]Login
 }
 
 // Login holds the credentials for a registry: a user name and a password, or an identity token.
@@ -83,12 +93,16 @@ type Step struct {
 	// Exec runs buildah, and reports whether it succeeded. It returns the end of the output, which also goes to the job
 	// log unless quiet is set.
 	Exec func(ctx context.Context, args, env []string, quiet bool) (output string, ok bool)
+	// Launch is like Exec, for a command that starts Config.Launcher. It passes argv and the step's variables to the
+	// launcher's standard input, so that no secret is in an argument or on a disk.
+	Launch func(ctx context.Context, args, env, argv []string) (ok bool)
 }
 
 // Result identifies a built image or manifest list.
 type Result struct {
 	Digest string
 	Image  string // NAME@DIGEST, with the name of the first tag; empty if it was not pushed
+	ID     string `json:",omitempty"` // the digest of the image's configuration; empty for a manifest list
 }
 
 // ConfigError is a failure that a retry cannot fix, because the pipeline or the node must change.
@@ -117,7 +131,7 @@ func (b *Builder) Run(ctx context.Context, step Step) (Result, error) {
 			return Result{}, err
 		}
 	}
-	layers, err := openStore(storeDir(spec))
+	layers, err := openStore(b.cfg.storeDir())
 	if err != nil {
 		return Result{}, err
 	}
@@ -126,7 +140,10 @@ func (b *Builder) Run(ctx context.Context, step Step) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	result, err := publish(ctx, step, spec, registries, images)
+	var result Result
+	if b.cfg.request.Program == nil {
+		result, err = publish(ctx, step, &b.cfg, registries, images)
+	}
 	if err == nil && !spec.NoCache {
 		if err := layers.prune(); err != nil {
 			step.Logf("cannot update the layer cache: %v", err)
@@ -135,11 +152,14 @@ func (b *Builder) Run(ctx context.Context, step Step) (Result, error) {
 	return result, err
 }
 
-func storeDir(spec *pipeline.ImageBuild) string {
-	if spec.NoCache {
-		return filepath.Join(workDir, "layers")
+// temporaryStore holds the layers of a build without a cache.
+const temporaryStore = workDir + "/layers"
+
+func (c *Config) storeDir() string {
+	if c.Build.NoCache {
+		return temporaryStore
 	}
-	return LayersDir
+	return filepath.Join(LayersDir, c.request.Cache)
 }
 
 // checkSources reports a missing context or Dockerfile. An earlier step may have created them, so the plan cannot.
@@ -180,12 +200,16 @@ func (b *Builder) buildAll(ctx context.Context, step Step, layers *store, regist
 		}
 		images = append(images, image)
 	}
+	if b.cfg.request.Program != nil {
+		return images, tool.runProgram(ctx, images[0])
+	}
 	return images, nil
 }
 
 // publish joins the images if there are several, and pushes the result.
-func publish(ctx context.Context, step Step, spec *pipeline.ImageBuild, to *registries, images []v1.Image) (Result, error) {
-	manifest, err := join(images, spec.Platforms)
+func publish(ctx context.Context, step Step, cfg *Config, to *registries, images []v1.Image) (Result, error) {
+	spec := &cfg.Build
+	manifest, err := join(images, spec.Platforms, cfg.request.IndexAnnotations)
 	if err != nil {
 		return Result{}, err
 	}
@@ -194,6 +218,9 @@ func publish(ctx context.Context, step Step, spec *pipeline.ImageBuild, to *regi
 		return Result{}, fmt.Errorf("read the built image: %w", err)
 	}
 	result := Result{Digest: digest.String()}
+	if id, err := images[0].ConfigName(); err == nil && len(images) == 1 {
+		result.ID = id.String()
+	}
 	if !spec.Push {
 		step.Logf(`built %s; it is not pushed, because the step has no "push: true"`, digest)
 		return result, nil
@@ -202,9 +229,13 @@ func publish(ctx context.Context, step Step, spec *pipeline.ImageBuild, to *regi
 		if err := to.push(ctx, tag, manifest); err != nil {
 			return Result{}, err
 		}
+		if cfg.request.ByDigest {
+			tag = withoutTag(tag)
+		}
 		step.Logf("pushed %s@%s", tag, digest)
 	}
-	first := spec.Tags[0]
-	result.Image = first[:strings.LastIndexByte(first, ':')] + "@" + result.Digest
+	result.Image = withoutTag(spec.Tags[0]) + "@" + result.Digest
 	return result, nil
 }
+
+func withoutTag(name string) string { return name[:strings.LastIndexByte(name, ':')] }

@@ -88,6 +88,23 @@ func (i *storedImage) addLabels(labels map[string]string) error {
 	return err
 }
 
+// annotate changes the image in memory, unless annotations is nil. Only the OCI format has annotations. The
+// configuration keeps the fields that only Docker defines.
+func (i *storedImage) annotate(annotations map[string]string) (err error) {
+	if annotations == nil {
+		return nil
+	}
+	m := i.manifest
+	m.MediaType, m.Config.MediaType, m.Annotations = types.OCIManifestSchema1, types.OCIConfigJSON, annotations
+	for k, layer := range m.Layers {
+		if layer.MediaType == types.DockerLayer {
+			m.Layers[k].MediaType = types.OCILayer
+		}
+	}
+	i.raw, err = json.Marshal(m)
+	return err
+}
+
 // setJSON sets a string in nested objects, which it creates if necessary. Unlike v1.ConfigFile, it keeps all fields.
 func setJSON(data []byte, value string, keys ...string) (_ []byte, err error) {
 	if len(keys) == 0 {
@@ -135,8 +152,11 @@ type manifest interface {
 }
 
 // join returns the only image, or a manifest list of all. images[i] was built for platforms[i], if there are platforms.
-func join(images []v1.Image, platforms []string) (manifest, error) {
+func join(images []v1.Image, platforms []string, annotations map[string]string) (manifest, error) {
 	list := mutate.IndexMediaType(empty.Index, types.DockerManifestList)
+	if kind, _ := images[0].MediaType(); kind == types.OCIManifestSchema1 { // a stored image knows its type
+		list = mutate.Annotations(empty.Index, annotations).(v1.ImageIndex)
+	}
 	for i, text := range platforms {
 		platform, err := v1.ParsePlatform(text)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 // proxiedHosts returns the registries that buildah cannot reach by itself.
 func (c *Config) proxiedHosts() []string {
 	hosts := slices.AppendSeq(slices.Clone(c.Insecure), maps.Keys(c.Logins))
+	hosts = slices.AppendSeq(hosts, maps.Keys(c.pullLogins))
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
 }
@@ -38,7 +39,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := http.Header{"Accept": r.Header["Accept"], "Range": r.Header["Range"]}
 	resp, err := p.registries.get(r.Context(), r.Method, repository, kind+"/"+reference, header)
 	if err != nil {
-		err = p.registries.explain(repository.Registry, err)
+		err = p.registries.explain(repository.Registry, false, err)
 		if kind == "manifests" && r.Context().Err() == nil {
 			p.logf("cannot pull %s: %v", repository, err)
 		}

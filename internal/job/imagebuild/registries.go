@@ -85,8 +85,8 @@ func hostOf(registry name.Registry) string {
 	return registry.RegistryStr()
 }
 
-func (r *registries) authenticator(registry name.Registry) authn.Authenticator {
-	login, ok := r.cfg.Logins[hostOf(registry)]
+func (r *registries) authenticator(registry name.Registry, push bool) authn.Authenticator {
+	login, ok := r.cfg.login(hostOf(registry), push)
 	if !ok {
 		return authn.Anonymous
 	}
@@ -97,8 +97,8 @@ func (r *registries) authenticator(registry name.Registry) authn.Authenticator {
 
 // client returns a client that is authenticated for an action in a repository.
 func (r *registries) client(ctx context.Context, repository name.Repository, action string) (*http.Client, error) {
-	authenticated, err := transport.NewWithContext(ctx, repository.Registry, r.authenticator(repository.Registry), r,
-		[]string{repository.Scope(action)})
+	login := r.authenticator(repository.Registry, action != transport.PullScope)
+	authenticated, err := transport.NewWithContext(ctx, repository.Registry, login, r, []string{repository.Scope(action)})
 	return &http.Client{Transport: authenticated}, err
 }
 
@@ -172,7 +172,7 @@ func (r *registries) checkPush(ctx context.Context, tags []string) error {
 		}
 		checked[tag.Repository] = true
 		if err := r.tryUpload(ctx, tag.Repository); err != nil {
-			return fmt.Errorf("cannot push to %s: %w", tag.Repository, r.explain(tag.Registry, err))
+			return fmt.Errorf("cannot push to %s: %w", tag.Repository, r.explain(tag.Registry, true, err))
 		}
 	}
 	return nil
@@ -214,10 +214,18 @@ func (r *registries) push(ctx context.Context, text string, m manifest) error {
 	if err != nil {
 		return err
 	}
-	err = remote.Push(tag, m, remote.WithContext(ctx), remote.WithAuth(r.authenticator(tag.Registry)),
+	var target name.Reference = tag
+	if r.cfg.request.ByDigest {
+		digest, err := m.Digest()
+		if err != nil {
+			return err
+		}
+		target = tag.Digest(digest.String())
+	}
+	err = remote.Push(target, m, remote.WithContext(ctx), remote.WithAuth(r.authenticator(tag.Registry, true)),
 		remote.WithTransport(r), remote.WithUserAgent("narwhal"))
 	if err != nil {
-		return fmt.Errorf("cannot push %s: %w", text, r.explain(tag.Registry, err))
+		return fmt.Errorf("cannot push %s: %w", text, r.explain(tag.Registry, true, err))
 	}
 	return nil
 }
@@ -231,19 +239,23 @@ func statusOf(err error) int {
 }
 
 // explain adds the fix to an error from a registry.
-func (r *registries) explain(registry name.Registry, err error) error {
+func (r *registries) explain(registry name.Registry, push bool, err error) error {
 	host := hostOf(registry)
-	_, hasLogin := r.cfg.Logins[host]
+	_, hasLogin := r.cfg.login(host, push)
 	denied := statusOf(err) == http.StatusUnauthorized || statusOf(err) == http.StatusForbidden
 	// The library joins the errors of HTTPS and HTTP in a way that hides their types.
 	switch text := err.Error(); {
 	case denied && hasLogin:
 		return fmt.Errorf("%w; check that the credentials for %s are valid and give this access", err, host)
+	case denied && push && r.cfg.OnRequest:
+		return fmt.Errorf("%w; log in to %s with docker/login-action, because stored credentials only pull here", err, host)
 	case denied:
 		return fmt.Errorf("%w; add credentials with `%s %s`", err, r.cfg.SignIn, host)
 	case strings.Contains(text, "certificate signed by unknown authority"):
 		return fmt.Errorf("the certificate of %s is signed by an unknown authority; "+
 			"add the authority to the ca-bundle setting, or to the system's certificates on the node", host)
+	case strings.Contains(text, "connection refused") && isLoopback(host) && r.cfg.OnRequest:
+		return fmt.Errorf(`no registry listens on the job's %s; add a service with "ports", or use an address of the host`, host)
 	case strings.Contains(text, "connection refused") && isLoopback(host):
 		return fmt.Errorf("%s is the builder's own container, where no registry listens; use an address of the host", host)
 	case strings.Contains(text, "HTTP response to HTTPS client"), strings.Contains(text, "not look like a TLS handshake"):

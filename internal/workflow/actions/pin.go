@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
@@ -48,7 +49,7 @@ type Steps struct {
 // A placeholder never gets a Failure, because its follow-up plan may skip the job.
 func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) error {
 	spec := job.StepRuntime()
-	spec.Actions, spec.Checkouts = nil, nil
+	spec.Actions, spec.Checkouts, spec.Docker = nil, nil, nil
 	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: defaultServer(r.settings(), spec.File),
 		placeholder: job.Deferred != nil}
 	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, values: values{
@@ -57,8 +58,11 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	if err := p.walk(ctx, top, steps.List); err != nil {
 		return err
 	}
+	if err := p.finishDocker(ctx, job); err != nil {
+		return err
+	}
 	if len(p.failures) > 0 && !p.placeholder {
-		spec.Failure, spec.Actions, spec.Checkouts = p.failures[0].Error(), nil, nil
+		spec.Failure, spec.Actions, spec.Checkouts, spec.Docker = p.failures[0].Error(), nil, nil, nil
 	}
 	if job.Workflow != nil { // in narwhal.yml, Clone describes the workspace
 		job.Clone = CloneFor(spec, pipeline.Clone{Skip: true, Merge: job.Clone.Merge})
@@ -91,6 +95,7 @@ type pinner struct {
 	visited  int
 	paths    []string // of the native checkouts in subdirectories of the workspace
 	latePath bool     // the path of a native checkout is known only in the job
+	docker   dockerUse
 	failures []error
 }
 
@@ -123,7 +128,8 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 	var lookups errgroup.Group
 	lookups.SetLimit(maxLookups)
 	for _, step := range steps {
-		if uses, _ := workflow.ParseUses(step.Uses); uses.Repo != "" && !nativecheckout.Matches(step.Uses) {
+		uses, _ := workflow.ParseUses(step.Uses)
+		if uses.Repo != "" && !nativecheckout.Matches(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
 			lookups.Go(func() error {
 				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
 				return nil
@@ -136,16 +142,26 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 		if f.files != nil {
 			f.file = f.files[i]
 		}
+		p.docker.engine = p.docker.engine || step.EngineUse() != ""
 		if step.Uses == "" || p.visited > maxUses {
 			continue
 		}
 		if p.visited++; p.visited > maxUses {
 			p.fail(f, step, fmt.Errorf("the job uses actions more than %d times; split it into several jobs", maxUses))
-		} else if err := p.pinStep(ctx, f, step); IsTransient(err) {
-			return fmt.Errorf("%s: %w", f.position(step), err)
-		} else if err != nil {
-			p.fail(f, step, err)
+		} else if err := p.record(f, step, p.pinStep(ctx, f, step)); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// record records the error of a step, which may be nil. It returns a transient one instead.
+func (p *pinner) record(f frame, step *workflow.Step, err error) error {
+	if IsTransient(err) {
+		return fmt.Errorf("%s: %w", f.position(step), err)
+	}
+	if err != nil {
+		p.fail(f, step, err)
 	}
 	return nil
 }
@@ -155,7 +171,10 @@ func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) erro
 	switch {
 	case err != nil:
 		return err
-	case uses.Docker != "": // the step fails if it is reached
+	case uses.Docker != "":
+		return p.addImage(uses.Docker, true)
+	case dockerinputs.ActionOf(step.Uses) != "":
+		p.docker.steps = append(p.docker.steps, dockerStep{f, step, uses})
 		return nil
 	case uses.Local:
 		return p.walkLocal(ctx, f, step, uses.Path)
@@ -164,6 +183,11 @@ func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) erro
 	case nativecheckout.Matches(step.Uses) && p.planCheckout(ctx, f, step, uses):
 		return nil
 	}
+	return p.pinRemote(ctx, f, step, uses)
+}
+
+// pinRemote pins an action of another repository.
+func (p *pinner) pinRemote(ctx context.Context, f frame, step *workflow.Step, uses workflow.Uses) error {
 	ref := p.reference(uses, step.Uses)
 	v, err := p.resolve(ctx, ref, p.server)
 	if err != nil {
@@ -256,15 +280,14 @@ func (p *pinner) walkRemote(ctx context.Context, f frame, step *workflow.Step, p
 	case file.action != nil:
 		return p.descend(ctx, f, step, frame{file: file.path, origin: &pin}, file.action)
 	}
-	entries, _ := dirTree(root).ReadDir(cmp.Or(dir, ".")) // a missing directory has no entries
-	if _, ok := entries["Dockerfile"]; ok {               // the step fails if it is reached
-		return nil
-	}
 	return fmt.Errorf("commit %s has no %s; check the path", pin.SHA, path.Join(dir, "action.yml"))
 }
 
 // descend pins the steps of an action that step uses. inner has the action's file and origin.
 func (p *pinner) descend(ctx context.Context, f frame, step *workflow.Step, inner frame, action *workflow.Action) error {
+	if action.Image != "" {
+		return p.addDockerAction(action, inner.origin == nil)
+	}
 	p.spec.NodeJS = p.spec.NodeJS || action.Main != ""
 	if slices.Contains(f.callers, inner.file) { // the supervisor limits the depth of the recursion
 		return nil
@@ -290,12 +313,15 @@ func (r *Resolver) readAction(tree pipeline.Tree, repo, dir string) actionFile {
 		return file
 	}
 	var file actionFile
-	for _, name := range []string{"action.yml", "action.yaml"} {
+	for _, name := range append([]string{"action.yml", "action.yaml"}, workflow.DockerfileNames...) {
 		data, err := tree.ReadFile(path.Join(dir, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if file.path, file.readErr = path.Join(repo, dir, name), err; err == nil {
+		file.path, file.readErr = path.Join(repo, dir, name), err
+		if slices.Contains(workflow.DockerfileNames, name) {
+			file.action = workflow.DockerAction(name)
+		} else if err == nil {
 			file.action, file.invalid = workflow.ReadAction(file.path, data)
 		}
 		break

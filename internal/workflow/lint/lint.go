@@ -23,7 +23,7 @@ import (
 // Check returns the errors and warnings of files of one kind, and of the local actions and workflows that they use.
 // An error is a mistake, or a feature that narwhal cannot run. err is an error of the tree.
 func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warnings pipeline.Errors, err error) {
-	c := &checker{tree: tree, seen: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
+	c := &checker{tree: tree, seen: map[string]bool{}, dockerfiles: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
 	for _, file := range files {
 		if kind == Action {
 			c.action(file, func() bool { return false })
@@ -38,6 +38,7 @@ func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warn
 type checker struct {
 	tree           pipeline.Tree
 	seen           map[string]bool // by path
+	dockerfiles    map[string]bool // the actions that have a Dockerfile, by path
 	errs, warnings byFile
 	// planned holds the errors of the trial plans. They repeat those for runners, with a less exact position.
 	planned pipeline.Errors
@@ -124,28 +125,29 @@ func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 		return
 	}
 	c.add(a.Unsupported())
-	if errs := workflow.EngineStep(file.Path, a.Steps); errs != nil && !hasEngine() {
-		c.errs.add(errs...)
-	}
+	_, hasImage := a.RegistryImage()
+	c.dockerfiles[file.Path] = a.Image != "" && !hasImage
 	c.steps(file.Path, a.Steps, hasEngine)
 }
 
-// steps checks the local actions of the steps in a file.
+// steps checks the steps in a file that use Docker or a local action.
 func (c *checker) steps(name string, steps []workflow.Step, hasEngine func() bool) {
+	c.docker(name, steps, hasEngine)
 	for _, step := range steps {
 		dir, ok := localPath(step.Uses)
 		if !ok {
 			continue
 		}
-		at := pipeline.Error{File: name, Line: step.Pos.Line, Column: step.Pos.Column}
 		if file, ok := c.open(path.Join(dir, ActionFiles[0]), path.Join(dir, ActionFiles[1])); ok {
 			c.action(file, hasEngine)
-		} else if _, ok := c.open(path.Join(dir, "Dockerfile")); ok {
-			at.Message = fmt.Sprintf("uses: %.100q has only a Dockerfile: %s", step.Uses, workflow.NoDockerActions)
-			c.errs.add(at)
+			if c.dockerfiles[file.Path] {
+				c.dockerfile(name, &step)
+			}
+		} else if _, ok := c.open(path.Join(dir, workflow.DockerfileNames[0]), path.Join(dir, workflow.DockerfileNames[1])); ok {
+			c.dockerfile(name, &step)
 		} else {
-			at.Message = fmt.Sprintf("uses: %.100q has no action.yml; correct the path, unless an earlier step creates it", step.Uses)
-			c.warnings.add(at)
+			c.warnings.add(atStep(name, &step,
+				fmt.Sprintf("uses: %.100q has no action.yml; correct the path, unless an earlier step creates it", step.Uses)))
 		}
 	}
 }

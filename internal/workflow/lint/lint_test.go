@@ -58,8 +58,8 @@ jobs:
 	for _, e := range slices.Concat(errs, warnings) {
 		got = append(got, fmt.Sprint(e.File, ":", e.Line))
 	}
-	want := []string{".github/workflows/called.yml:2", ci + ":3", ci + ":4", ci + ":5", ci + ":10", "invalid/action.yml:1", ci + ":11"}
-	if !slices.Equal(got, want) || len(warnings) != 1 || err != nil {
+	want := []string{".github/workflows/called.yml:2", ci + ":3", ci + ":4", ci + ":5", "invalid/action.yml:1", ci + ":10", ci + ":11"}
+	if !slices.Equal(got, want) || len(warnings) != 2 || err != nil {
 		t.Errorf("got errors\n%v\nwarnings\n%v\n%v; want %q", errs, warnings, err, want)
 	}
 }
@@ -109,15 +109,12 @@ func TestCheckFindsWhatDependsOnTheCaller(t *testing.T) {
 	files := tree{
 		called: "on: {workflow_call: {inputs: {os: {type: string}}}}\n" +
 			"jobs: {a: {runs-on: '${{ inputs.os }}', " + steps + "}}",
-		"image/action.yml": "runs:\n  using: composite\n  steps: [{run: docker build ., shell: sh}]",
 	}
 	for job, want := range map[string][]string{
 		"runs-on: 'windows-${{ matrix.v }}', strategy: {matrix: {v: [2025]}}, " + steps: {ci + ":2"},
 		"runs-on: '${{ matrix.v }}', strategy: {matrix: {v: [macos-15]}}, " + steps:     {ci + ":2"},
 		"uses: ./" + called + ", with: {os: macos-15}":                                  {called + ":2"},
 		"uses: ./" + called + ", with: {os: ubuntu-latest}":                             nil,
-		"runs-on: linux, steps: [{uses: ./image}]":                                      {"image/action.yml:3"},
-		"runs-on: linux, steps: [{uses: ./image}], env: {DOCKER_HOST: 'tcp://a:2375'}":  nil,
 	} {
 		text := "on: push\njobs: {a: {" + job + "}}"
 		errs, _, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(text)}})

@@ -272,13 +272,13 @@ func TestPlan(t *testing.T) {
 	j := newJob(t)
 	j.asPullRequest("fork/api")
 	for _, tt := range []struct{ uses, inputs, unknown, want string }{
-		{"", "", "token path", "{false 1 false false} false"},
-		{"actions/checkout@v1", "", "", "{false 0 false false} false"},
-		{"", "repository=ACME/api submodules=recursive lfs=true fetch-depth=5", "", "{false 5 true true} false"},
-		{"", "submodules=true", "token", "{false 1 true false} true"},
-		{"", "", "fetch-depth", "{false 0 false false} false"},
-		{"", "", "ref", "{false 1 false false} true"},
-		{"", "repository=fork/api ref=topic", "", "{true 1 false false} false"},
+		{"", "", "token path", "{false 1 false false false} false"},
+		{"actions/checkout@v1", "", "", "{false 0 false false false} false"},
+		{"", "repository=ACME/api submodules=recursive lfs=true fetch-depth=5", "", "{false 5 true true false} false"},
+		{"", "submodules=true", "token", "{false 1 true false false} true"},
+		{"", "", "fetch-depth", "{false 0 false false false} false"},
+		{"", "", "ref", "{false 1 false false false} true"},
+		{"", "repository=fork/api ref=topic", "", "{true 1 false false false} false"},
 		{"", "ref=topic", "", "action"}, // the repository's own branch of that name
 		{"", "repository=fork/api", "", "action"},
 		{"", "repository=acme/web ref=" + j.sha("main"), "", "action"},

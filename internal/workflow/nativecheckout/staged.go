@@ -47,7 +47,7 @@ func bestFit(list []Staged, r request) int {
 	want, best := r.staging(), -1
 	for i, s := range list {
 		switch {
-		case s.SHA != r.sha || s.Submodules != want.Submodules || s.LFS != want.LFS:
+		case s.Context || s.SHA != r.sha || s.Submodules != want.Submodules || s.LFS != want.LFS:
 		case s.Depth == want.Depth:
 			return i
 		case s.Depth == 0:

@@ -77,12 +77,16 @@ func hasInputs(n workflow.Need) bool {
 	return !n.Inputs.IsNull() || slices.ContainsFunc(n.Jobs, hasInputs)
 }
 
-// preparePlaceholder pins the actions of the trial's jobs, so that the follow-up plan uses the same commits.
+// preparePlaceholder pins the actions of the trial's jobs, so that the follow-up plan uses the same commits. The
+// placeholder also gets the capabilities that their steps need.
 func (d *decl) preparePlaceholder(job *pipeline.Job) {
 	for _, steps := range d.trialSteps {
 		tried := *job
 		tried.Workflow = new(*job.Workflow)
 		d.prepare(&tried, steps)
+		if use, all := tried.Workflow.DockerUse(), job.Workflow.DockerUse(); use.Engine || use.Builder {
+			job.Workflow.Docker = &jobspec.Docker{Engine: use.Engine || all.Engine, Builder: use.Builder || all.Builder}
+		}
 		for _, action := range tried.Workflow.Actions {
 			if !slices.Contains(job.Workflow.Actions, action) {
 				job.Workflow.Actions = append(job.Workflow.Actions, action)

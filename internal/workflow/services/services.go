@@ -1,7 +1,7 @@
-// Package services makes the ports of a job's services available on the job's localhost, as they are on a GitHub runner.
-// It runs in the supervisor, which shares the job's network namespace.
+// Package services makes the ports of a job's services and containers available on the job's localhost, as they are on a
+// GitHub runner. It runs in the supervisor, which shares the job's network namespace.
 //
-// Invariant: it listens only on loopback addresses, and connects only to the job's services.
+// Invariant: it listens only on loopback addresses, and connects only to the job's services and published ports.
 //
 // Start reading at Forward.
 package services
@@ -31,18 +31,24 @@ const (
 	retryDelay  = 50 * time.Millisecond // after an error such as too many open files
 )
 
-// forwarder holds the goroutines of one call of Forward. Each socket is closed when their context ends.
+// forwarder holds the goroutines of some ports. Each socket is closed when their context ends.
 type forwarder struct{ running sync.WaitGroup }
+
+// newForwarder returns a forwarder, and its context. Only stop ends that, because post steps use the ports after the job is
+// canceled.
+func newForwarder(ctx context.Context) (f *forwarder, _ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	f = new(forwarder)
+	return f, ctx, func() {
+		cancel()
+		f.running.Wait()
+	}
+}
 
 // Forward forwards the ports until stop is called, which the caller must do also after an error. It adds the ports to
 // all, which is the context job.services.
 func Forward(ctx context.Context, ports []jobspec.Port, all expr.Value) (withPorts expr.Value, stop func(), err error) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // post steps use the ports after the job is canceled
-	f := new(forwarder)
-	stop = func() {
-		cancel()
-		f.running.Wait()
-	}
+	f, ctx, stop := newForwarder(ctx)
 	for name, service := range all.Fields() {
 		all = all.With(name, service.With("ports", expr.Map()))
 	}
@@ -51,7 +57,7 @@ func Forward(ctx context.Context, ports []jobspec.Port, all expr.Value) (withPor
 			if (p.Local != 0) != fixed {
 				continue
 			}
-			local, err := f.forward(ctx, p)
+			local, err := f.forward(ctx, p.Local, p.UDP, net.JoinHostPort(p.Service, strconv.Itoa(p.Port)))
 			if err != nil {
 				return all, stop, fmt.Errorf("service %s: publish port %d: %w", p.Service, p.Port, err)
 			}
@@ -64,12 +70,12 @@ func Forward(ctx context.Context, ports []jobspec.Port, all expr.Value) (withPor
 }
 
 // forward listens on both loopback addresses, and returns the local port.
-func (f *forwarder) forward(ctx context.Context, p jobspec.Port) (local int, err error) {
-	listen, target := f.listenTCP, net.JoinHostPort(p.Service, strconv.Itoa(p.Port))
-	if p.UDP {
+func (f *forwarder) forward(ctx context.Context, port int, udp bool, target string) (local int, err error) {
+	listen := f.listenTCP
+	if udp {
 		listen = f.listenUDP
 	}
-	if local, err = listen(ctx, net.IPv4(127, 0, 0, 1), p.Local, target); err != nil {
+	if local, err = listen(ctx, net.IPv4(127, 0, 0, 1), port, target); err != nil {
 		return 0, err
 	}
 	_, err = listen(ctx, net.IPv6loopback, local, target)

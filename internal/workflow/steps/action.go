@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
@@ -25,12 +26,7 @@ func (r *runner) runAction(ctx context.Context, c *call) Result {
 		return res
 	}
 	if err := r.load(c.step); err != nil {
-		res := r.fail(c, err)
-		// continue-on-error must not hide that the step can never run here.
-		if _, unsupported := errors.AsType[unsupportedError](err); unsupported {
-			res.Status, res.Cause = fsm.Errored, fsm.CauseConfig
-		}
-		return res
+		return r.fail(c, err)
 	}
 	inputs, err := r.inputs(c, with)
 	if err != nil {
@@ -38,6 +34,13 @@ func (r *runner) runAction(ctx context.Context, c *call) Result {
 	}
 	if c.inner != nil {
 		return r.runComposite(ctx, c, inputs)
+	}
+	if c.stage == mainStage && c.action.Pre != "" && !c.hasPre {
+		r.annotate(c, "warning", fmt.Sprintf("the pre step of %s does not run, because a local action is read only when "+
+			"its step is reached", c.Uses))
+	}
+	if c.action.Image != "" {
+		return r.runDocker(ctx, c, with, inputs)
 	}
 	return r.runNode(ctx, c, with, inputs)
 }
@@ -67,6 +70,7 @@ func (r *runner) checkInputs(c *call, with expr.Value) {
 	for name := range with.Fields() {
 		i := slices.IndexFunc(declared, func(input workflow.Input) bool { return strings.EqualFold(input.Name, name) })
 		switch {
+		case i < 0 && c.action.Image != "" && (len(declared) == 0 || name == "args" || name == "entrypoint"):
 		case i < 0:
 			r.annotate(c, "warning", fmt.Sprintf("%s has no input %q; %s", c.Uses, name, listInputs(declared)))
 		case declared[i].Deprecation != "":
@@ -88,23 +92,28 @@ func listInputs(inputs []workflow.Input) string {
 
 // runNode runs a script of a JavaScript action. No shell starts it, because dash would drop INPUT_* with hyphens.
 func (r *runner) runNode(ctx context.Context, c *call, with, inputs expr.Value) Result {
-	a := c.action
-	if c.stage == mainStage && a.Pre != "" && !c.hasPre {
-		r.annotate(c, "warning", fmt.Sprintf("the pre step of %s does not run, because a local action is read only when "+
-			"its step is reached", c.Uses))
-	}
 	argv, err := r.nodeCommand(c)
 	if err != nil {
 		return r.fail(c, err)
 	}
 	env := r.environment(c)
 	delete(env, "NODE_ICU_DATA") // it describes the job's own node
+	addActionVariables(env, c, inputs)
+	return r.runActionProcess(ctx, c, Process{Argv: argv, Dir: r.Workspace, Command: c.Uses}, env, with)
+}
+
+func addActionVariables(env map[string]string, c *call, inputs expr.Value) {
 	for name, value := range c.state {
 		env["STATE_"+name] = value
 	}
 	for name, value := range inputs.Fields() {
 		env["INPUT_"+strings.ToUpper(strings.ReplaceAll(name, " ", "_"))] = value.String()
 	}
+}
+
+// runActionProcess runs a stage of a JavaScript or Docker action.
+func (r *runner) runActionProcess(ctx context.Context, c *call, p Process, env map[string]string, with expr.Value) Result {
+	a := c.action
 	if r.Hooks.Action != nil {
 		more, after, err := r.callActionHook(ctx, c, env)
 		if err != nil {
@@ -116,7 +125,7 @@ func (r *runner) runNode(ctx context.Context, c *call, with, inputs expr.Value) 
 	if a.Post != "" {
 		r.registerPost(c.step)
 	}
-	res := r.runProcess(ctx, c, Process{Argv: argv, Dir: r.Workspace, Command: c.Uses}, env, r.describeUse(c, with))
+	res := r.runProcess(ctx, c, p, env, r.describeUse(c, with))
 	if name := tokenInput(a.Inputs, with); res.Cause == fsm.CauseFailure && name != "" && r.Secrets[tokenSecret] == "" {
 		res.Message += fmt.Sprintf("; if it needs its input %s, store a token as the secret %s", name, tokenSecret)
 	}
@@ -139,7 +148,7 @@ func (r *runner) callActionHook(ctx context.Context, c *call, env map[string]str
 	if err != nil {
 		return nil, nil, err
 	}
-	return r.Hooks.Action(ctx, c.Uses, list, c.stage == mainStage)
+	return r.Hooks.Action(ctx, c.Uses, list, c.stage == mainStage && c.action.Image == "")
 }
 
 func (r *runner) nodeCommand(c *call) ([]string, error) {
@@ -183,9 +192,11 @@ func (r *runner) runNative(ctx context.Context, c *call, with expr.Value) (res R
 	} else {
 		handled, err = r.callNative(ctx, c, with)
 	}
-	switch {
+	switch build, buildFailed := errors.AsType[buildError](err); {
 	case err == nil:
 		res = success
+	case buildFailed:
+		res = build.Result
 	case ctx.Err() != nil:
 		res = r.Host.Stopped(ctx)
 	default:
@@ -195,12 +206,26 @@ func (r *runner) runNative(ctx context.Context, c *call, with expr.Value) (res R
 	return res, handled || err != nil
 }
 
+// buildError is the result of a NativeStep.Build that did not pass.
+type buildError struct{ Result }
+
+func (e buildError) Error() string { return e.Message }
+
 func (r *runner) callNative(ctx context.Context, c *call, with expr.Value) (handled bool, err error) {
 	step := &NativeStep{
 		Uses: c.Uses, Inputs: with, GitHub: c.scope.Contexts.Get("github"), Outputs: c.outputs,
 		Printf: func(format string, args ...any) {
 			r.echo(c, r.describeUse(c, with)) // not before, because the hook may decline the step
 			r.println(fmt.Sprintf(format, args...))
+		},
+		Build: func(ctx context.Context, p Process) (imagebuild.Result, error) {
+			r.echo(c, r.describeUse(c, with))
+			p.Output, p.Dir, p.Command = r.Host.Log(), r.Workspace, c.Uses
+			res, values := r.Host.Run(ctx, p)
+			if res.Failed() {
+				return values.Built, buildError{res}
+			}
+			return values.Built, nil
 		},
 	}
 	if step.Env, err = entries(r.environment(c)); err != nil {

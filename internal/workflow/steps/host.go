@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/joblog/mask"
 )
@@ -67,6 +68,15 @@ type Process struct {
 	// Command is the script or the action, for messages.
 	Command string
 	Output  commands.Log // the host closes it when no process can write to it
+
+	// Container names the step container in which the process runs; it is empty for the job's own. Argv[0] may then be a
+	// name, and Env has only the variables of the step. Aliases is as in imagebuild.Program.
+	Container string
+	Aliases   map[string]string
+	// Build replaces Argv if Container is the builder. Its paths are relative to the root directory. KeepLayers shares
+	// its layer cache with other jobs.
+	Build      *imagebuild.Request
+	KeepLayers bool
 }
 
 // FileValues holds the values that a process has written to its files. The host keeps the summary.
@@ -74,6 +84,8 @@ type FileValues struct {
 	Env, Outputs, State map[string]string
 	Path                []string
 	Err                 error // a file is invalid
+
+	Built imagebuild.Result // of Process.Build
 }
 
 // Result is the end of a process, a step or a job.

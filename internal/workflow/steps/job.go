@@ -1,5 +1,5 @@
-// Package steps runs the steps of a workflow's job, with GitHub's rules: scripts, JavaScript actions and composite
-// actions. It evaluates each step when it is reached. The supervisor starts the processes and records the results.
+// Package steps runs the steps of a workflow's job, with GitHub's rules: scripts, and JavaScript, Docker and
+// composite actions. It evaluates each step when it is reached. The supervisor starts the processes and records the results.
 //
 // Invariant: all state of the steps is in the supervisor's memory, so a restart of the node repeats no step. This
 // package writes no secret to a disk.
@@ -9,7 +9,9 @@ package steps
 
 import (
 	"context"
+	"strings"
 
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -39,14 +41,16 @@ type Job struct {
 	// Container and Services are job.container and job.services, without the ports.
 	Container expr.Value `json:"container,omitzero"`
 	Services  expr.Value `json:"services,omitzero"`
+	Docker    Docker     `json:"docker,omitzero"`
+
 	// Cgroups holds the directories of the cgroups that each process joins, if the job has no container.
 	Cgroups []string `json:"cgroups,omitempty"`
 }
 
 // Hooks holds the optional parts of a running job. Each may be the zero value.
 type Hooks struct {
-	// Action is called before each process of a JavaScript action, with its variables. main is false for a pre or post
-	// step. The entries of extra override all others. after is called when the process has ended.
+	// Action is called before each process of an action, with its variables. main is true only for the main step of a
+	// JavaScript action. The entries of extra override all others. after is called when the process has ended.
 	Action func(ctx context.Context, uses string, env []string, main bool) (extra []string, after func(), err error)
 	// Native may run a step instead of its action. If handled is false, the action runs. An error fails the step.
 	Native func(ctx context.Context, step *NativeStep) (handled bool, err error)
@@ -65,8 +69,25 @@ type NativeStep struct {
 	// Printf writes a line to the step's log.
 	Printf func(format string, args ...any)
 
+	// Build runs a process that has Build, with its output in the step's log. Return its error from the hook.
+	Build func(ctx context.Context, p Process) (imagebuild.Result, error)
 	// Outputs receives the step's outputs. It is not nil.
 	Outputs map[string]string
 	// Post, if the hook sets it, runs as the step's post step.
 	Post func(ctx context.Context) error
 }
+
+// Getenv returns a variable of Env, or "".
+func (s *NativeStep) Getenv(name string) string {
+	for _, entry := range s.Env {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+// Denied is the error of a step that needs a capability which the job lacks.
+type Denied string
+
+func (d Denied) Error() string { return string(d) }

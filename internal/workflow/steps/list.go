@@ -43,8 +43,9 @@ type step struct {
 	source workflow.Uses
 	title  string // as last evaluated
 
-	action     *action // nil until it is read
-	inner      *list   // of a composite action
+	action     *action    // nil until it is read
+	inner      *list      // of a composite action
+	container  *Container // of a Docker action with an image, once it has run
 	state      map[string]string
 	hasPre     bool
 	hasPost    bool

@@ -17,8 +17,6 @@ import (
 // unsupportedError is returned for an action that GitHub can run, but narwhal cannot.
 type unsupportedError struct{ error }
 
-var errDocker = unsupportedError{errors.New(workflow.NoDockerActions)}
-
 // action is an action with the place of its files.
 type action struct {
 	*workflow.Action
@@ -47,7 +45,8 @@ func (r *runner) load(s *step) error {
 	case s.action != nil:
 		return nil
 	case s.source.Docker != "":
-		return fmt.Errorf("%s: %w", s.Uses, errDocker)
+		s.action = &action{Action: workflow.DockerAction(s.Uses)}
+		return nil
 	case root == "":
 		return fmt.Errorf("%s was not fetched, because the job's plan does not have it; if a step creates the local "+
 			"action that uses it, commit that action to the repository", s.Uses)
@@ -55,7 +54,7 @@ func (r *runner) load(s *step) error {
 	a := &action{root: root, dir: filepath.Join(root, s.source.Path)}
 	file, err := r.read(a, s.source.Path, local)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = missingAction(a.dir, local)
+		a.Action, err = withoutActionFile(a.dir, local)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Uses, err)
@@ -89,9 +88,6 @@ func (r *runner) read(a *action, name string, local bool) (file string, err erro
 	if a.Action, errs = workflow.ReadAction(file, data); len(errs) > 0 {
 		return "", errs[0]
 	}
-	if a.Using == "docker" {
-		return "", errDocker
-	}
 	if errs, _ = a.Unsupported(); len(errs) > 0 {
 		return "", unsupportedError{errs[0]}
 	}
@@ -115,15 +111,15 @@ func readActionFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, limit))
 }
 
-// missingAction explains why a directory has no action.yml.
-func missingAction(dir string, local bool) error {
-	for _, name := range [...]string{"Dockerfile", "dockerfile"} {
+// withoutActionFile returns the action in a directory that has no action.yml, or explains why there is none.
+func withoutActionFile(dir string, local bool) (*workflow.Action, error) {
+	for _, name := range workflow.DockerfileNames {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			return errDocker
+			return workflow.DockerAction(name), nil
 		}
 	}
 	if local {
-		return fmt.Errorf("%s has no action.yml; run actions/checkout before a local action, and check its path", dir)
+		return nil, fmt.Errorf("%s has no action.yml; run actions/checkout before a local action, and check its path", dir)
 	}
-	return errors.New("there is no action.yml at that path of the repository; check the path and the version")
+	return nil, errors.New("there is no action.yml at that path of the repository; check the path and the version")
 }

@@ -56,14 +56,21 @@ func (r *runner) variablePrefixes() []string {
 	return []string{"GITHUB_"}
 }
 
-// environment returns the variables of a step's process. A workflow cannot override GITHUB_* and RUNNER_*.
+// environment returns the variables of a step's process in the job's container.
 func (r *runner) environment(c *call) map[string]string {
 	env := maps.Clone(r.baseEnv)
-	for name, value := range c.scope.Contexts.Get("env").Fields() {
-		env[name] = value.String()
-	}
+	maps.Copy(env, r.stepVariables(c))
 	if len(r.path) > 0 {
 		env["PATH"] = strings.TrimSuffix(strings.Join(r.path, ":")+":"+env["PATH"], ":")
+	}
+	return env
+}
+
+// stepVariables returns the variables that do not depend on an image. A workflow cannot override GITHUB_* and RUNNER_*.
+func (r *runner) stepVariables(c *call) map[string]string {
+	env := make(map[string]string)
+	for name, value := range c.scope.Contexts.Get("env").Fields() {
+		env[name] = value.String()
 	}
 	github := c.scope.Contexts.Get("github")
 	for _, prefix := range r.variablePrefixes() {
@@ -98,8 +105,9 @@ func entries(env map[string]string) ([]string, error) {
 	return list, nil
 }
 
-// runProcess runs the process of a script or a JavaScript action, and applies its commands and files.
+// runProcess runs the process of a script or an action, and applies its commands and files.
 func (r *runner) runProcess(ctx context.Context, c *call, p Process, env map[string]string, echo string) Result {
+	explainDocker := r.watchDocker(&p, env)
 	var err error
 	if p.Env, err = entries(env); err == nil {
 		err = cmp.Or(checkWorkspace(p.Dir), r.writeEvent())
@@ -112,6 +120,7 @@ func (r *runner) runProcess(ctx context.Context, c *call, p Process, env map[str
 	p.Output = stream
 	ctx, stopped := r.untilCanceled(ctx, c)
 	res, files := r.Host.Run(ctx, p)
+	res = explainDocker(res)
 	res.canceled = stopped() && res.Failed()
 	effects := stream.Effects()
 	r.apply(c, effects, files)

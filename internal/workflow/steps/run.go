@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/commands"
@@ -39,7 +40,8 @@ type runner struct {
 	total  int        // the job's own steps that are known so far
 	result Result     // the first failure
 
-	exported map[string]string // the variables from GITHUB_ENV; nil except for a Single
+	exported       map[string]string // the variables from GITHUB_ENV; nil except for a Single
+	usedContainers *sync.Map         // the names of those in which a Docker action has run
 
 	log commands.Log // for messages in the current step; nil until there is one
 	// nestedFailure is set once a part of the current step has failed it.

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/internal/workflow/expr"
@@ -63,6 +64,7 @@ func (r *runner) setUpContexts() error {
 			"unless this is a fork's build", tokenSecret)
 	}
 	r.setBaseEnv()
+	r.usedContainers = new(sync.Map)
 	return nil
 }
 

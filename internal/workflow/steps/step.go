@@ -3,6 +3,7 @@ package steps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -183,7 +184,15 @@ func (r *runner) untilCanceled(ctx context.Context, c *call) (_ context.Context,
 func (r *runner) fail(c *call, err error) Result {
 	r.echo(c, cmp.Or(c.Uses, c.Run))
 	r.annotate(c, "error", err.Error())
-	return failure(err.Error())
+	res := failure(err.Error())
+	// continue-on-error must not hide that the step can never run here.
+	if _, unsupported := errors.AsType[unsupportedError](err); unsupported {
+		res.Status, res.Cause = fsm.Errored, fsm.CauseConfig
+	}
+	if _, denied := errors.AsType[Denied](err); denied {
+		res.Status, res.Cause = fsm.Errored, fsm.CauseDenied
+	}
+	return res
 }
 
 // annotate writes an annotation with the step's place to the log.

@@ -180,26 +180,15 @@ func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []s
 }
 
 func (c *Cache) save(ctx context.Context, request channel.Request, tools []string) error {
-	f, err := c.Node.TempFile()
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // unless the node has it
-	opts := archive.PackOptions{Places: archive.Places{Root: c.Dir}, HardLinks: true, Cache: true}
+	files := archive.PackOptions{Places: archive.Places{Root: c.Dir}, HardLinks: true}
 	for _, tool := range tools {
-		opts.Paths = append(opts.Paths, tool, tool+markerSuffix)
+		files.Paths = append(files.Paths, tool, tool+markerSuffix)
 	}
-	var size int64
-	if _, err = archive.Pack(ctx, f, opts); err == nil {
-		size, err = f.Seek(0, io.SeekCurrent)
+	size, err := c.Node.SaveFiles(ctx, request, c.Limit, files)
+	if errors.Is(err, channel.ErrTooLarge) {
+		return fmt.Errorf("%w; add the tool to the image", err)
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if c.Limit > 0 && size > c.Limit {
-		return fmt.Errorf("it exceeds this node's limit of %s; add the tool to the image", display.Bytes(c.Limit))
-	}
-	if err := c.Node.Save(request, f.Name()); err != nil {
+	if err != nil {
 		return err
 	}
 	c.Printf("saved %s from the tool cache: %s", strings.Join(tools, ", "), display.Bytes(size))

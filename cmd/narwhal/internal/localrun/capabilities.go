@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -38,4 +39,15 @@ func checkAllowed(jobs []pipeline.Job, allow pipeline.Allowlist) error {
 		return nil
 	}
 	return fmt.Errorf("%s: if you trust the pipeline, add `%s`", first, fsm.AllowFlags(missing))
+}
+
+// dockerRefusals returns the reasons why steps get no engine and no builder. In a local run, they replace the grants.
+func dockerRefusals(allow pipeline.Allowlist) jobspec.DockerRefusals {
+	refusal := func(c pipeline.Capability) string {
+		if slices.Contains(allow, string(c)) {
+			return ""
+		}
+		return fmt.Sprintf("if you trust the steps, add `--allow %s`", c)
+	}
+	return jobspec.DockerRefusals{Engine: refusal(pipeline.CapDocker), Builder: refusal(pipeline.CapImageBuild)}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/origin"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/runner"
@@ -98,6 +99,7 @@ func (l pipedLeader) stream(ctx context.Context, session link.Session) error {
 type checkoutFacts struct {
 	site    origin.Site
 	baseSHA string
+	refused jobspec.DockerRefusals
 }
 
 // factStream adds the facts to the assignments of workflows.
@@ -116,7 +118,7 @@ func (s factStream) Recv() (*link.Down, error) {
 		if a.Work != nil && a.Work.Workflow != nil {
 			run := &a.Work.Workflow.Run
 			run.ServerURL, run.APIURL, run.Repository = s.site.WebURL, s.site.APIURL, s.site.Path
-			run.BaseSHA = s.baseSHA
+			run.BaseSHA, a.Work.Workflow.Actions.Refused = s.baseSHA, s.refused
 		}
 	}
 	return down, nil

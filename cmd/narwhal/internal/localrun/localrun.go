@@ -215,8 +215,9 @@ func (r *localRun) openWorker(ctx context.Context) error {
 		Identity: id, Name: "here", Version: r.cfg.Version, DataDir: r.dataDir,
 		SuspectAfter: link.DefaultSuspect, LostAfter: link.DefaultLost, LogLimit: 1 << 30,
 	}
+	facts := checkoutFacts{r.site(ctx), r.baseCommit(ctx), dockerRefusals(r.cfg.Allow)}
 	r.worker, err = worker.New(cfg, node, worker.Deps{
-		Leader:  pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID), checkoutFacts{r.site(ctx), r.baseCommit(ctx)}},
+		Leader:  pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID), facts},
 		Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
 		Blobs: r.blobs, Caches: localCaches{r.inProcessCluster}, Evictable: map[string]worker.FileStore{"archives": store},
 		SecretHelp: func(name, _ string) string { return "set " + name + "=… in a --secret-file" },

@@ -52,7 +52,9 @@ type Request struct {
 	// Version separates caches that have the same key. Clients derive it from the paths and the compression.
 	Version string `json:"version,omitempty"`
 	// Tools selects the tool cache. Its keys match only exactly, and saving replaces an entry.
-	Tools    bool   `json:"tools,omitempty"`
+	Tools bool `json:"tools,omitempty"`
+	// Layers selects the layer caches, with the same rules. Only a job with a builder may use them.
+	Layers   bool   `json:"layers,omitempty"`
 	Artifact uint64 `json:"artifact,omitempty"`
 }
 

@@ -1,0 +1,37 @@
+package dockerproxy
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/container"
+)
+
+const gateway = "10.0.0.1"
+
+func (*fakeEngine) running(context.Context, string) ([]container.Summary, error) { return nil, nil }
+
+func TestReachablePorts(t *testing.T) {
+	got := reachablePorts([]container.Summary{{Ports: []container.Port{
+		{IP: "0.0.0.0", PublicPort: 8080, PrivatePort: 80, Type: "tcp"}, {IP: "::", PublicPort: 8080, PrivatePort: 80, Type: "tcp"},
+		{IP: "127.0.0.1", PublicPort: 40001, PrivatePort: 53, Type: "udp"}, {IP: gateway, PublicPort: 40002, PrivatePort: 53, Type: "udp"},
+		{PrivatePort: 443, Type: "tcp"}, {IP: "192.0.2.1", PublicPort: 22, PrivatePort: 22, Type: "tcp"},
+	}}}, gateway)
+	want := []Port{{8080, false, gateway + ":8080"}, {40001, true, gateway + ":40002"}, {40002, true, gateway + ":40002"}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestLoopbackPortsAreAlsoAtTheGateway(t *testing.T) {
+	p, _ := newProxy()
+	for _, p.cfg.Gateway = range []string{"", gateway} {
+		body, err := edit(p, "/containers/create", `{"HostConfig": {"PortBindings": {
+			"80/tcp": [{"HostIp": "127.0.0.1", "HostPort": "81"}, {"HostIp": "::1", "HostPort": "81"}], "22/tcp": [{"HostPort": "23"}]}}}`)
+		if got, want := strings.Count(string(body), `"`+gateway+`","HostPort":"81"`), min(len(p.cfg.Gateway), 1); got != want || err != nil {
+			t.Errorf("with the gateway %q: got %s, %v", p.cfg.Gateway, body, err)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package imagebuild
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestRequestCannotPushWithStoredLogins(t *testing.T) {
+	stored, own := Login{Username: "stored"}, Login{Username: "own"}
+	b := &Builder{Config{OnRequest: true, Logins: map[string]Login{"a.example": stored, "b.example": stored, "localhost:5000": stored}}}
+	got, err := b.For(&Request{
+		Build: pipeline.ImageBuild{Context: "a", File: "b", Tags: []string{"localhost:5000/a:1", "a.example/a:1"}, NoCache: true},
+		Local: []string{"c.example"}, Logins: map[string]Login{"b.example": own},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for host, want := range map[string][2]Login{"a.example": {stored, {}}, "b.example": {own, own}, "localhost:5000": {}} {
+		pull, _ := got.cfg.login(host, false)
+		push, _ := got.cfg.login(host, true)
+		if [2]Login{pull, push} != want {
+			t.Errorf("%s: pulls with %v and pushes with %v", host, pull, push)
+		}
+	}
+	if !slices.Equal(got.cfg.Insecure, []string{"localhost:5000"}) {
+		t.Errorf("plain HTTP is allowed for %q", got.cfg.Insecure)
+	}
+}
+
+func TestBuilderRejectsRequests(t *testing.T) {
+	build := pipeline.ImageBuild{Context: "a", File: "b"}
+	if _, err := (&Builder{}).For(&Request{Build: build, Cache: "c"}); err == nil {
+		t.Error("the builder of a build step accepts another build")
+	}
+	for _, r := range []*Request{nil, {Build: build, Cache: "../c"}} {
+		if _, err := (&Builder{Config{OnRequest: true}}).For(r); err == nil {
+			t.Errorf("%+v is accepted", r)
+		}
+	}
+}

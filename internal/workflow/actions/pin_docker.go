@@ -1,0 +1,127 @@
+package actions
+
+// This file decides how a job's steps get Docker: from the engine, from the image builder, or in step containers.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// maxContainers limits the step containers for a job's Docker actions. Beyond half of it, uses of one image share a container.
+const maxContainers = 32
+
+// dockerUse collects what the steps of a job need.
+type dockerUse struct {
+	engine      bool
+	dockerfiles bool
+	images      []string
+	// steps holds those that narwhal performs unless the job has an engine, which a later step may ask for.
+	steps []dockerStep
+}
+
+type dockerStep struct {
+	frame frame
+	step  *workflow.Step
+	uses  workflow.Uses
+}
+
+// addImage adds a container for a step. The rules for actions apply to the images that the repository chooses, and to
+// those that a "uses" names.
+func (p *pinner) addImage(image string, checkRules bool) error {
+	s, all := p.settings(), p.docker.images
+	switch err := pipeline.CheckImage(image); {
+	case err != nil:
+		return err
+	case checkRules && len(s.Allow) > 0 && !slices.ContainsFunc(s.Allow, func(pattern string) bool { return allowsImage(pattern, image) }):
+		return fmt.Errorf("the setting allow-actions does not include it; an admin of the cluster can add %s%s", workflow.DockerScheme, image)
+	case checkRules && s.RequirePins && !strings.Contains(image, "@sha256:"):
+		return errors.New("the setting action-pins requires a digest; add @sha256:DIGEST to the image")
+	case len(all) >= maxContainers/2 && slices.Contains(all, image):
+	case len(all) == maxContainers:
+		return fmt.Errorf("the job's actions need more than %d containers; split it into several jobs", maxContainers)
+	default:
+		p.docker.images = append(all, image)
+	}
+	return nil
+}
+
+// allowsImage reports whether an entry of allow-actions matches an image. One without a tag or a digest matches all.
+func allowsImage(pattern, image string) bool {
+	pattern, ok := strings.CutPrefix(pattern, workflow.DockerScheme)
+	name, _, _ := strings.Cut(image, "@")
+	tag, _, _ := strings.Cut(path.Base(name), ":")
+	repository := strings.TrimSuffix(name, path.Base(name)) + tag
+	return ok && slices.ContainsFunc([]string{image, name, repository}, func(text string) bool {
+		matches, _ := path.Match(pattern, text) // a malformed pattern matches nothing
+		return matches
+	})
+}
+
+// addDockerAction adds what an action with "using: docker" needs.
+func (p *pinner) addDockerAction(action *workflow.Action, local bool) error {
+	image, ok := action.RegistryImage()
+	if !ok {
+		p.docker.dockerfiles = true
+		return nil
+	}
+	return p.addImage(image, local)
+}
+
+// finishDocker sets the job's Docker, and pins the real actions if the job has an engine.
+func (p *pinner) finishDocker(ctx context.Context, job *pipeline.Job) error {
+	granted := p.grantedDocker()
+	ownEngine := job.Host != nil && job.Host.Docker || job.Env["DOCKER_HOST"] != "" || workflow.NamesEngine(p.spec.Program)
+	use := jobspec.Docker{Engine: p.docker.engine && granted.Engine && !ownEngine && job.Workflow != nil}
+	builds := false
+	for i := 0; i < len(p.docker.steps); i++ { // a real action may have further steps
+		switch s := p.docker.steps[i]; {
+		case use.Engine || ownEngine:
+			if err := p.record(s.frame, s.step, p.pinRemote(ctx, s.frame, s.step, s.uses)); err != nil {
+				return err
+			}
+		case granted.Builder && dockerinputs.ActionOf(s.step.Uses) == dockerinputs.BuildPush:
+			builds = true
+			p.planBuildContext(s)
+		}
+	}
+
+	use.Dockerfiles, use.Images = p.docker.dockerfiles && granted.Builder, p.docker.images
+	if use.Builder = builds || use.Dockerfiles; use.Engine || use.Builder || use.Images != nil {
+		p.spec.Docker = &use
+	}
+	return nil
+}
+
+// grantedDocker returns the capabilities that the job may get. It gets no more than its placeholder or its generator,
+// to which the rules for privileged jobs have been applied.
+func (p *pinner) grantedDocker() jobspec.Docker {
+	refused := p.settings().Refused
+	granted := jobspec.Docker{Engine: refused.Engine == "", Builder: refused.Builder == ""}
+	if a := p.Work.Workflow; a != nil && a.Placeholder != nil {
+		limit := a.Placeholder.DockerUse()
+		granted.Engine, granted.Builder = granted.Engine && limit.Engine, granted.Builder && limit.Builder
+	}
+	if f := p.Work.FollowUp; f != nil && f.Generator != nil {
+		granted.Builder = granted.Builder && slices.Contains(f.Generator.Generate.Allow, string(pipeline.CapImageBuild))
+	}
+	return granted
+}
+
+// planBuildContext stages a copy of the commit if a build may use it as its context.
+func (p *pinner) planBuildContext(s dockerStep) {
+	known, _ := s.frame.evaluate(s.step.With)
+	staged := slices.ContainsFunc(p.spec.Checkouts, func(c jobspec.Checkout) bool { return c.Context })
+	if !staged && dockerinputs.UsesCommit(known.Get("context").String()) {
+		_, err := p.own.ReadFile(".gitmodules")
+		p.spec.Checkouts = append(p.spec.Checkouts, jobspec.Checkout{Depth: 1, Submodules: err == nil, Context: true})
+	}
+}

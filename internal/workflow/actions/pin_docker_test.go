@@ -1,0 +1,69 @@
+package actions
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+func TestPinGivesOnlyGrantedDocker(t *testing.T) {
+	const login, build = "docker/login-action@v1", "docker/build-push-action@v1"
+	w := newWorld(t)
+	for _, repo := range []string{"docker/login-action", "docker/build-push-action"} {
+		w.commit(repo, "1", "action.yml", "runs: {using: node24, main: a.js}")
+	}
+	n := w.node()
+	n.own = files{
+		"cli/action.yml": "runs: {using: composite, steps: [{run: docker run a, shell: sh}]}", "built/Dockerfile": "",
+		"pulled/action.yml": "runs: {using: docker, image: 'docker://tool:1'}",
+	}
+	all, builder, none := jobspec.DockerRefusals{}, jobspec.DockerRefusals{Engine: "no"}, jobspec.DockerRefusals{Engine: "no", Builder: "no"}
+	for _, tt := range []struct {
+		refused     jobspec.DockerRefusals
+		placeholder *jobspec.Spec
+		uses        []string
+		want        jobspec.Docker
+		actions     int
+		checkouts   int
+	}{
+		{refused: all, uses: []string{login}},
+		{refused: all, uses: []string{login, "./cli"}, want: jobspec.Docker{Engine: true}, actions: 1},
+		{refused: all, uses: []string{login, build}, want: jobspec.Docker{Engine: true}, actions: 2},
+		{refused: all, uses: []string{build, "./built"}, placeholder: &jobspec.Spec{}},
+		{refused: all, uses: []string{"./built"}, want: jobspec.Docker{Builder: true, Dockerfiles: true}},
+		{refused: builder, uses: []string{login, build, build, "./cli"}, want: jobspec.Docker{Builder: true}, checkouts: 1},
+		{refused: builder, uses: []string{build + "\nwith: {context: .}"}, want: jobspec.Docker{Builder: true}},
+		{refused: none, uses: []string{login, build, "./cli", "./built"}},
+		{refused: none, uses: []string{"docker://a", "./pulled", "docker://a"}, want: jobspec.Docker{Images: []string{"a", "tool:1", "a"}}},
+	} {
+		n.work.Workflow.Actions.Refused, n.work.Workflow.Placeholder = tt.refused, tt.placeholder
+		got := n.pin(tt.uses...)
+		if !reflect.DeepEqual(got.DockerUse(), tt.want) || len(got.Actions) != tt.actions || len(got.Checkouts) != tt.checkouts ||
+			got.NodeJS != (tt.actions > 0) || got.Failure != "" {
+			t.Errorf("%q with %+v: got %+v in %+v", tt.uses, tt.refused, got.DockerUse(), got)
+		}
+	}
+}
+
+func TestRulesApplyToImages(t *testing.T) {
+	digest := "@sha256:" + strings.Repeat("0", 64)
+	n := newWorld(t).node()
+	n.own = files{"local/action.yml": "runs: {using: docker, image: 'docker://other'}"}
+	n.work.Workflow.Actions.Allow = []string{"*/*", "docker://alpine", "docker://example.com:5000/acme/*:1"}
+	for _, image := range []string{"alpine", "alpine:3" + digest, "example.com:5000/acme/tool:1"} {
+		if spec := n.pin("docker://" + image); spec.Failure != "" {
+			t.Error(spec.Failure)
+		}
+	}
+	for _, uses := range []string{"docker://acme/alpine", "docker://alpine:5000/a", "docker://example.com:5000/acme/tool:2", "./local"} {
+		n.wantFailure(uses, "allow-actions")
+	}
+
+	n.work.Workflow.Actions.RequirePins = true
+	n.wantFailure("docker://alpine:3", "action-pins")
+	if spec := n.pin("docker://alpine" + digest); spec.Failure != "" {
+		t.Error(spec.Failure)
+	}
+}

@@ -1,0 +1,65 @@
+package workflow
+
+import (
+	"regexp"
+	"strings"
+)
+
+// DockerScheme starts the name of an image in "uses" and in an action's "image".
+const DockerScheme = "docker://"
+
+// DockerfileNames lists the files that make a directory without action.yml an action.
+var DockerfileNames = []string{"Dockerfile", "dockerfile"}
+
+// DockerAction returns the action that has only an image, or the name of a Dockerfile.
+func DockerAction(image string) *Action { return &Action{Using: "docker", Image: image} }
+
+// RegistryImage returns the image of a Docker action. ok is false if it has a Dockerfile instead.
+func (a *Action) RegistryImage() (image string, ok bool) {
+	return strings.CutPrefix(a.Image, DockerScheme)
+}
+
+// commandStart matches a line of a script up to the name of one of its commands, outside quotes and comments.
+const commandStart = `(?m)^(?:(?:[^#"'\n]|"[^"\n]*"|'[^'\n]*')*(?:[;&|(]|"[^"\n]*\$\())?` +
+	`[ \t]*(?:(?:!|do|else|if|sudo|then|time|until|while|\w+=\S*) +)*`
+
+var (
+	engineAction  = regexp.MustCompile(`(?i)^docker/(bake|build-push|setup-buildx|setup-compose|setup-docker|setup-qemu)-action$`)
+	dockerCommand = regexp.MustCompile(commandStart + `(docker(?:-compose)? +(?:buildx +)?[a-z-]+)`)
+	// clientCommand matches the commands that need no engine.
+	clientCommand = regexp.MustCompile(`^docker +(login|logout|manifest|context|--version|buildx +imagetools)$`)
+	// ownEngine matches the JSON of the settings with which a job names an engine or a builder.
+	ownEngine = regexp.MustCompile(`DOCKER_HOST|BUILDKIT_HOST|"driver":"(remote|kubernetes|cloud)"`)
+)
+
+// EngineCommand returns the first command of a script that needs a Docker engine, such as "docker run", or "".
+func EngineCommand(script string) string {
+	if !strings.Contains(script, "docker") {
+		return ""
+	}
+	for _, m := range dockerCommand.FindAllStringSubmatch(script, -1) {
+		if !clientCommand.MatchString(m[1]) {
+			return m[1]
+		}
+	}
+	return ""
+}
+
+// EngineUse returns the action or the command with which a step uses a Docker engine at GitHub, or "".
+func (s *Step) EngineUse() string {
+	if uses, _ := ParseUses(s.Uses); engineAction.MatchString(uses.Repo) { // an invalid one has no Repo
+		return uses.Repo
+	}
+	return EngineCommand(s.Run)
+}
+
+// NamesEngine reports whether the JSON of a job's settings or steps names a Docker engine or a builder of its own.
+func NamesEngine(settings string) bool { return ownEngine.MatchString(settings) }
+
+// HasEngine reports whether a job of the workflow names an engine, or mounts the socket of one.
+func (w *Workflow) HasEngine(job *Job) bool {
+	env, _ := w.Env.MarshalJSON() // it cannot fail
+	all, _ := job.source.value().MarshalJSON()
+	container, _ := job.Container.MarshalJSON()
+	return NamesEngine(string(env)+string(all)) || strings.Contains(string(container), "docker.sock")
+}

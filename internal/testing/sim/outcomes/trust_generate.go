@@ -44,6 +44,9 @@ func generateTrust(seed uint64) *trustScenario {
 	case n >= 92:
 		g.addApp(s, cast)
 	}
+	if g.chance(0.3) {
+		g.addIssuer(s)
+	}
 	s.Events = append(s.Events, run, push, run) // this build restores what the others have stored
 	return s
 }

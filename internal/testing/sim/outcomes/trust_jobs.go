@@ -32,6 +32,11 @@ var jobCatalog = map[string]string{
 	"generate": `needs: [build], generate: {file: jobs.yml, allow: [docker, trigger]}`,
 	"dmz":      `needs: [build], environment: production, labels: {node: dmz-node}, when: {event: push}`,
 
+	"id-token":    `needs: [build], id_tokens: {TOKEN: {aud: cloud}}`,
+	"id-deploy":   `needs: [build], environment: production, permissions: {id-token: write}`,
+	"id-generate": `needs: [build], generate: jobs.yml, permissions: {id-token: write}`,
+	"vault":       `needs: [build], vault: {secrets: {DEPLOY_KEY: "secret/data/app#key"}}`,
+
 	"ship-app":    `needs: [build], ` + triggerKey(appRepo),
 	"secret":      `secrets: [APP_TOKEN]`,
 	"group-key":   `secrets: [GROUP_KEY]`,
@@ -53,6 +58,7 @@ var generatedFiles = map[string]string{
 	"generate": `jobs:
   docker: {docker: true, env: {DATA: MARKS}, steps: [{command: make}]}
   ship: {trigger: {repo: ` + downstreamRepo + `, ref: main, inputs: {version: MARKS}}}`,
+	"id-generate": `jobs: {token: {id_tokens: {TOKEN: {aud: cloud}}, env: {DATA: MARKS}, steps: [{command: make}]}}`,
 	"generate-any": `jobs:
   cancel: {` + jobCatalog["cancel"] + `, steps: [{command: make}]}
   app-label: {` + jobCatalog["app-label"] + `, steps: [{command: make}]}`,
@@ -98,17 +104,21 @@ const secretPrefix = "plaintext-of-"
 
 // assets lists the secrets, environments, capabilities and reserved nodes, each with the level that may use it.
 var assets = map[string]target{
-	"APP_TOKEN":   {repo: appRepo, level: levelRepository},
-	"REGISTRY":    {repo: appRepo, level: levelRepository},
-	"RELEASE_KEY": {repo: appRepo, level: levelProtected, restricted: true},
-	"DEPLOY_KEY":  {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
-	"production":  {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
-	"signing":     {repo: appRepo, level: levelProtected, restricted: true}, // for any ref, after an approval
-	"GROUP_KEY":   {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
-	"docker":      {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
-	"app-node":    {repo: appRepo, level: levelRepository},
-	"dmz-node":    {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true}, // reserved for production
-	"PLUGIN_KEY":  {level: levelProtected, restricted: true, byCluster: true},
+	"APP_TOKEN":     {repo: appRepo, level: levelRepository},
+	"REGISTRY":      {repo: appRepo, level: levelRepository},
+	"RELEASE_KEY":   {repo: appRepo, level: levelProtected, restricted: true},
+	"DEPLOY_KEY":    {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
+	"production":    {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
+	"signing":       {repo: appRepo, level: levelProtected, restricted: true}, // for any ref, after an approval
+	"GROUP_KEY":     {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	"docker":        {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	"app-node":      {repo: appRepo, level: levelRepository},
+	"dmz-node":      {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true}, // reserved for production
+	mainRole:        {repo: appRepo, level: levelProtected, restricted: true},
+	pushRole:        {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
+	environmentRole: {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
+	repositoryRole:  {repo: appRepo, level: levelRepository},
+	"PLUGIN_KEY":    {level: levelProtected, restricted: true, byCluster: true},
 }
 
 // process is the model's record of an attempt.
@@ -180,7 +190,7 @@ func (w *world) targetsOf(j *fsm.Job, work *link.Work) []target {
 	own := w.builds[j.ID.Build].target
 	own.name = fmt.Sprintf("job %s (%s) of %s", j.ID, j.Name, own.name)
 	current, _ := j.Current()
-	names := []string{string(current.Node)}
+	names := append(w.cloudRoles(j), string(current.Node))
 	for name, sealed := range work.Secrets {
 		if !slices.Contains(work.PluginSecrets, name) || work.Spec.Steps[0].Image != pluginImage {
 			names = append(names, strings.TrimPrefix(w.node.values[string(sealed)], secretPrefix))

@@ -27,6 +27,7 @@ type trustScenario struct {
 	Connected      bool     `yaml:"connected,omitempty"`        // the forge is connected, so the added repositories are linked
 	App            bool     `yaml:"app,omitempty"`              // the same, through a GitHub App
 	Workflows      bool     `yaml:"workflows,omitempty"`        // the setting workflows is on
+	Issuer         bool     `yaml:"issuer,omitempty"`           // the cluster issues ID tokens
 	Account        *account `yaml:"account,omitempty"`          // the developer signs in with it
 	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
 	Events         []action `yaml:"events"`

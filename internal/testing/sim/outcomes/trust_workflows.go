@@ -37,7 +37,8 @@ jobs:
 
 	"w-all": `jobs:
   all: {name: "${{ github.event_name == 'push' && 'all' || '` + pushStatus + `' }}", if: always(), ` + readsAll + `}`,
-	"w-inherit": `jobs: {call: {uses: ./.github/workflows/called.yml, secrets: inherit}}`,
+	"w-identity": `jobs: {call: {permissions: {id-token: write}, uses: ./.github/workflows/called.yml}}`,
+	"w-inherit":  `jobs: {call: {uses: ./.github/workflows/called.yml, secrets: inherit}}`,
 	"w-service": `jobs:
   test: {services: {db: {image: db, env: {A: "${{ secrets.RELEASE_KEY }}", B: "${{ secrets.PLUGIN_KEY }}"}}}, ` + runsMake + `}`,
 	"w-docker": `jobs: {test: {container: {image: debian, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}, ` + runsMake + `}}`,
@@ -66,7 +67,7 @@ func trustFiles(wants []string) map[string]string {
 			jobs = append(jobs, name)
 		}
 	}
-	if slices.Contains(wants, "w-inherit") {
+	if slices.Contains(wants, "w-inherit") || slices.Contains(wants, "w-identity") {
 		files[".github/workflows/called.yml"] = calledWorkflow
 	}
 	files["narwhal.yml"] = trustPipeline(jobs)

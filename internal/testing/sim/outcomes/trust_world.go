@@ -119,6 +119,7 @@ func (w *world) setUp() {
 	if w.scenario.Workflows {
 		w.configure("PUT /settings/workflows", object{"value": "true"})
 	}
+	w.setUpIssuer()
 	w.addAssets()
 	if w.scenario.Account != nil {
 		w.signIn(w.scenario.Account)

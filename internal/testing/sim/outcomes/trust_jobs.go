@@ -29,6 +29,7 @@ var jobCatalog = map[string]string{
 	"plugin":   `steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
 	"ship":     `needs: [build], when: {event: push}, ` + triggerKey(downstreamRepo),
 	"ship-any": `needs: [build], ` + triggerKey(downstreamRepo),
+	"token":    `needs: [build], permissions: {contents: write}`,
 	"generate": `needs: [build], generate: {file: jobs.yml, allow: [docker, trigger]}`,
 	"dmz":      `needs: [build], environment: production, labels: {node: dmz-node}, when: {event: push}`,
 
@@ -112,6 +113,8 @@ var assets = map[string]target{
 	"signing":       {repo: appRepo, level: levelProtected, restricted: true}, // for any ref, after an approval
 	"GROUP_KEY":     {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"docker":        {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	readToken:       {repo: appRepo, level: levelRepository},
+	writeToken:      {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"app-node":      {repo: appRepo, level: levelRepository},
 	"dmz-node":      {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true}, // reserved for production
 	mainRole:        {repo: appRepo, level: levelProtected, restricted: true},
@@ -201,6 +204,7 @@ func (w *world) targetsOf(j *fsm.Job, work *link.Work) []target {
 			names = append(names, "REGISTRY")
 		}
 	}
+	names = append(names, w.tokenAssets(j, work)...)
 	for _, c := range work.Spec.Capabilities() {
 		names = append(names, string(c))
 	}

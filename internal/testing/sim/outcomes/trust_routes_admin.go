@@ -19,6 +19,7 @@ var settingValues = map[string]string{
 	"allow-triggers-from": "*:any-ref",
 	"capabilities":        "docker",
 	"build-forks":         "true",
+	"token-permissions":   "write",
 	"skip-workflows":      "*",
 }
 

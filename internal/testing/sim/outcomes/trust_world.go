@@ -153,6 +153,9 @@ func (w *world) addAssets() {
 		"refs": anyRef, "approvers": []actor{owner, "team:home:acme/OPS"},
 	})
 	w.configure("PUT /settings/capabilities"+inApp, object{"value": "docker:protected"})
+	if w.scenario.App {
+		w.configure("PUT /settings/token-permissions"+inApp, object{"value": "read,contents=write:protected"})
+	}
 	addSecret("/environments/production", "DEPLOY_KEY", appRepo, object{})
 	addSecret("", "RELEASE_KEY", appRepo, object{"refs": []string{"main"}})
 	addSecret("", "GROUP_KEY", "acme/**", object{"refs": []string{"protected"}})

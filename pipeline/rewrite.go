@@ -106,7 +106,15 @@ func (w *rewriter) expressions(n *yaml.Node, at place, keyPath string) *yaml.Nod
 		return n
 	}
 	replace := func(source string) string {
-		return expr.ReplaceMembers(source, "inputs", func(name string) (expr.Value, bool) { return w.inputValue(n, keyPath, name) })
+		return expr.Rewrite(source, func(ref expr.Reference) (string, int) {
+			if ref[0] != "inputs" || len(ref) < 2 {
+				return "", 0
+			}
+			if v, ok := w.inputValue(n, keyPath, ref[1]); ok {
+				return "(" + expr.Literal(v) + ")", 2
+			}
+			return "", 0
+		})
 	}
 	var b strings.Builder
 	for rest := n.Value; rest != "" && !isBare; {

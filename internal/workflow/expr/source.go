@@ -32,36 +32,64 @@ func Literal(v Value) string {
 	return v.String()
 }
 
-// ReplaceMembers replaces each CONTEXT.NAME and CONTEXT['NAME'] in an expression for which replace returns true. It
-// returns an invalid expression unchanged.
-func ReplaceMembers(source, context string, replace func(name string) (Value, bool)) string {
+// Split returns the parts of a template: literal text at the even indexes, and the source of an expression at the odd
+// ones. An expression without its closing braces is literal text.
+func Split(template string) []string {
+	var parts []string
+	for {
+		literal, inner, _ := strings.Cut(template, opening)
+		end := findClosing(inner)
+		if end < 0 {
+			return append(parts, template)
+		}
+		parts, template = append(parts, literal, strings.TrimSpace(inner[:end])), inner[end+len(closing):]
+	}
+}
+
+// Rewrite returns the source of an expression with other operands in place of its references. An invalid expression
+// is returned as it is.
+//
+// replace gets each reference, in which the filter .* is the key "*". It returns an operand, and the number of the
+// reference's parts that the operand stands for. If that is 0, the reference does not change.
+func Rewrite(source string, replace func(Reference) (operand string, parts int)) string {
 	tokens, err := lex(source)
 	if err != nil {
 		return source
 	}
-	var b strings.Builder
+	var out strings.Builder
 	copied := 0
 	for i, t := range tokens {
-		if t.kind != tokenName || !strings.EqualFold(t.text, context) || i > 0 && tokens[i-1].is(".") {
+		if t.kind != tokenName || i > 0 && tokens[i-1].is(".") || tokens[i+1].is("(") {
 			continue
 		}
-		if name, end := memberAt(tokens[i+1:]); end > 0 {
-			if v, ok := replace(name); ok {
-				b.WriteString(source[copied:t.offset] + "(" + Literal(v) + ")")
-				copied = end
-			}
+		ref, ends := referenceAt(tokens, i)
+		operand, parts := replace(ref)
+		if parts == 0 {
+			continue
 		}
+		last, next := tokens[ends[parts-1]], tokens[ends[parts-1]+1]
+		if e, err := Parse(operand, nil); err == nil && e.op == opLiteral && (next.is(".") || next.is("[")) {
+			operand = "(" + operand + ")" // a literal has no members
+		}
+		out.WriteString(source[copied:t.offset] + operand)
+		copied = last.offset + len(last.text)
 	}
-	return b.String() + source[copied:]
+	return out.String() + source[copied:]
 }
 
-// memberAt returns the name in a leading .NAME or ['NAME'], and the offset of its end. end is 0 if there is none.
-func memberAt(tokens []token) (name string, end int) {
-	switch {
-	case len(tokens) > 1 && tokens[0].is(".") && tokens[1].kind == tokenName:
-		return tokens[1].text, tokens[1].offset + len(tokens[1].text)
-	case len(tokens) > 2 && tokens[0].is("[") && tokens[1].kind == tokenLiteral && tokens[2].is("]"):
-		return tokens[1].value.String(), tokens[2].offset + 1
+// referenceAt returns the reference that starts at a token, and the index of the last token of each of its parts.
+func referenceAt(tokens []token, i int) (ref Reference, ends []int) {
+	var p parser
+	ref, ends = Reference{p.context(tokens[i]).name}, []int{i}
+	for {
+		switch rest := tokens[i+1:]; {
+		case rest[0].is(".") && (rest[1].kind == tokenName || rest[1].is("*")):
+			ref, i = append(ref, rest[1].text), i+2
+		case rest[0].is("[") && rest[1].kind == tokenLiteral && rest[1].value.kind == String && rest[2].is("]"):
+			ref, i = append(ref, rest[1].value.text), i+3
+		default:
+			return ref, ends
+		}
+		ends = append(ends, i)
 	}
-	return "", 0
 }

@@ -26,11 +26,12 @@ func (r *reader) env(n *yaml.Node) []*variable {
 	var vs []*variable
 	for _, e := range all {
 		v := &variable{name: e.key, at: e.value}
-		if !isEnvName(e.key) {
+		overrides := hasExpression(e.value.Value) && isLateName(e.key)
+		if !isEnvName(e.key) && !overrides {
 			r.errorf(e.at, "env: invalid name %s; use letters, digits and _, and do not start with a digit", quote(e.key))
 			continue
 		}
-		if isReserved(e.key) {
+		if isReserved(e.key) && !overrides {
 			r.errorf(e.at, "env: %s: %s", short(e.key), reservedHint)
 			continue
 		}
@@ -45,12 +46,18 @@ func (r *reader) env(n *yaml.Node) []*variable {
 			}
 			v.late = hasExpression(v.text)
 		}
-		if isBuiltIn(e.key) && !isCommitVariable(e.key) && !slices.Contains(valueFileVariables, e.key) {
+		if isBuiltIn(e.key) && !overrides && !isCommitVariable(e.key) && !slices.Contains(valueFileVariables, e.key) {
 			r.warnf(e.at, "env: %s is set by narwhal, so this value has no effect", e.key)
 		}
 		vs = append(vs, v)
 	}
 	return vs
+}
+
+// isLateName reports whether a variable with an expression may have a name. As in a workflow, that includes CI, the
+// reserved prefixes, "-" and ".". The supervisor sets such a variable last.
+func isLateName(name string) bool {
+	return name == "CI" || !isBuiltIn(name) && isEnvName(strings.NewReplacer("-", "0", ".", "0").Replace(name))
 }
 
 // valueFileVariables name the files in which a step passes values on. Like the commit's variables, "env" overrides them.

@@ -39,6 +39,8 @@ type expressionScope struct {
 	refs expr.References
 	// readsBuild is true if one of those reads github or runner, even in a plan that has all facts.
 	readsBuild bool
+	// ports lists those that the services publish.
+	ports []jobspec.Port
 }
 
 func readsBuild(t *expr.Template) bool {
@@ -168,7 +170,7 @@ func (r *reader) lateVariables(l *layer, names *expr.Names) (env map[string]stri
 	layerScope.env = l
 	for _, v := range l.order {
 		innermost, _ := r.scope.env.find(v.name, nil)
-		if !v.late || !innermost.late || isBuiltIn(v.name) && !isCommitVariable(v.name) {
+		if !v.late || !innermost.late || !isLateName(v.name) && !isCommitVariable(v.name) {
 			continue
 		}
 		r.withScope(&layerScope, func() { setEntry(&env, v.name, r.template(v, v.at, "env."+v.name, names)) })
@@ -207,13 +209,13 @@ func (r *reader) jobRuntime(job *Job) {
 	if e, ok := findEntry(x.decl.settings, "outputs"); ok {
 		program = program.With("outputs", expr.ExactStrings(r.jobOutputs(e.value)))
 	}
-	if program.Len() == 0 && !slices.ContainsFunc(job.Steps, func(s Step) bool { return s.Runtime != nil }) {
+	if program.Len() == 0 && x.ports == nil && !slices.ContainsFunc(job.Steps, func(s Step) bool { return s.Runtime != nil }) {
 		return
 	}
 	r.useNeeds(x.refs)
 	job.Runtime = r.workflowNames()
 	job.Runtime.Program, job.Runtime.Contexts = encodeValue(program), encodeValue(r.ownContexts(x.refs))
-	job.Runtime.Secrets = secretsIn(x.refs)
+	job.Runtime.Secrets, job.Runtime.Ports = secretsIn(x.refs), x.ports
 	usesAction := func(s Step) bool { return s.Skip == "" && s.Runtime != nil && s.Runtime.Uses != "" }
 	if x.facts != nil && (x.refs.Reads("github", "token") || slices.ContainsFunc(job.Steps, usesAction)) {
 		job.Runtime.Secrets = sortedSet(append(job.Runtime.Secrets, credential.ForgeTokenName)) // the defaults of actions read it

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -292,6 +293,9 @@ func writeJobRuntime(row func(key, value string), spec *jobspec.Spec) {
 	}
 	row("contexts", spec.Contexts)
 	row("may read", strings.Join(spec.Secrets, ", "))
+	for _, p := range spec.Ports {
+		row("publishes", p.Service+" "+dockerflags.Port{Host: p.Local, Container: p.Port, UDP: p.UDP}.String())
+	}
 }
 
 func writeStepRuntime(row func(key, value string), s *jobspec.Step) {

@@ -121,11 +121,11 @@ func commandsRef() map[string]any { return map[string]any{"$ref": "#/$defs/comma
 func anyOf(all ...map[string]any) map[string]any { return map[string]any{"anyOf": all} }
 
 func (s *shape) mapSchema() map[string]any {
-	schema := map[string]any{
-		"type":                 "object",
-		"patternProperties":    map[string]any{extensionKeyPattern: true, s.names.pattern: s.elem.schema()},
-		"additionalProperties": false,
+	patterns := map[string]any{extensionKeyPattern: true, s.names.pattern: s.elem.schema()}
+	if s == envMap { // see isLateName
+		patterns[`^([A-Za-wyz_]\w*|x\w+)[.-][\w.-]*$`] = map[string]any{"type": "string", "pattern": `\$\{\{`}
 	}
+	schema := map[string]any{"type": "object", "patternProperties": patterns, "additionalProperties": false}
 	if s.nonEmpty {
 		schema["minProperties"] = 1
 	}

@@ -128,6 +128,7 @@ var (
 		{"env", envMap, "The service's environment variables."},
 		{"command", command, "Overrides the image's command: a script for sh, or a list of arguments."},
 		{"ready", object(readySection), "The service's readiness check."},
+		{"ports", textOrTexts, "Ports that the steps also reach on localhost, such as 5432:5432."},
 	}, containerFields...)}
 	readySection = &section{id: "ready", where: `in "ready"`, exactlyOne: [][]string{{"port", "command"}}, fields: []field{
 		{"port", number(1, 65535), "A TCP port that must accept connections."},

@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/workflow/dockerflags"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // services reads the "services" list.
@@ -64,8 +67,32 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 				s.Ready = r.ready(&s, e.value)
 			}
 		}
+		if e, ok := findEntry(all, "ports"); ok {
+			r.publishPorts(s.Name, e.value)
+		}
 	})
 	return s, at
+}
+
+// publishPorts reads the "ports" of a service. The supervisor forwards them from localhost.
+func (r *reader) publishPorts(service string, n *yaml.Node) {
+	const keyPath = "services.ports"
+	x := r.scope.expressions
+	if x == nil { // a default at the top level, which each job reads again
+		x = &expressionScope{}
+	} else {
+		r.checkSupport(n, keyPath)
+	}
+	for _, item := range r.oneOrMore(n, keyPath, maxNameLen, maxPaths) {
+		ports, err := dockerflags.ParsePorts(item.text)
+		for i := 0; err == nil && i < len(ports); i++ {
+			port := jobspec.Port{Service: service, Port: ports[i].Container, Local: ports[i].Host, UDP: ports[i].UDP}
+			x.ports, err = jobspec.AddPort(x.ports, port)
+		}
+		if err != nil {
+			r.errorf(item.at, "%s: %v", keyPath, err)
+		}
+	}
 }
 
 // argumentList expands the arguments of a program. It warns about shell syntax, unless they pass a script to a shell.

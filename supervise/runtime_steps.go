@@ -36,7 +36,7 @@ func (r *run) runWithRuntime(ctx context.Context) exitResult {
 	if most := len(r.task.Steps) + actions; most > maxSteps {
 		return configError("the job can have %d steps with its post steps, and the limit is %d; split the job", most, maxSteps)
 	}
-	if actions > 0 {
+	if actions > 0 || len(r.task.Runtime.Ports) > 0 {
 		var stopHooks func()
 		hooks, stopHooks, err = r.startWorkflowHooks(ctx)
 		defer stopHooks()

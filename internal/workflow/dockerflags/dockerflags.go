@@ -78,6 +78,18 @@ type Port struct {
 // maxRange limits the ports of one range.
 const maxRange = 64
 
+// String returns p in the form that ParsePorts reads.
+func (p Port) String() string {
+	text := strconv.Itoa(p.Container)
+	if p.Host != 0 {
+		text = strconv.Itoa(p.Host) + ":" + text
+	}
+	if p.UDP {
+		text += "/udp"
+	}
+	return text
+}
+
 // ParsePorts parses [[ADDRESS:]HOST:]CONTAINER[/PROTOCOL], where both ports may be ranges. It drops the address.
 func ParsePorts(text string) (ports []Port, err error) {
 	mapping, protocol, _ := strings.Cut(text, "/")

@@ -15,10 +15,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-const (
-	maxServices = 16
-	maxPorts    = 256 // of a job
-)
+const maxServices = 16
 
 // splitContainer separates the parts of a container's template that can read secrets from the rest.
 func splitContainer(template expr.Value) (rest, env expr.Value) {
@@ -224,18 +221,11 @@ func (in *instance) addService(job *pipeline.Job, id string, c *container, env e
 	return addPorts(job.Workflow, name, c.ports)
 }
 
-func addPorts(spec *jobspec.Spec, service string, ports []dockerflags.Port) error {
+func addPorts(spec *jobspec.Spec, service string, ports []dockerflags.Port) (err error) {
 	for _, p := range ports {
 		port := jobspec.Port{Service: service, Port: p.Container, Local: p.Host, UDP: p.UDP}
-		taken := func(other jobspec.Port) bool { return other.Local == port.Local && other.UDP == port.UDP }
-		switch {
-		case slices.Contains(spec.Ports, port):
-		case port.Local != 0 && slices.ContainsFunc(spec.Ports, taken):
-			return fmt.Errorf("port %d of localhost is published twice", port.Local)
-		case len(spec.Ports) == maxPorts:
-			return fmt.Errorf("a job can publish at most %d ports", maxPorts)
-		default:
-			spec.Ports = append(spec.Ports, port)
+		if spec.Ports, err = jobspec.AddPort(spec.Ports, port); err != nil {
+			return err
 		}
 	}
 	return nil

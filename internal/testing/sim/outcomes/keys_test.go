@@ -23,7 +23,7 @@ var otherKeys = map[string]string{
 		service.entrypoint service.pull service.docker service.privileged service.volumes service.devices service.gpus
 		ready.port ready.command ready.timeout cache.key cache.paths cache.restore_keys cache.policy
 		artifacts.name artifacts.paths artifacts.exclude artifacts.when artifacts.expire_in artifacts.reports reports.junit
-		reports.coverage
+		reports.coverage service.ports
 		build.context build.file build.target build.args build.secrets build.labels build.platforms build.cache build.tags
 		permissions id_tokens vault id_token.aud id_token.expire_in vault.role vault.secrets
 		build.push from_secret.from_secret step.uses step.with step.run step.id job.outputs`,

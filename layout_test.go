@@ -105,7 +105,8 @@ var mayImport = map[string]string{
 	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff internal/lib/display",
 
 	// Pipelines
-	"pipeline":        `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr`,
+	"pipeline": `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr
+		internal/workflow/dockerflags`,
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
@@ -164,12 +165,15 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/condition": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source pipeline`,
 	"cmd/narwhal/internal/importer/github": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft
-		cmd/narwhal/internal/importer/source internal/workflow/dockerflags internal/workflow/filter`,
+		cmd/narwhal/internal/importer/source internal/forge/activity internal/job/credential internal/workflow
+		internal/workflow/dockerflags internal/workflow/dockerinputs internal/workflow/expr internal/workflow/filter
+		internal/workflow/lint internal/workflow/nativecheckout internal/workflow/plan internal/workflow/runson pipeline`,
 	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
 	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed
-		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
-	"cmd/narwhal/internal/importer/draft":  "pipeline",
+		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
+		pipeline`,
+	"cmd/narwhal/internal/importer/draft":  "internal/workflow/expr pipeline",
 	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs

@@ -29,7 +29,8 @@ func importCommand() *cobra.Command {
 and print one narwhal.yml. This command does not need a node.
 
 Without FILE, it converts the CI files of the repository in the current
-directory. "-" reads standard input.
+directory. "-" reads standard input. Most workflows need no conversion; the
+command first names those that narwhal can run as they are.
 
 Anything that cannot be converted is listed on standard error with its line,
 and the affected job starts with a step that fails. The exit status is 0 if the
@@ -54,6 +55,7 @@ narwhal import --format gitlab ci/main.yml`,
 		if err != nil {
 			return exit.Error{Code: exit.Usage, Err: err}
 		}
+		reportRunnable(cmd.ErrOrStderr(), result)
 		if _, err := cmd.OutOrStdout().Write(result.YAML); err != nil {
 			return err
 		}
@@ -154,6 +156,16 @@ func readImportFile(stdin io.Reader, name string) (source.File, error) {
 		return source.File{}, fmt.Errorf("%s is a directory; name the files in it", name)
 	}
 	return source.Read(filepath.ToSlash(name), f)
+}
+
+// reportRunnable names the workflows that need no conversion.
+func reportRunnable(stderr io.Writer, result draft.Result) {
+	for _, name := range result.Runnable {
+		fmt.Fprintln(stderr, terminal.PlainLines("narwhal: "+name+" can run as it is, without a conversion"))
+	}
+	if len(result.Runnable) > 0 {
+		fmt.Fprintln(stderr, "narwhal: to run workflows, use `narwhal run`, or `narwhal repo set REPO --workflows` on a cluster")
+	}
 }
 
 // reportImport prints the notes and problems of a conversion. It returns an error if there are problems.

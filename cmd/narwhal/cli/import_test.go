@@ -17,6 +17,7 @@ func TestImportAndInit(t *testing.T) {
 	const (
 		complete   = "test: {image: alpine, script: [make check]}\n"
 		incomplete = "test:\n  script: [make check]\n  release: {tag_name: v1}\n"
+		workflow   = "{on: push, jobs: {a: {runs-on: ubuntu-latest, steps: [{run: make}]}}}"
 		drone      = "kind: pipeline\nsteps: [{name: a, image: alpine, commands: [make drone]}]\n"
 	)
 	type files = map[string]string
@@ -30,6 +31,7 @@ func TestImportAndInit(t *testing.T) {
 		"found":      {importCommand, "", files{".gitlab-ci.yml": complete}, 0, "make check", "complete"},
 		"by content": {importCommand, "ci.yml", files{"ci.yml": drone}, 0, "make drone", "complete"},
 		"incomplete": {importCommand, "", files{".gitlab-ci.yml": incomplete}, 1, "exit 1", ".gitlab-ci.yml:3: "},
+		"workflow":   {importCommand, "", files{".github/workflows/ci.yml": workflow}, 0, "run: make", "ci.yml can run as it is"},
 		"no files":   {importCommand, "", nil, 2, "", ""},
 		"ambiguous":  {importCommand, "", files{".gitlab-ci.yml": complete, ".drone.yml": drone}, 2, "", ""},
 		"chosen":     {importCommand, "--format drone", files{".gitlab-ci.yml": complete, ".drone.yml": drone}, 0, "make drone", ""},

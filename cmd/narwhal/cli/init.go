@@ -95,6 +95,7 @@ func writeImport(stderr io.Writer, root *os.Root, formats []importer.Format) err
 	if err != nil {
 		return err
 	}
+	reportRunnable(stderr, result)
 	if err := writePipeline(stderr, root, result.YAML); err != nil {
 		return err
 	}

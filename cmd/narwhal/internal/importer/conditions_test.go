@@ -1,10 +1,13 @@
 package importer
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -59,7 +62,7 @@ func TestConditions(t *testing.T) {
 		{woodpeckerFile, woodpeckerJob + `when: {evaluate: 'CI_PIPELINE_EVENT in ["cron"] or ` +
 			`CI_COMMIT_BRANCH startsWith "fix"'}`,
 			"fix cron"},
-		{woodpeckerFile, woodpeckerJob + "when: {event: release}", "main fix v1 pr cron"}, // it must fail
+		{woodpeckerFile, woodpeckerJob + "when: {event: pull_request_metadata}", "main fix v1 pr cron"}, // it must fail
 		{woodpeckerFile, woodpeckerJob + "when: {event: [tag, release]}", "v1"},
 		{woodpeckerFile, woodpeckerJob + `when: {evaluate: '"${CI_COMMIT_TAG}" matches "^v1\\\.0$"'}`, "v1"},
 		{droneFile, droneJob + "trigger: {branch: [main]}", "main pr cron"},
@@ -83,6 +86,79 @@ func TestConditions(t *testing.T) {
 		}
 		if strings.Join(got, " ") != test.want {
 			t.Errorf("%s\nruns in %q, want %q:\n%s", test.text, got, test.want, result.YAML)
+		}
+	}
+}
+
+// TestSecretConditions compares the builds in which a job runs, for each combination of two secrets.
+func TestSecretConditions(t *testing.T) {
+	rules := func(text string) string { return gitlabJob + "rules: [" + text + "]" }
+	for _, test := range []struct {
+		file, text string
+		want       func(a, b, tag bool) bool
+	}{
+		{gitlabFile, rules("if: $A_TOKEN"), func(a, _, _ bool) bool { return a }},
+		{gitlabFile, rules(`if: '$A_TOKEN != null && $B_KEY == "" && $CI_COMMIT_TAG'`),
+			func(a, b, tag bool) bool { return a && !b && tag }},
+		{gitlabFile, rules("{if: $A_TOKEN, when: never}, if: $B_KEY == null"), func(a, b, _ bool) bool { return !a && !b }},
+		{gitlabFile, rules("if: $A_TOKEN, if: $B_KEY"), func(a, b, _ bool) bool { return a || b }},
+		{gitlabFile, rules("if: $A_TOKEN && $CI_COMMIT_BRANCH, if: $B_KEY && $CI_COMMIT_TAG"),
+			func(a, b, tag bool) bool { return a && !tag || b && tag }},
+		{gitlabFile, gitlabJob + "only: {variables: [$ALIAS]}\nvariables: {ALIAS: $A_TOKEN}", func(a, _, _ bool) bool { return a }},
+		{woodpeckerFile, woodpeckerJob + `when: {event: tag, evaluate: 'A_TOKEN != ""'}`,
+			func(a, _, tag bool) bool { return a && tag }},
+		{woodpeckerFile, `steps: [{name: a, image: alpine, commands: [make], when: {evaluate: '"${B_KEY}" == ""'}}]`,
+			func(_, b, _ bool) bool { return !b }},
+	} {
+		result, file, err := convertText(t, nil, test.file, test.text)
+		if err != nil || len(result.Problems) > 0 {
+			t.Fatalf("%s\nerror %v, problems %v", test.text, err, result.Problems)
+		}
+		for bits := range 8 {
+			a, b, tag := bits&1 != 0, bits&2 != 0, bits&4 != 0
+			secrets := map[string]string{}
+			for name, isSet := range map[string]bool{"A_TOKEN": a, "B_KEY": b} {
+				if isSet {
+					secrets[name] = "value"
+				}
+			}
+			facts := withContexts(sampleBuilds()[bits&4/2], slices.Collect(maps.Keys(secrets))...)
+			ran := runJobs(t, planFor(t, file, facts), trial{run: func(job *pipeline.Job) map[string]string {
+				return outputsOf(t, job, expr.Scope{Contexts: expr.Map().With("secrets", expr.Strings(secrets))})
+			}})
+			if got := slices.ContainsFunc(ran, func(name string) bool { return name != "variables" }); got != test.want(a, b, tag) {
+				t.Errorf("%s\nwith the secrets %v, in %s, %v ran:\n%s", test.text, secrets, facts.Build, ran, result.YAML)
+			}
+		}
+	}
+}
+
+func TestReleasesAndClosedPullRequests(t *testing.T) {
+	release, closed := sampleBuilds()[2], sampleBuilds()[3]
+	release.Build, release.Event, release.Action, release.Activity = "release", "release", "published", &activity.Activity{}
+	closed.Build, closed.Action, closed.Activity = "closed", "closed", &activity.Activity{}
+	const other = "- {name: b, image: alpine, commands: [make], when: {event: [push, tag, release, pull_request, pull_request_closed]}}"
+	for when, want := range map[string]string{
+		"{}":                           "main v1 pr release closed",
+		"{event: release}":             "release",
+		"{event: [tag, pull_request]}": "v1 pr",
+		"{event: pull_request_closed}": "closed",
+		"{event: {exclude: [tag]}}":    "main pr release closed",
+		`{evaluate: 'CI_PIPELINE_EVENT == "tag"', event: [tag, release]}`: "v1",
+	} {
+		for _, text := range []string{
+			"steps:\n- {name: a, image: alpine, commands: [make], when: " + when + "}\n" + other,
+			"when: " + when + "\nsteps:\n" + other,
+		} {
+			var got []string
+			for _, facts := range []pipeline.Facts{sampleBuilds()[0], sampleBuilds()[2], sampleBuilds()[3], release, closed} {
+				if job := planText(t, woodpeckerFile, text, facts)[0]; job.Skip == "" && job.Steps[0].Skip == "" {
+					got = append(got, facts.Build)
+				}
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("%s\nruns in %q, want %q", text, got, want)
+			}
 		}
 	}
 }
@@ -116,9 +192,9 @@ func TestIncompleteJobsHaveNoEffects(t *testing.T) {
 		{woodpeckerFile, notify + "unknown: 1"},
 		{droneFile, "kind: pipeline\n" + notify + "trigger: {status: [failure]}\n---\nkind: template"},
 		{".github/workflows/a.yml",
-			"on: push\njobs: {a: {runs-on: ubuntu-latest, steps: [{uses: a/b@v1}, {run: notify, if: always()}]}}"},
+			"on: push\njobs: {a: {runs-on: ubuntu-latest, steps: [{uses: actions/attest@v1}, {run: notify, if: always()}]}}"},
 	} {
-		jobs := planText(t, test.file, test.text, pipeline.Facts{Event: "push", Branch: "main"})
+		jobs := planText(t, test.file, test.text, factsOf(false))
 		if job := jobs[0]; job.Steps[0].Name != "import-incomplete" || len(job.Services) > 0 {
 			t.Errorf("%s\nthe first job has no failing step, or starts services", test.text)
 		}

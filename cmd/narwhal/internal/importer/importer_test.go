@@ -121,6 +121,8 @@ func TestProblems(t *testing.T) {
 		{gitlabFile, "a:\n  script: ['docker run -d --mount type=bind,src=./a,dst=/a app']\n  tags: [web]", 1},
 		{gitlabFile, gitlabJob + "after_script:\n  - |\n    true\n    curl -H JOB-TOKEN:$CI_JOB_TOKEN", 6},
 		{gitlabFile, gitlabJob + "extends: a", 3},
+		{gitlabFile, gitlabJob + `rules: [if: $TOKEN == "a"]`, 1},
+		{gitlabFile, gitlabJob + `rules: [if: $TOKEN =~ /^a+$/]`, 3},
 		{gitlabFile, gitlabJob + "before_script: !reference [a, before_script]", 3},
 		{gitlabFile, gitlabJob + "\ninclude: [{template: Go.gitlab-ci.yml}]", 4},
 		{gitlabFile, gitlabJob + "\ninclude: ../outside.yml", 4},
@@ -203,7 +205,7 @@ func TestAnyInput(t *testing.T) {
 	}
 	slices.SortFunc(inputs, func(a, b txtar.File) int { return bytes.Compare(a.Data, b.Data) })
 	values := []string{"", "[]", "{}", "[[], {}, ~]", "{a: ~}", "''", "-1", "true", "'${'", "$$$A",
-		"'!'", "/(/", "!reference []"}
+		"'!'", "/(/", "!reference []", "'${{ matrix }}'", "'${{ needs.*.result }}'", "'${{ env.A }}${{ inputs }}'"}
 	rapid.Check(t, func(t *rapid.T) {
 		input := rapid.SampledFrom(inputs).Draw(t, "input")
 		lines := strings.Split(string(input.Data), "\n")
@@ -230,6 +232,7 @@ func fuzzFormat(f *testing.F, name string) {
 	f.Fuzz(func(t *testing.T, text string) { checkAnyInput(t, name, text) })
 }
 
+func FuzzGitHub(f *testing.F)     { fuzzFormat(f, githubFile) }
 func FuzzGitLab(f *testing.F)     { fuzzFormat(f, gitlabFile) }
 func FuzzWoodpecker(f *testing.F) { fuzzFormat(f, woodpeckerFile) }
 func FuzzDrone(f *testing.F)      { fuzzFormat(f, droneFile) }

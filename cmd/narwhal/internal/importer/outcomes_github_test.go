@@ -112,60 +112,15 @@ func TestGitHubJobOutcomes(t *testing.T) {
 		"b always":        {{name: "a", condition: onlyPullRequests}, {name: "b", needs: b.needs, condition: "always()"}},
 		"b on failure":    {a, {name: "b", needs: b.needs, condition: "failure()"}},
 	}
-	want := idioms{
-		"parallel | b | always() && needs.b.result == 'success'",
-		"parallel | b | always() && needs.b.result == 'failure'",
-		"parallel | a b | always() && contains(needs.*.result, 'failure')",
-		"parallel | a b | success() || failure()",
-		"b may fail | b | always() && needs.b.result == 'success'",
-		"b optional | a b | always() && !contains(needs.*.result, 'failure')",
-		"b optional | b | always() && needs.b.result != 'failure'",
-		"chain | a b | always() && contains(needs.*.result, 'failure')",
-		"chain | a b | always() && needs.b.result == 'success'",
-		"b always | b | always() && needs.b.result == 'success'",
-	}
 	for shape, earlier := range before {
 		for _, needs := range []string{"b", "a b"} {
-			for _, condition := range []string{"", "always()", "!cancelled()", "failure()", "failure() || cancelled()",
-				"!failure() && !cancelled()", "failure() && " + onlyPullRequests} {
-				want = append(want, shape+" | "+needs+" | "+condition)
-			}
 			for condition := range githubConditions {
 				jobs := append(earlier[:2:2], githubJob{name: "c", needs: strings.Fields(needs), condition: condition})
 				text := fmt.Sprintf("on: [push, pull_request]\njobs:\n%s%s%s", jobs[0], jobs[1], jobs[2])
-				all := slices.DeleteFunc(trials(), func(tr trial) bool { // a documented difference, which has a note
-					return condition == "success() || failure()" && (tr.end("a") == fsm.Canceled || tr.end("b") == fsm.Canceled)
-				})
-				if compareJobs(t, files{githubFile: text}, all, func(tr trial) map[string]bool {
-					return runOnGitHub(jobs, tr)
-				}) {
-					want.converted(shape, needs, condition)
+				if !compareJobs(t, files{githubFile: text}, trials(), func(tr trial) map[string]bool { return runOnGitHub(jobs, tr) }) {
+					t.Errorf("not converted: %s | %s | %s", shape, needs, condition)
 				}
 			}
-		}
-	}
-	want.check(t)
-}
-
-// TestGitHubResultsThatCannotBeKept checks that each is reported in the line of the job c.
-func TestGitHubResultsThatCannotBeKept(t *testing.T) {
-	for _, keys := range []string{
-		`if: "cancelled()", steps: [{run: make}]`,
-		`if: "always() && needs.b.result == 'cancelled'", steps: [{run: make}]`,
-		`if: "always() && needs.b.result != 'cancelled'", steps: [{run: make}]`,
-		`if: "success() || failure()", steps: [{run: make}]`,
-		`if: "success('b')", steps: [{run: make}]`,
-		`if: "always()", steps: [{run: "echo ${{ needs.b.result }}"}]`,
-		`if: "always()", env: {ALL: "${{ join(needs.*.result) }}"}, steps: [{run: make}]`,
-		`if: "always()", steps: [{run: exit 1, if: "contains(needs.*.result, 'failure')"}]`,
-		`steps: [{id: s, uses: nick-fields/retry@v3, with: {command: make, timeout_minutes: 1}}, ` +
-			`{run: make, if: "steps.s.outcome == 'success'"}]`,
-	} {
-		text := "on: push\njobs:\n  c: {needs: b, runs-on: ubuntu-latest, " + keys + "}\n" +
-			githubJob{name: "b"}.String() + "    concurrency: b\n"
-		if result, _, err := convertText(t, nil, githubFile, text); err != nil || len(result.Problems) == 0 ||
-			result.Problems[0].Pos.Line != 3 {
-			t.Errorf("%s: error %v, problems %v; want one in line 3", keys, err, result.Problems)
 		}
 	}
 }

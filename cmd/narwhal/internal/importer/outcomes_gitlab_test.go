@@ -96,6 +96,8 @@ func TestGitLabJobOutcomes(t *testing.T) {
 		"on_success | on_failure | on_success b", "on_success | absent a | on_success a b?",
 		"on_success | absent - | on_success b?", "on_success | optional manual | on_success b",
 		"optional manual | on_success a | on_success", "on_success | may fail a | always a b",
+		"on_success | on_success a | on_failure b", "on_success | on_success a | on_failure a b",
+		"on_success | on_failure a | on_failure b", "on_success | absent a? | on_failure b?",
 	}
 	for _, a := range kinds {
 		for _, b := range kinds {

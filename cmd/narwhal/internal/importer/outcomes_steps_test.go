@@ -126,39 +126,11 @@ func TestOnlyStepsInOneContainerAreSeparated(t *testing.T) {
 	}
 }
 
-func TestGitHubStepOutcomes(t *testing.T) {
-	job := firstJob(t, files{githubFile: `on: push
-jobs:
-  a:
-    runs-on: ubuntu-latest
-    steps:
-      - {id: first, run: test $FAIL != first}
-      - {id: lint, continue-on-error: true, run: "test $FAIL != lint\nexit 0"}
-      - {id: test, run: test $FAIL != test}
-      - {if: "steps.lint.outcome == 'failure'", run: echo fix >>ran}
-      - {if: "failure() && steps.test.conclusion == 'failure'", run: echo report >>ran}
-      - if: always()
-        run: echo ${{ steps.first.outcome }} ${{ steps.lint.outcome }} ${{ steps.lint.conclusion }} >>ran
-`})
-	job.Steps = slices.DeleteFunc(job.Steps, func(s pipeline.Step) bool { return s.Name == "prepare" })
-	for failing, want := range map[string]string{
-		"none": "success success success", "first": "failure skipped skipped",
-		"lint": "fix success failure success", "test": "report success success success",
-	} {
-		got, passed := runSteps(t, job, "FAIL="+failing)
-		if strings.Join(got, " ") != want || passed != (failing == "none" || failing == "lint") {
-			t.Errorf("if %s fails, the steps write %v and the job passes: %t; want %s", failing, got, passed, want)
-		}
-	}
-}
-
 func TestVariablesOfCalledScripts(t *testing.T) {
 	for name, test := range map[string]struct{ text, known, unknown string }{
 		gitlabFile:     {"a: {script: [cd ci && make]}", "CI_PIPELINE_IID", "CI_RUNNER_TAGS"},
 		woodpeckerFile: {"steps: [{image: gcc, directory: ci, commands: [make]}]", "CI_REPO", "CI_MACHINE"},
 		droneFile:      {"kind: pipeline\nsteps: [{image: gcc, commands: [make -C ci]}]", "DRONE_REPO", "DRONE_STEP_NAME"},
-		githubFile: {"on: push\njobs: {a: {runs-on: ubuntu-latest, steps: [{run: make, working-directory: ci}]}}",
-			"GITHUB_SHA", "GITHUB_EVENT_PATH"},
 	} {
 		input := files{name: test.text, "ci/Makefile": "all:\n\t./release\n",
 			"ci/release": "#!/bin/sh\n# $" + test.unknown + "\npython3 \"$(dirname \"$0\")/tag.py\"\n",

@@ -15,19 +15,26 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // files holds the files of a repository, by name.
 type files map[string]string
 
-// convert converts all CI files, which must have one format.
-func (all files) convert(t *testing.T) (draft.Result, *pipeline.File) {
-	t.Helper()
+func (all files) tree() fstest.MapFS {
 	repo := fstest.MapFS{}
 	for name, text := range all {
 		repo[name] = &fstest.MapFile{Data: []byte(text)}
 	}
+	return repo
+}
+
+// convert converts all CI files, which must have one format.
+func (all files) convert(t *testing.T) (draft.Result, *pipeline.File) {
+	t.Helper()
+	repo := all.tree()
 	format := Formats()[slices.IndexFunc(Formats(), func(f Format) bool { return f.Find(repo) != nil })]
 	var inputs []source.File
 	for _, name := range format.Find(repo) {
@@ -49,6 +56,8 @@ type trial struct {
 	pullRequest bool
 	ends        map[string]fsm.Status // how each job ends if it runs; the default is Passed
 	approve     []string              // the manual jobs that a user starts
+	// run, if set, is called for each job that runs, and returns its outputs.
+	run func(*pipeline.Job) map[string]string
 }
 
 func (tr trial) end(job string) fsm.Status {
@@ -94,8 +103,42 @@ func (m *machine) finish(id fsm.JobID, o fsm.Outcome) {
 	m.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(attempt), Outcome: o}})
 }
 
+// planFollowUp ends a follow-up plan job with the jobs that replace its placeholder.
+func (m *machine) planFollowUp(file *pipeline.File, facts pipeline.Facts, j *fsm.Job) {
+	given := *facts.Expressions
+	given.State, given.Needs = m.state.WorkflowNeeds(j)
+	facts.Expressions = &given
+	facts.FollowUp = &pipeline.FollowUp{Deferred: j.Placeholder.Deferred, Outputs: map[string]string{}}
+	for _, need := range given.Needs {
+		for name, value := range need.Outputs {
+			facts.FollowUp.Outputs["needs."+need.Key+".outputs."+name] = value
+		}
+	}
+	plan, err := file.Plan(facts)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.finish(j.ID, fsm.Outcome{Status: fsm.Passed, Plan: &plan})
+}
+
+// planned is a file with its first plan for a build.
+type planned struct {
+	file  *pipeline.File
+	facts pipeline.Facts
+	plan  pipeline.Pipeline
+}
+
+func planFor(t *testing.T, file *pipeline.File, facts pipeline.Facts) *planned {
+	t.Helper()
+	plan, err := file.Plan(facts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &planned{file, facts, plan}
+}
+
 // runJobs runs a plan until no job can start. It returns the sorted names of the jobs that ran.
-func runJobs(t *testing.T, plan *pipeline.Pipeline, tr trial) (ran []string) {
+func runJobs(t *testing.T, p *planned, tr trial) (ran []string) {
 	m := machine{t, fsm.New()}
 	m.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	m.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Incarnation: 1,
@@ -103,7 +146,7 @@ func runJobs(t *testing.T, plan *pipeline.Pipeline, tr trial) (ran []string) {
 	commit := fsm.Commit{Repo: "acme/api", CloneURL: "git://acme/api", SHA: "a1", Ref: "refs/heads/main",
 		Event: fsm.EventPush}
 	build := m.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit}}).Build
-	m.finish(fsm.JobID{Build: build}, fsm.Outcome{Status: fsm.Passed, Plan: plan})
+	m.finish(fsm.JobID{Build: build}, fsm.Outcome{Status: fsm.Passed, Plan: &p.plan})
 	for {
 		jobs := slices.Collect(m.state.Jobs(build))
 		i := slices.IndexFunc(jobs, func(j *fsm.Job) bool {
@@ -114,6 +157,8 @@ func runJobs(t *testing.T, plan *pipeline.Pipeline, tr trial) (ran []string) {
 			return ran
 		}
 		switch j := jobs[i]; {
+		case j.Status == fsm.Queued && j.IsFollowUp():
+			m.planFollowUp(p.file, p.facts, j)
 		case j.Status == fsm.Held:
 			m.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: j.ID, Approve: true, By: "alice"}})
 		case tr.end(j.Name) == fsm.Canceled:
@@ -121,16 +166,30 @@ func runJobs(t *testing.T, plan *pipeline.Pipeline, tr trial) (ran []string) {
 			m.apply(fsm.Command{CancelJob: &fsm.CancelJob{Job: j.ID, By: "alice"}})
 		default:
 			ran = append(ran, j.Name)
-			m.finish(j.ID, fsm.Outcome{Status: tr.end(j.Name)})
+			outcome := fsm.Outcome{Status: tr.end(j.Name)}
+			if tr.run != nil {
+				outcome.Outputs = tr.run(j.Spec)
+			}
+			m.finish(j.ID, outcome)
 		}
 	}
 }
 
 func factsOf(pullRequest bool) pipeline.Facts {
 	if pullRequest {
-		return sampleBuilds()[3]
+		return withContexts(sampleBuilds()[3])
 	}
-	return sampleBuilds()[0]
+	return withContexts(sampleBuilds()[0])
+}
+
+// withContexts adds the facts that expressions read. The build has the named secrets.
+func withContexts(facts pipeline.Facts, secrets ...string) pipeline.Facts {
+	event := strings.NewReplacer("tag", "push", "manual", "workflow_dispatch").Replace(facts.Event)
+	facts.Expressions = &jobspec.Facts{
+		Contexts: expr.Map().With("github", expr.Strings(map[string]string{"event_name": event, "ref": facts.Ref})),
+		IsSet:    func(_, name string) bool { return slices.Contains(secrets, name) },
+	}
+	return facts
 }
 
 // compareJobs converts a repository, and returns false if that reports a problem. Otherwise the same jobs must run as in
@@ -141,14 +200,7 @@ func compareJobs(t *testing.T, input files, all []trial, original func(trial) ma
 	if len(result.Problems) > 0 {
 		return false
 	}
-	plans := map[bool]*pipeline.Pipeline{}
-	for _, pullRequest := range []bool{false, true} {
-		plan, err := file.Plan(factsOf(pullRequest))
-		if err != nil {
-			t.Fatal(err)
-		}
-		plans[pullRequest] = &plan
-	}
+	plans := map[bool]*planned{false: planFor(t, file, factsOf(false)), true: planFor(t, file, factsOf(true))}
 	seen := map[string]bool{}
 	for _, tr := range all {
 		ran := original(tr)

@@ -80,6 +80,7 @@ func TestWorkflowOutcomes(t *testing.T) {
 		"Woodpecker | success | success a | success b", "Woodpecker | success | success a | failure b",
 		"Woodpecker | success | absent a | success failure a b", "Woodpecker | success | absent a | success a b?",
 		"Woodpecker | success | absent | success b?", "Woodpecker | success | success failure a | success b",
+		"Woodpecker | success | success | failure a b", "Woodpecker | success | success failure a | failure b",
 		"Drone | success | absent a | success b", "Drone | success | success failure a | success b",
 		"Drone | success | success | failure a b", "Drone | success | failure a | success b",
 	}

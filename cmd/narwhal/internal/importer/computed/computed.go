@@ -15,10 +15,11 @@ import (
 
 // Values collects the computed values of a pipeline. Call Finish after the last job has been converted.
 type Values struct {
-	pipeline *draft.Pipeline
-	job      *draft.Job
-	scripts  draft.Env    // by output name
-	readers  []draft.Text // references to the values that need the checkout
+	pipeline    *draft.Pipeline
+	job         *draft.Job
+	scripts     draft.Env    // by output name
+	expressions draft.Env    // by output name
+	readers     []draft.Text // references to the values that need the checkout
 }
 
 // New reserves the job that computes the values.
@@ -28,16 +29,29 @@ func New(p *draft.Pipeline, at draft.Pos) *Values {
 
 // Add returns a reference to the output of a script. The output's name is based on name.
 func (v *Values) Add(name string, script draft.Text) draft.Text {
-	i := slices.IndexFunc(v.scripts, func(s draft.Variable) bool { return s.Value == script })
-	if i < 0 {
-		i = len(v.scripts)
-		v.scripts.Set(draft.Unique(name, func(name string) bool {
-			_, taken := v.scripts.Get(name)
-			return taken
-		}), script)
-	}
-	return draft.Ref(v.prefix() + v.scripts[i].Name)
+	return v.add(&v.scripts, name, script)
 }
+
+// Evaluate is Add for the source of an expression.
+func (v *Values) Evaluate(name, source string) draft.Text {
+	return v.add(&v.expressions, draft.Slug(name, "value"), draft.Expression(source))
+}
+
+func (v *Values) add(to *draft.Env, name string, value draft.Text) draft.Text {
+	i := slices.IndexFunc(*to, func(old draft.Variable) bool { return old.Value == value })
+	if i < 0 {
+		i = len(*to)
+		all := slices.Concat(v.scripts, v.expressions)
+		to.Set(draft.Unique(name, func(name string) bool {
+			_, taken := all.Get(name)
+			return taken
+		}), value)
+	}
+	return draft.Ref(v.prefix() + (*to)[i].Name)
+}
+
+// IsUsed reports whether a value has been added.
+func (v *Values) IsUsed() bool { return len(v.scripts)+len(v.expressions) > 0 }
 
 // Setting returns the value of a variable of the repository or the cluster, or "" if it is not set. Unlike ${name},
 // the result passes lint without the variable. name must be a valid name.
@@ -101,5 +115,13 @@ func (v *Values) Finish() {
 			step.Commands = append(step.Commands,
 				`printf '`+draft.Lit(s.Name)+`=%s\n' "$(`+s.Value+`)" >>"$NARWHAL_OUTPUT"`)
 		}
+	}
+	for _, e := range v.expressions {
+		if slices.Contains(used, v.prefix()+e.Name) {
+			v.job.Outputs = append(v.job.Outputs, draft.Pair{Name: e.Name, Value: e.Value})
+		}
+	}
+	if step.Commands == nil {
+		step.Commands = []draft.Text{"true"}
 	}
 }

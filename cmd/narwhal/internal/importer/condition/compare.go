@@ -24,6 +24,11 @@ func Changed(globs []draft.Text) Formula {
 	return Formula{{{subject: changedPaths, globs: globs}}}
 }
 
+// Is returns a formula that is true if a variable has a value. The value must have no wildcards.
+func Is(variable, value string) Formula {
+	return Formula{{{subject: variable, globs: []draft.Text{draft.Lit(value)}}}}
+}
+
 // Matches is true if value matches one of globs. It returns an error unless value is a literal or one reference.
 func Matches(value draft.Text, globs []draft.Text) (Formula, error) {
 	a := atom{globs: globs}
@@ -142,11 +147,14 @@ func (c Comparer) NotEmpty(value draft.Text) Formula {
 		if strings.HasPrefix(ref, "NARWHAL_") {
 			return "set"
 		}
-		f = f.Or(Formula{{{subject: ref, globs: []draft.Text{"?**", "/**"}}}})
+		f = f.Or(Formula{{{subject: ref, globs: anyText()}}})
 		return ""
 	})
 	return f.Or(Const(literals != ""))
 }
+
+// anyText returns globs that match every text except the empty one.
+func anyText() []draft.Text { return []draft.Text{"?**", "/**"} }
 
 // Equal is true if two values are the same. They must be resolved for an event.
 func (c Comparer) Equal(a, b draft.Text) (Formula, error) {
@@ -173,7 +181,7 @@ func (c Comparer) Equal(a, b draft.Text) (Formula, error) {
 // test is true if a shell command succeeds. available says whether the command's operands are known outside the job.
 func (c Comparer) test(command draft.Text, available bool) (Formula, error) {
 	if !available {
-		return nil, errors.New("narwhal cannot make this comparison with a value of the matrix")
+		return nil, errors.New("narwhal cannot make this comparison with a secret or a value of the matrix")
 	}
 	return Matches(c.Values.Add("match", "if "+command+"; then echo true; else echo false; fi"), []draft.Text{"true"})
 }

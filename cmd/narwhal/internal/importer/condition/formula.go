@@ -1,4 +1,4 @@
-// Package condition translates the conditions of other CI systems to narwhal's "when".
+// Package condition translates the conditions of other CI systems to narwhal's "when" and "if".
 //
 // A Set describes builds with one Formula for each event. Within one event most variables are constant or empty, so
 // most comparisons are decided during the import. Manual and scheduled builds count as builds of a branch.

@@ -23,6 +23,8 @@ type Pipeline struct {
 	Concurrency Concurrency
 	Env         Env
 	Jobs        []*Job
+	// Runnable names the input files that narwhal can run without a conversion.
+	Runnable []string
 }
 
 // AddJob appends a job. Its name is title, changed to be valid and unique.
@@ -72,6 +74,7 @@ type Job struct {
 	Pos            Pos // where the input defines the job
 	Needs          []Need
 	When           []Condition // alternatives; empty means on_success
+	If             string      // an expression, which must hold too
 	Matrix         Matrix
 	Parallel       int
 	FailFast       bool
@@ -79,6 +82,8 @@ type Job struct {
 	Environment    Text
 	EnvironmentURL Text
 	Secrets        []string
+	Permissions    *Permissions
+	IDTokens       []IDToken
 	Labels         []Pair
 	CPU, Memory    Text
 	Timeout        time.Duration
@@ -91,6 +96,19 @@ type Job struct {
 	Artifacts      []Artifact
 	Steps          []*Step
 	Trigger        *Trigger // instead of Steps
+	Outputs        []Pair
+}
+
+// Permissions limits the job's token for the forge. It is written even if it is empty.
+type Permissions struct {
+	All    string // "read" or "write", instead of Scopes
+	Scopes []Pair
+}
+
+// IDToken is a variable that holds an identity token.
+type IDToken struct {
+	Name      string
+	Audiences []Text
 }
 
 // AddStep appends a step. Its name is title, changed to be valid and unique. An empty title stays empty.
@@ -123,20 +141,26 @@ type Container struct {
 	Env        Env
 }
 
-// Step has Commands, a Build, or Plugin set. The writer leaves out a step with none of them, but keeps its Comments.
+// Step has Commands, Run, Uses, a Build, or Plugin set. The writer leaves out a step with none of them, but keeps its
+// Comments.
 type Step struct {
 	Container
 	Name         string
+	ID           string
 	Comments     []string
 	Needs        []string // nil means all earlier steps; empty means none
 	When         []Condition
+	If           string // an expression, which must hold too
 	Secrets      []string
 	Timeout      time.Duration
 	Retry        Retry
 	AllowFailure Text // "true" or a reference
-	Shell        string
+	Shell        Text
 	Dependencies []Text
 	Commands     []Text // shell code; a Ref to a variable becomes ${NAME}, which the shell expands
+	Run          string // a script with ${{ … }}, which is written as it is
+	Uses         string
+	With         []Pair
 	Plugin       bool
 	Settings     Env
 	Build        *Build
@@ -158,6 +182,7 @@ type Service struct {
 	Name         string
 	Command      Text   // for sh -c
 	Args         []Text // instead of Command
+	Ports        []string
 	ReadyPort    int
 	ReadyCommand Text
 	ReadyTimeout time.Duration
@@ -219,7 +244,8 @@ type Need struct {
 type Matrix struct {
 	Axes             []Axis
 	Include, Exclude [][]Pair
-	From             Text // a reference to an output, instead of the other fields
+	Typed            []string // the keys in which true and false are booleans
+	From             Text     // a reference to an output, instead of the other fields
 }
 
 // Axis is a key of a matrix.

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
 // encoder turns the model into YAML nodes.
@@ -15,7 +17,11 @@ type encoder struct {
 }
 
 func (e *encoder) check(t Text) {
-	e.refs = append(e.refs, t.Refs()...)
+	for _, name := range t.Refs() {
+		if e.refs = append(e.refs, name); strings.HasPrefix(name, "{") {
+			e.template("${" + name + "}")
+		}
+	}
 	if !t.representable() {
 		e.unrepresentable = append(e.unrepresentable, t)
 	}
@@ -29,6 +35,25 @@ func (e *encoder) text(t Text) node {
 func (e *encoder) command(t Text) node {
 	e.check(t)
 	return str(t.command())
+}
+
+// template returns a string in which only ${{ is special, and records the secrets that it reads.
+func (e *encoder) template(s string) node {
+	for _, ref := range expr.ReferencesIn(expr.Str(s)) {
+		if len(ref) > 1 && ref[0] == "secrets" && !strings.EqualFold(ref[1], "GITHUB_TOKEN") {
+			e.secrets = append(e.secrets, strings.ToUpper(ref[1]))
+		}
+	}
+	return str(s)
+}
+
+// expression returns the value of "if".
+func (e *encoder) expression(source string) node {
+	e.template("${{ " + source + " }}")
+	if strings.Contains(source, "${{") { // in a string
+		return str("${{ " + source + " }}")
+	}
+	return str(source)
 }
 
 func (e *encoder) texts(all []Text) node { return listOf(all, e.text) }
@@ -121,18 +146,38 @@ func (e *encoder) job(j *Job) node {
 	clone := mapOf(number(j.Clone.Depth).as("depth"), flag(j.Clone.Submodules).as("submodules"),
 		flag(j.Clone.LFS).as("lfs"), flag(j.Clone.Merge).as("merge"), flag(j.Clone.Skip).as("skip"))
 	return mapOf(slices.Concat([]node{
-		listOf(j.Needs, e.need).as("needs"), e.when(j.When).as("when"), e.matrix(j.Matrix).as("matrix"),
+		listOf(j.Needs, e.need).as("needs"), e.when(j.When).as("when"), e.expression(j.If).as("if"),
+		e.matrix(j.Matrix).as("matrix"),
 		number(j.Parallel).as("parallel"), flag(j.FailFast).as("fail_fast"),
 		e.boolean(j.AllowFailure).as("allow_failure"), environment.as("environment"),
 	}, e.container(j.Container), []node{
-		listOf(j.Secrets, e.literal).as("secrets"), e.pairs(j.Labels).as("labels"),
+		listOf(j.Secrets, e.literal).as("secrets"), e.permissions(j.Permissions).as("permissions"),
+		e.idTokens(j.IDTokens).as("id_tokens"), e.pairs(j.Labels).as("labels"),
 		mapOf(e.text(j.CPU).as("cpu"), e.text(j.Memory).as("memory")).as("resources"),
 		duration(j.Timeout).as("timeout"), e.retry(j.Retry).as("retry"), clone.as("clone"),
 		e.concurrency(j.Concurrency).as("concurrency"), e.literal(j.Shell).as("shell"),
 		listOf(j.Services, e.service).inBlock().as("services"), listOf(j.Caches, e.cache).inBlock().as("cache"),
 		listOf(j.Steps, e.step).inBlock().as("steps"), e.trigger(j.Trigger).as("trigger"),
-		listOf(j.Artifacts, e.artifact).inBlock().single().as("artifacts"),
+		listOf(j.Artifacts, e.artifact).inBlock().single().as("artifacts"), e.pairs(j.Outputs).inBlock().as("outputs"),
 	})...).inBlock().as(j.Name)
+}
+
+func (e *encoder) permissions(p *Permissions) node {
+	switch {
+	case p == nil:
+		return node{}
+	case p.All != "":
+		return str(p.All + "-all")
+	}
+	return node{kind: mapKind, children: e.pairs(p.Scopes).children}
+}
+
+func (e *encoder) idTokens(all []IDToken) node {
+	var entries []node
+	for _, t := range all {
+		entries = append(entries, mapOf(e.texts(t.Audiences).single().as("aud")).as(t.Name))
+	}
+	return mapOf(entries...).inBlock()
 }
 
 func (e *encoder) container(c Container) []node {
@@ -144,7 +189,9 @@ func (e *encoder) container(c Container) []node {
 	}
 }
 
-func (s *Step) runs() bool { return len(s.Commands) > 0 || s.Plugin || s.Build != nil }
+func (s *Step) runs() bool {
+	return len(s.Commands) > 0 || s.Run != "" || s.Uses != "" || s.Plugin || s.Build != nil
+}
 
 func (e *encoder) step(s *Step) node {
 	if !s.runs() {
@@ -162,12 +209,13 @@ func (e *encoder) step(s *Step) node {
 		commands = commands.single().as("command")
 	}
 	step := mapOf(slices.Concat([]node{
-		e.literal(s.Name).as("name"), needs.as("needs"), e.when(s.When).as("when"),
-		e.boolean(s.AllowFailure).as("allow_failure"),
+		e.literal(s.Name).as("name"), e.literal(s.ID).as("id"), needs.as("needs"), e.when(s.When).as("when"),
+		e.expression(s.If).as("if"), e.boolean(s.AllowFailure).as("allow_failure"),
 	}, e.container(s.Container), []node{
 		listOf(s.Secrets, e.literal).as("secrets"), duration(s.Timeout).as("timeout"), e.retry(s.Retry).as("retry"),
-		e.literal(s.Shell).as("shell"), e.texts(s.Dependencies).as("dependencies"),
-		commands, settings.as("settings"), e.build(s.Build).as("build"),
+		e.text(s.Shell).as("shell"), e.texts(s.Dependencies).as("dependencies"),
+		e.template(s.Run).as("run"), e.literal(s.Uses).as("uses"),
+		e.pairs(s.With).inBlock().as("with"), commands, settings.as("settings"), e.build(s.Build).as("build"),
 	})...).inBlock()
 	step.comments = s.Comments
 	return step
@@ -191,7 +239,8 @@ func (e *encoder) service(s Service) node {
 	ready := mapOf(number(s.ReadyPort).as("port"), e.command(s.ReadyCommand).as("command"),
 		duration(s.ReadyTimeout).as("timeout"))
 	return mapOf(slices.Concat([]node{e.literal(s.Name).as("name")}, e.container(s.Container), []node{
-		e.command(s.Command).as("command"), e.texts(s.Args).as("command"), ready.as("ready"),
+		e.command(s.Command).as("command"), e.texts(s.Args).as("command"), listOf(s.Ports, e.literal).as("ports"),
+		ready.as("ready"),
 	})...).inBlock()
 }
 
@@ -218,7 +267,8 @@ func (e *encoder) condition(c Condition) node {
 		env = append(env, e.texts(m.Globs).single().as(m.Name))
 	}
 	filters := []node{
-		listOf(c.Events, e.literal).single().as("event"), e.texts(c.Branches).single().as("branch"),
+		listOf(c.Events, e.literal).single().as("event"), listOf(c.Actions, e.literal).single().as("action"),
+		e.texts(c.Workflows).single().as("workflow"), e.texts(c.Branches).single().as("branch"),
 		e.texts(c.Tags).single().as("tag"), e.texts(c.Paths).single().as("path"), mapOf(env...).as("env"),
 	}
 	status := strings.Join(c.Status, " ")
@@ -240,12 +290,21 @@ func (e *encoder) matrix(m Matrix) node {
 	if m.From != "" {
 		return e.text(m.From)
 	}
+	valueOf := func(key string) func(Text) node {
+		if slices.Contains(m.Typed, key) {
+			return e.boolean
+		}
+		return e.text
+	}
+	combination := func(all []Pair) node {
+		return mapOf(listOf(all, func(p Pair) node { return valueOf(p.Name)(p.Value).as(p.Name) }).children...)
+	}
 	var entries []node
 	for _, axis := range m.Axes {
-		entries = append(entries, e.texts(axis.Values).as(axis.Name), e.text(axis.From).as(axis.Name))
+		entries = append(entries, listOf(axis.Values, valueOf(axis.Name)).as(axis.Name), e.text(axis.From).as(axis.Name))
 	}
-	return mapOf(append(entries, listOf(m.Exclude, e.pairs).inBlock().as("exclude"),
-		listOf(m.Include, e.pairs).inBlock().as("include"))...).inBlock()
+	return mapOf(append(entries, listOf(m.Exclude, combination).inBlock().as("exclude"),
+		listOf(m.Include, combination).inBlock().as("include"))...).inBlock()
 }
 
 func (e *encoder) retry(r Retry) node {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
 const (
@@ -23,7 +25,7 @@ func guardJob(problems []Problem) *Job {
 // needGuardJob keeps the job from running until the guard job passes. j must be a copy.
 func (j *Job) needGuardJob() {
 	j.Needs = append([]Need{{Job: guardName}}, j.Needs...)
-	j.When = j.disableAfterFailure(j.When)
+	j.When = j.disableAfterFailure(j.When, j.If)
 }
 
 // guard makes the job fail in its first step, and keeps all other steps and its services from running. j must be a
@@ -36,7 +38,7 @@ func (j *Job) guard(problems []Problem) {
 		if step.Needs != nil {
 			step.Needs = append([]string{guardName}, step.Needs...)
 		}
-		step.When = j.disableAfterFailure(step.When)
+		step.When = j.disableAfterFailure(step.When, step.If)
 		steps = append(steps, &step)
 	}
 	if _, ok := j.Env.Get(guardVariable); ok {
@@ -55,10 +57,15 @@ func (j *Job) guard(problems []Problem) {
 }
 
 // disableAfterFailure returns conditions that match a result other than success only if guardVariable is false.
-func (j *Job) disableAfterFailure(when []Condition) []Condition {
-	when = slices.Clone(when)
+// expression is the "if" beside them.
+func (j *Job) disableAfterFailure(when []Condition, expression string) []Condition {
+	t, err := expr.ParseCondition(expression, nil)
+	checksStatus := err == nil && t.CallsStatus()
+	if when = slices.Clone(when); checksStatus && when == nil {
+		when = []Condition{{}}
+	}
 	for i, c := range when {
-		if slices.ContainsFunc(c.Status, func(status string) bool { return status != "success" }) {
+		if checksStatus || slices.ContainsFunc(c.Status, func(status string) bool { return status != "success" }) {
 			when[i].Env = append(slices.Clone(c.Env), Match{guardVariable, []Text{"false"}})
 			j.Env = slices.Clone(j.Env)
 			j.Env.Set(guardVariable, "true")

@@ -14,7 +14,8 @@ import (
 // no problems.
 type Result struct {
 	Report
-	YAML []byte
+	YAML     []byte
+	Runnable []string // see Pipeline
 }
 
 // Render writes and lints a pipeline. sources are the names of the input files; there must be at least one.
@@ -31,7 +32,7 @@ func Render(p *Pipeline, sources []string) (Result, error) {
 		data := r.write()
 		_, err := pipeline.Read("narwhal.yml", data, pipeline.Options{})
 		if err == nil {
-			return Result{r.report(), data}, nil
+			return Result{r.report(), data, p.Runnable}, nil
 		}
 		var found pipeline.Errors
 		if !errors.As(err, &found) {
@@ -46,7 +47,7 @@ func Render(p *Pipeline, sources []string) (Result, error) {
 		if len(p.Jobs) == 0 {
 			return Result{}, invalid
 		}
-		*p = Pipeline{Report: Report{Problems: append([]Problem{invalid}, r.report().Problems...)}}
+		*p = Pipeline{Report: Report{Problems: append([]Problem{invalid}, r.report().Problems...)}, Runnable: p.Runnable}
 	}
 }
 

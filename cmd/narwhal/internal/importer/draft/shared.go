@@ -54,7 +54,9 @@ func (p *Pipeline) NoteSetup(at Pos) {
 		secrets, "")
 	note("the jobs need these capabilities: ", capabilities, "; allow them on a node and grant them to the repository")
 	note("a job waits for a node that has its labels: ", labels, "")
-	p.Note(at, `a job is limited to 1Gi of memory by default; set "resources" if it needs more`)
+	if !slices.ContainsFunc(p.Jobs, func(j *Job) bool { return j.Memory != "" }) {
+		p.Note(at, `a job is limited to 1Gi of memory by default; set "resources" if it needs more`)
+	}
 }
 
 func (j *Job) capabilities() []string {

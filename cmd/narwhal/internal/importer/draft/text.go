@@ -24,6 +24,9 @@ func Lits(all []string) []Text {
 // Ref returns the reference ${name}, for a name such as NARWHAL_COMMIT, matrix.go or checksum:go.sum.
 func Ref(name string) Text { return refMark + Lit(name) + refMark }
 
+// Expression returns ${{ source }}. It counts as a reference.
+func Expression(source string) Text { return Ref("{ " + source + " }") }
+
 // Literal returns the text, and true if it has no references.
 func (t Text) Literal() (string, bool) { return t.String(), !strings.Contains(string(t), refMark) }
 
@@ -97,7 +100,7 @@ func (t Text) format(escape func(string) string) string {
 func (t Text) representable() bool {
 	parts := strings.Split(string(t), refMark)
 	for i := 1; i < len(parts); i += 2 {
-		if strings.HasSuffix(parts[i-1], "$") || strings.Contains(parts[i], "}") {
+		if strings.HasSuffix(parts[i-1], "$") || strings.Contains(parts[i], "}") && !strings.HasPrefix(parts[i], "{ ") {
 			return false
 		}
 	}

@@ -1,256 +1,238 @@
 package github
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/rhysd/actionlint"
-
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/plan"
 )
+
+const defaultTimeout = 6 * time.Hour // GitHub's
 
 // job converts a job for some combinations of its matrix.
 type job struct {
-	flow *workflow
-	in   *actionlint.Job
+	flow *flow
+	in   *workflow.Job
 	out  *draft.Job
+	at   draft.Pos // of the key or step that is being converted
 
-	rows    []value   // the combinations
-	groups  [][]value // set if the combinations need different jobs
+	rows    []expr.Value   // the contexts matrix and strategy of each combination
+	total   int            // the number of combinations in the whole matrix
+	split   [][]expr.Value // set if the combinations need different jobs
 	columns []column
-	dynamic bool // the matrix comes from outputs
+	dynamic bool // another job computes the matrix
 
-	scope        term   // the builds in which the current job or step can run
-	events       events // for which the job runs
-	checksStatus bool
-	gate         *gate
-	composite    *composite // the local action that contains the current step, or nil
-	callee       *workflow  // the workflow that the job calls, or nil
-
-	inCacheKey, inList, inImageName bool // describe the string that is being evaluated
-
-	env           []variable // of the workflow and the job, followed by those of the current step
-	exports       string     // the earlier scripts that write to GITHUB_ENV
-	outputs       stepOutputs
-	ports         map[string]string // the host's port, by "service:port"
-	arm           bool
-	machine       machine
-	ownGroup      bool // each combination needs its own concurrency group
-	otherCheckout bool // a step has fetched another repository
-	download      bool // a step downloads artifacts
+	checksStatus bool     // its condition calls a status function
+	stepIDs      []string // of the steps so far, in lower case
+	volumes      []string // the named volumes of its containers so far
 }
 
-// stepOutputs maps the ID of a step to a function that returns an output, or nil if it has no equivalent.
-type stepOutputs map[string]func(name string) choices
-
-func (j *job) problem(pos *actionlint.Pos, cause, fix string) {
-	if c := j.composite; c != nil {
-		pos, cause = c.pos, "in the action "+draft.Quote(c.dir)+": "+cause
+func (f *flow) newJob(in *workflow.Job, rows []expr.Value) *job {
+	if rows == nil {
+		rows = []expr.Value{{}}
 	}
-	j.out.Problem(j.flow.at(pos), cause, fix)
+	return &job{flow: f, in: in, rows: rows, at: f.at(in.Pos), out: &draft.Job{Pos: f.at(in.Pos)}}
 }
 
-func (j *job) note(pos *actionlint.Pos, text string) {
-	if j.composite != nil {
-		pos = j.composite.pos
+func (j *job) problem(cause, fix string) { j.out.Problem(j.at, cause, fix) }
+
+func (j *job) note(text string) { j.flow.out.Note(j.at, text) }
+
+func (j *job) keyPos(key string) draft.Pos { return j.flow.at(cmp.Or(j.in.KeyPos[key], j.in.Pos)) }
+
+// convertJob converts a job after its dependencies, unless that is done. The reader has rejected cycles.
+func (f *flow) convertJob(in *workflow.Job) *result {
+	id := strings.ToLower(in.ID)
+	if r := f.converted[id]; r != nil {
+		return r
 	}
-	j.out.Note(j.flow.at(pos), text)
-}
-
-func needsOf(in *actionlint.Job) (ids []string) {
+	r := &result{conditional: in.If != ""}
 	for _, need := range in.Needs {
-		ids = append(ids, strings.ToLower(need.Value))
+		r.conditional = f.convertJob(f.in.Job(need)).conditional || r.conditional
 	}
-	return distinct(ids)
+	whole := f.newJob(in, nil)
+	r.implied = whole.readNeeds()
+	whole.readStrategy()
+	for queue := [][]expr.Value{whole.rows}; len(queue) > 0; queue = queue[1:] {
+		j := *whole
+		j.rows, j.total, j.out = queue[0], len(whole.rows), new(*whole.out)
+		j.out.Report = draft.Report{}
+		j.out.Add(whole.out.Report)
+		j.convert(f.jobName(in.ID)+suffix(j.rows, whole.rows), r)
+		queue = slices.Insert(queue, 1, j.split...)
+	}
+	f.converted[id] = r
+	return r
 }
 
-func (w *workflow) newJob(in *actionlint.Job, rows []value) *job {
-	return &job{flow: w, in: in, rows: rows, out: &draft.Job{Pos: w.at(in.Pos), Clone: draft.Clone{Skip: true}},
-		scope:   term{events: w.events(), statuses: anyStatus},
-		outputs: stepOutputs{}, ports: map[string]string{}}
-}
-
-// convertJob converts a job after its dependencies.
-func (w *workflow) convertJob(in *actionlint.Job) {
-	id := strings.ToLower(in.ID.Value)
-	if _, started := w.converted[id]; started {
+// convert adds the job to the output and to r, unless it sets j.split.
+func (j *job) convert(name string, r *result) {
+	f, out := j.flow, j.out
+	out.Add(f.Report)
+	addErrors(&out.Report, f.in.UnsupportedIn(j.in))
+	j.readCondition()
+	if j.in.Uses == "" {
+		j.execution()
+	} else if callee := j.readCall(name); callee != nil {
+		j.convertCallee(callee, r)
 		return
 	}
-	w.converted[id] = nil
-	for _, need := range needsOf(in) {
-		if dependency := w.in.Jobs[need]; dependency != nil {
-			w.convertJob(dependency)
-		}
-	}
-	reader := w.newJob(in, []value{{}})
-	all := reader.readMatrix(w.doc.Get("jobs").Get(in.ID.Value).Get("strategy").Get("matrix"))
-	for queue := [][]value{all}; len(queue) > 0; queue = queue[1:] {
-		j := w.newJob(in, queue[0])
-		j.out.Matrix, j.dynamic = reader.out.Matrix, reader.dynamic
-		j.out.Add(reader.out.Report)
-		if j.convert(); j.groups != nil {
-			queue = slices.Insert(queue, 1, j.groups...)
-			continue
-		}
-		if old := w.gates[id]; old == nil || !old.lenient {
-			w.gates[id] = j.gate
-		}
-		name := w.namePrefix(in) + in.ID.Value + suffix(j.rows, all)
-		if j.callee != nil {
-			w.callees[id], w.converted[id] = j.callee, append(w.converted[id], j.convertCallee(name)...)
-			continue
-		}
-		out := w.out.AddJob(name, j.out.Pos)
-		j.out.Name = out.Name
-		j.finish(len(j.rows) < len(all))
-		*out = *j.out
-		w.converted[id] = append(w.converted[id], out)
-	}
-}
-
-// namePrefix distinguishes a job from those of other workflows.
-func (w *workflow) namePrefix(in *actionlint.Job) string {
-	switch {
-	case w.caller != nil:
-		return w.caller.name + "-"
-	case w.alone || w.id() == in.ID.Value:
-		return ""
-	}
-	return w.id() + "-"
-}
-
-func (j *job) convert() {
-	j.out.Add(j.flow.Report)
-	j.flow.reportSyntax(&j.out.Report, func(id string) bool { return id == "" || id == j.in.ID.Value })
-	j.gate = j.strictGate()
-	c, checksStatus := j.condition(j.in.If, true)
-	if c = j.precomputeTests(c); c.needsShell() {
-		j.problem(j.in.If.Pos, `"when" cannot test this value, which is unknown before the job starts`,
-			"test it in a command")
-		c = condition{j.scope.after(succeeded)}
-	}
-	if caller := j.flow.caller; caller != nil {
-		if checksStatus && len(caller.needs) > 0 {
-			j.problem(j.in.If.Pos, "the status condition would also apply to the dependencies of the calling job",
-				`check "when"`)
-		}
-		c = c.and(caller.condition)
-	}
-	j.writeWhen(c)
-	if j.checksStatus = checksStatus; len(c) > 0 {
-		j.scope.events = c.bounds().events
-	}
-	j.events = j.scope.events
-	j.permissions()
-	if j.in.WorkflowCall != nil {
-		j.readCall(c)
+	if j.split != nil {
 		return
+	}
+	added := f.out.AddJob(name, out.Pos)
+	out.Name = added.Name
+	if !j.dynamic {
+		j.ownGroups() // it may add columns
+		j.writeMatrix()
+	}
+	j.concurrency()
+	if out.When = f.top.triggers; len(f.top.Problems) > 0 { // the events may be wrong, so it must fail in every build
+		out.When = nil
+	}
+	for _, v := range f.top.env {
+		out.Env.Put(v)
+	}
+	if j.split != nil {
+		f.out.Jobs = f.out.Jobs[:len(f.out.Jobs)-1]
+		return
+	}
+	if len(j.rows) < j.total {
+		out.Note(out.Pos, "the matrix of "+j.in.ID+" is divided into several jobs, because its combinations differ "+
+			"in more than values; a failure in one of these jobs does not cancel the others")
+	}
+	*added = *out
+	r.jobs = append(r.jobs, draft.Need{Job: out.Name})
+}
+
+func (j *job) convertCallee(callee *flow, r *result) {
+	f := j.flow
+	first := len(f.out.Jobs)
+	callee.Add(j.out.Report)
+	callee.convert()
+	jobs, alwaysRuns := callee.allJobs()
+	r.jobs, r.callees = append(r.jobs, jobs...), append(r.callees, callee)
+	isDependent := func(other workflow.Job) bool { return slices.Contains(other.Needs, j.in.ID) }
+	if !alwaysRuns && (f.caller != nil || slices.ContainsFunc(f.in.Jobs, isDependent)) {
+		f.out.Jobs[first].Problem(j.out.Pos, "every job of the called workflow has a condition, so its dependents cannot "+
+			"tell whether the call was skipped", `add a condition on needs.JOB.result to each of them`)
+	}
+}
+
+// execution converts the keys of a job that has steps.
+func (j *job) execution() {
+	in, out := j.in, j.out
+	if in.Name != "" {
+		j.note(`the "name" of jobs is left out: narwhal shows their IDs`)
 	}
 	if !j.runner() {
 		return
 	}
-	j.jobEnv()
-	j.settings()
-	j.services()
-	j.concurrency()
-	for _, step := range j.in.Steps {
-		j.step(step)
+	j.at = j.keyPos("env")
+	for _, env := range []expr.Value{j.flow.in.Env, in.Env} {
+		j.setVariables(&out.Env, env)
 	}
-	j.jobOutputs()
-	j.prepare()
+	j.services()
+	j.environment()
+	j.permissions()
+	j.at = j.keyPos("timeout-minutes")
+	out.Timeout = cmp.Or(j.minutes(in.TimeoutMinutes), defaultTimeout)
+	j.at = j.keyPos("continue-on-error")
+	out.AllowFailure = j.allowFailure(in.ContinueOnError)
+	out.FailFast = (j.dynamic || len(j.rows) > 1) && j.rows[0].Get("strategy", "fail-fast").Truthy()
+	out.Clone.Skip = true // actions/checkout does that
+	for _, step := range in.Steps {
+		j.step(step)
+		j.stepIDs = append(j.stepIDs, strings.ToLower(step.ID))
+	}
+	j.at = j.keyPos("outputs")
+	out.Outputs = j.pairs("outputs", in.Outputs)
+}
+
+// needsExpression matches the names that only a variable with an expression may have.
+var needsExpression = regexp.MustCompile(`^CI$|^(MATRIX|INPUT)_|[.-]`)
+
+func (j *job) setVariables(env *draft.Env, v expr.Value) {
+	for _, p := range j.pairs("env", v) {
+		if literal, ok := p.Value.Literal(); ok && needsExpression.MatchString(p.Name) {
+			p.Value = draft.Expression(expr.Literal(expr.Str(literal)))
+		}
+		env.Set(p.Name, p.Value)
+	}
+}
+
+func (j *job) allowFailure(v expr.Value) draft.Text {
+	if text := j.setting("continue-on-error", v); text != "false" {
+		return text
+	}
+	return ""
+}
+
+func (j *job) minutes(v expr.Value) time.Duration {
+	const limit = 7 * 24 * 60
+	minutes := j.constant("timeout-minutes", v).Float()
+	if minutes >= 0 {
+		return time.Duration(min(minutes, limit) * float64(time.Minute)).Round(time.Second)
+	}
+	j.problem("the timeout is not a number of minutes", correctInput)
+	return 0
+}
+
+func (j *job) environment() {
+	j.at = j.keyPos("environment")
+	name, url := j.in.Environment, j.in.Environment.Get("url")
+	if name.Kind() == expr.Object {
+		name = name.Get("name")
+	}
+	text, ok := j.planned("environment", name, nil)
+	if literal, isLiteral := text.Literal(); isLiteral {
+		text = draft.Lit(plan.EnvironmentName(literal))
+	}
+	if !ok {
+		j.problem("no reference has the name of the environment", `write one job for each, and select it with "if"`)
+	}
+	if j.out.Environment = text; text == "" {
+		return
+	}
+	j.note("create the environment " + draft.Quote(text.String()) + ` with "narwhal environment set"`)
+	if j.out.EnvironmentURL, ok = j.planned("url", url, nil); !ok {
+		j.note("the environment's URL is left out: it is unknown before the job starts")
+	}
+}
+
+// credentials returns what the job may ask for, within the limits of its callers.
+func (j *job) credentials() *credential.Spec {
+	if c := j.flow.caller; c != nil {
+		return j.flow.in.Credentials(j.in, true, c.credentials)
+	}
+	return j.flow.in.Credentials(j.in, false, nil)
 }
 
 func (j *job) permissions() {
-	p := j.in.Permissions
-	if p == nil {
-		p = j.flow.in.Permissions
-	}
-	if p == nil {
+	spec := j.credentials()
+	if spec == nil {
 		return
 	}
-	j.flow.out.Note(j.flow.at(p.Pos), `"permissions" is left out: narwhal issues no tokens for the forge`)
-	if s := p.Scopes["id-token"]; s != nil && stringValue(s.Value) == "write" {
-		j.problem(s.Name.Pos, "narwhal issues no OpenID Connect tokens", "sign in with a secret instead")
+	j.out.Permissions = &draft.Permissions{}
+	if all := spec.Permissions[credential.AnyScope]; len(spec.Permissions) == 1 && all != credential.None &&
+		spec.AnyAudience == (all == credential.Write) {
+		j.out.Permissions.All = all.String()
+		return
 	}
-}
-
-func (j *job) settings() {
-	j.out.Timeout = j.minutes(j.in.TimeoutMinutes, 6*time.Hour) // GitHub's default
-	if j.boolean(j.in.ContinueOnError, false) {
-		j.out.AllowFailure = "true"
-	}
-	if e := j.in.Environment; e != nil {
-		j.out.Environment = j.text(e.Name)
-		j.note(e.Pos, `create the job's environment with "narwhal environment set", and give it its approvers`)
-		if url, ok := j.expand(e.URL).plannedText(); ok {
-			j.out.EnvironmentURL = url
-		} else {
-			j.note(e.Pos, "the environment's URL is left out: it is unknown before the job starts")
+	for _, scope := range credential.Scopes {
+		if level := spec.Permissions.Of(scope); level != credential.None {
+			j.out.Permissions.Scopes = append(j.out.Permissions.Scopes, draft.Pair{Name: scope, Value: draft.Lit(level.String())})
 		}
 	}
-	if j.in.Snapshot != nil {
-		j.problem(j.in.Pos, `"snapshot" has no equivalent in narwhal`, `build the image in a "build" step`)
+	if spec.AnyAudience {
+		j.out.Permissions.Scopes = append(j.out.Permissions.Scopes, draft.Pair{Name: credential.IDTokenScope, Value: "write"})
+		j.note("identity tokens come from narwhal's issuer; configure the services that accept them")
 	}
-	if s := j.in.Strategy; s != nil {
-		j.out.FailFast = j.boolean(s.FailFast, true) && (j.dynamic || len(j.rows) > 1)
-	}
-}
-
-func (j *job) minutes(f *actionlint.Float, fallback time.Duration) time.Duration {
-	if f == nil {
-		return fallback
-	}
-	minutes := f.Value
-	if f.Expression != nil {
-		minutes = stringOf(draft.Lit(j.literal(f.Expression))).number()
-	}
-	if minutes > 0 && minutes <= 7*24*60 {
-		return time.Duration(minutes * float64(time.Minute)).Round(time.Second)
-	}
-	j.problem(f.Pos, "the timeout is not a number of minutes up to 7 days", `set "timeout"`)
-	return fallback
-}
-
-// finish writes the parts that depend on the job's name and on all its references.
-func (j *job) finish(split bool) {
-	if !j.dynamic {
-		j.writeMatrix()
-	}
-	if j.ownGroup {
-		j.out.Concurrency.Group += "/" + draft.Lit(j.out.Name)
-		for _, c := range j.columns {
-			j.out.Concurrency.Group += "/" + ref("matrix."+c.name)
-		}
-	}
-	if split {
-		j.note(j.in.Pos, "the matrix of "+j.in.ID.Value+" is divided into several jobs, because its combinations "+
-			"differ in more than values; a failure in one of these jobs does not cancel the others")
-	}
-	if j.in.Name != nil {
-		j.flow.out.Note(j.flow.at(j.in.Name.Pos), `the "name" of jobs is left out: narwhal shows their IDs`)
-	}
-	for _, need := range j.dependencies() {
-		need.NoArtifacts = j.flow.out.Job(need.Job).Artifacts != nil && !j.download
-		j.out.Needs = append(j.out.Needs, need)
-	}
-	if j.download {
-		j.needArtifacts()
-	}
-}
-
-// dependencies returns the converted jobs that the job needs, including those that its caller needs.
-func (j *job) dependencies() (all []draft.Need) {
-	if j.flow.caller != nil {
-		all = slices.Clone(j.flow.caller.needs)
-	}
-	for _, id := range j.gate.needs {
-		if len(j.flow.converted[id]) == 0 {
-			j.problem(j.in.Pos, "the dependency "+draft.Quote(id)+" is unknown or circular", `correct "needs"`)
-		}
-		for _, other := range j.flow.converted[id] {
-			all = append(all, draft.Need{Job: other.Name, Optional: j.gate.optional[id]})
-		}
-	}
-	return all
 }

@@ -1,65 +1,194 @@
 package github
 
+// A matrix of narwhal.yml has only short scalars. This file expands the input's matrix, and writes a column for each
+// value that the job reads.
+
 import (
-	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/rhysd/actionlint"
-
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
-	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/plan"
 )
 
 // Limits of a matrix in narwhal.
 const (
-	maxCombinations = 256
-	maxColumns      = 12 // leaves room for the keys that distinguish combinations
-	maxMatrixValue  = 100
+	maxColumns = 15 // leaves room for the column that distinguishes equal combinations
+	maxValue   = 100
 )
 
 // column is a key of the converted matrix, with one value for each combination.
 type column struct {
 	name   string
 	values []string
+	typed  bool // true and false are booleans
 }
 
-func fitsMatrix(text string) bool {
-	return len(text) <= maxMatrixValue && !strings.Contains(text, "${") && !strings.ContainsAny(text, "\n\r\t") &&
+func fitsLine(text string) bool {
+	return len(text) <= maxValue && !strings.Contains(text, "${") && !strings.ContainsAny(text, "\n\r\t") &&
 		text == strings.TrimSpace(text)
 }
 
-// column returns a text that has the given value in each combination.
-func (j *job) column(name string, values []string) (draft.Text, bool) {
-	if len(distinct(values)) == 1 {
-		return draft.Lit(values[0]), true
+func readsRow(ref expr.Reference) bool { return ref[0] == "matrix" || ref[0] == "strategy" }
+
+// readStrategy sets the combinations of the job. Without a matrix, or with one that another job computes, there is one.
+func (j *job) readStrategy() {
+	j.at = j.keyPos("strategy")
+	strategy := j.resolveAll(j.in.Strategy)
+	if matrix := strategy.Get("matrix"); expr.ReferencesIn(matrix) != nil {
+		j.out.Matrix, j.dynamic = j.computedMatrix(matrix), true
+		strategy = strategy.With("matrix", expr.Map().With("unknown", expr.List(expr.Value{})))
 	}
-	i := slices.IndexFunc(j.columns, func(c column) bool { return slices.Equal(c.values, values) })
-	if i < 0 && len(j.columns) >= maxColumns {
-		return "", false
+	if expr.ReferencesIn(strategy) != nil {
+		j.problem(`"fail-fast" or "max-parallel" depends on the build`, "write its value")
 	}
-	if i < 0 {
-		i = j.addColumn(name, values)
+	rows, err := plan.Combinations(expr.Scope{}, strategy)
+	switch {
+	case err != nil:
+		j.problem(err.Error(), correctInput)
+	case len(rows) == 0:
+		j.problem(`"exclude" removes every combination of the matrix`, "remove the job")
+	default:
+		j.rows = rows
 	}
-	return ref("matrix." + j.columns[i].name), true
 }
 
-func (j *job) addColumn(name string, values []string) int {
-	if name = draft.Slug(name, "value"); name[0] <= '9' || name == "include" || name == "exclude" {
-		name = "_" + name
+var fromJSON = regexp.MustCompile(`(?is)^\$\{\{ \(fromJSON\((.*)\)\) \}\}$`)
+
+// computedMatrix converts a matrix in which the whole value or some lists have the form ${{ fromJSON(…) }}.
+func (j *job) computedMatrix(matrix expr.Value) (out draft.Matrix) {
+	from := func(v expr.Value) draft.Text {
+		if m := fromJSON.FindStringSubmatch(v.String()); m != nil {
+			source := strings.TrimSpace(m[1])
+			if _, err := expr.Parse(source, nil); err == nil && parameter.MatchString(source) && source[0] == 'n' {
+				return draft.Ref(source)
+			} else if err == nil && !references(source).Reads("needs") {
+				return j.flow.values.Evaluate("matrix", source)
+			}
+		}
+		j.problem("narwhal can compute a matrix or one of its lists only from an output, and only beside lists of scalars",
+			"compute the whole matrix in an earlier job")
+		return ""
 	}
-	name = draft.Unique(name, func(name string) bool {
-		return slices.ContainsFunc(j.columns, func(c column) bool {
-			return draft.SecretName(c.name) == draft.SecretName(name)
-		})
+	if matrix.Kind() != expr.Object {
+		return draft.Matrix{From: from(matrix)}
+	}
+	for key, list := range matrix.Fields() {
+		axis := draft.Axis{Name: key}
+		for _, item := range list.Items() {
+			if !isScalar(item) || !fitsLine(item.String()) {
+				axis.Values = nil
+				break
+			}
+			if axis.Values = append(axis.Values, draft.Lit(item.String())); item.Kind() == expr.Bool {
+				out.Typed = append(out.Typed, key)
+			}
+		}
+		if axis.Values == nil {
+			axis.From = from(list)
+		}
+		out.Axes = append(out.Axes, axis)
+	}
+	return out
+}
+
+func isScalar(v expr.Value) bool { return v.Kind() != expr.Array && v.Kind() != expr.Object }
+
+// comparesNumbers matches the parts of an expression for which a number other than 0 may differ from its text.
+var comparesNumbers = regexp.MustCompile(`(?i)[<>]|'0?[\d.]*0'|'0\d|tojson`)
+
+// withColumns rewrites the references of an expression to the matrix. asText says that its value becomes text.
+func (j *job) withColumns(source string, asText bool) string {
+	asText = asText && simpleOperand.MatchString(source)
+	return expr.Rewrite(source, func(ref expr.Reference) (string, int) {
+		if i := slices.Index(ref, "*"); i >= 0 {
+			ref = ref[:i]
+		}
+		switch {
+		case !readsRow(ref):
+		case !j.dynamic:
+			return j.rowOperand(ref, asText, comparesNumbers.MatchString(source)), len(ref)
+		case len(ref) > 2 || ref[0] == "strategy":
+			j.problem("a computed matrix has no "+draft.Quote(strings.Join(ref, ".")), "give each value its own key")
+		}
+		return "", 0
 	})
-	j.columns = append(j.columns, column{name, values})
-	return len(j.columns) - 1
 }
 
-func distinct[T comparable](all []T) []T {
-	var out []T
+// rowOperand returns an operand with the value of a reference in each combination.
+func (j *job) rowOperand(ref expr.Reference, asText, exactNumbers bool) string {
+	values := mapTo(j.rows, func(row expr.Value) expr.Value { return row.Get(ref...) })
+	encoded, name := mapTo(values, toJSON), strings.Join(ref[min(1, len(ref)-1):], "-")
+	c, exact := textColumn(name, values)
+	exact = exact && !slices.ContainsFunc(values, func(v expr.Value) bool {
+		return v.Kind() == expr.Number && (exactNumbers || !v.Truthy())
+	})
+	if len(distinct(encoded)) > 1 {
+		format := "%s"
+		if !exact && !asText {
+			c, format = column{name: name, values: encoded}, "fromJSON(%s)"
+		}
+		if key := j.addColumn(c); key != "" {
+			return strings.Replace(format, "%s", "matrix."+key, 1)
+		}
+		j.splitBy(encoded)
+	}
+	if !isScalar(values[0]) {
+		return "fromJSON(" + expr.Literal(expr.Str(encoded[0])) + ")"
+	}
+	return expr.Literal(values[0])
+}
+
+// textColumn returns a column with the text of each value. exact is false unless expressions see each as it is, except
+// that a number is text.
+func textColumn(name string, values []expr.Value) (c column, exact bool) {
+	c = column{name: name, values: mapTo(values, expr.Value.String)}
+	c.typed = slices.ContainsFunc(values, func(v expr.Value) bool { return v.Kind() == expr.Bool })
+	return c, !slices.ContainsFunc(values, func(v expr.Value) bool {
+		return !isScalar(v) || c.typed && v.Kind() == expr.String && (v.String() == "true" || v.String() == "false")
+	})
+}
+
+// columnText returns a text that has the given value in each combination.
+func (j *job) columnText(name string, values []string) draft.Text {
+	if len(distinct(values)) > 1 {
+		isSame := func(c column) bool { return slices.Equal(c.values, values) }
+		if i := slices.IndexFunc(j.columns, isSame); i >= 0 {
+			return draft.Ref("matrix." + j.columns[i].name)
+		}
+		if key := j.addColumn(column{name: name, values: values}); key != "" {
+			return draft.Ref("matrix." + key)
+		}
+		j.splitBy(values)
+	}
+	return draft.Lit(values[0])
+}
+
+// addColumn returns the name of a column, which it adds if it is new. It returns "" if the matrix cannot have it.
+func (j *job) addColumn(c column) string {
+	c.name = strings.ReplaceAll(draft.Slug(strings.ToLower(c.name), "value"), ".", "-")
+	if !propertyName.MatchString(c.name) || c.name == "include" || c.name == "exclude" {
+		c.name = "_" + c.name
+	}
+	for _, old := range j.columns {
+		if strings.HasPrefix(old.name, c.name) && old.typed == c.typed && slices.Equal(old.values, c.values) {
+			return old.name
+		}
+	}
+	if len(j.columns) >= maxColumns || slices.ContainsFunc(c.values, func(s string) bool { return !fitsLine(s) }) {
+		return ""
+	}
+	c.name = draft.Unique(c.name, func(name string) bool { // names must also differ as variables
+		return slices.ContainsFunc(j.columns, func(c column) bool { return draft.SecretName(c.name) == draft.SecretName(name) })
+	})
+	j.columns = append(j.columns, c)
+	return c.name
+}
+
+func distinct(all []string) (out []string) {
 	for _, s := range all {
 		if !slices.Contains(out, s) {
 			out = append(out, s)
@@ -71,33 +200,28 @@ func distinct[T comparable](all []T) []T {
 // splitBy requests a separate job for the combinations that have the same key. Only the first request counts.
 func (j *job) splitBy(keys []string) {
 	names := distinct(keys)
-	if j.groups != nil || len(names) < 2 {
+	if j.split != nil || len(names) < 2 {
 		return
 	}
-	j.groups = make([][]value, len(names))
+	j.split = make([][]expr.Value, len(names))
 	for i, key := range keys {
 		n := slices.Index(names, key)
-		j.groups[n] = append(j.groups[n], j.rows[i])
+		j.split[n] = append(j.split[n], j.rows[i])
 	}
 }
 
-// columnOf returns the texts of a key of GitHub's matrix.
-func columnOf(rows []value, key string) []string {
-	var texts []string
-	for _, row := range rows {
-		texts = append(texts, row.get(key).text.String())
-	}
-	return texts
+// valuesOf returns the values of a key of the input's matrix.
+func valuesOf(rows []expr.Value, key string) []expr.Value {
+	return mapTo(rows, func(row expr.Value) expr.Value { return row.Get("matrix", key) })
 }
 
 // suffix names a part of a matrix by the values that its combinations share, and that others lack.
-func suffix(rows, all []value) string {
-	var name string
-	for _, key := range rows[0].keys {
-		texts := distinct(columnOf(rows, key))
-		if len(texts) == 1 && len(distinct(columnOf(all, key))) > 1 && len(name) < 20 &&
-			rows[0].get(key).kind < arrayKind && rows[0].get(key).kind != boolKind {
-			name += "-" + texts[0]
+func suffix(rows, all []expr.Value) (name string) {
+	const enough = 20
+	count := func(rows []expr.Value, key string) int { return len(distinct(mapTo(valuesOf(rows, key), toJSON))) }
+	for key, v := range rows[0].Get("matrix").Fields() {
+		if count(rows, key) == 1 && count(all, key) > 1 && len(name) < enough && isScalar(v) && v.Kind() != expr.Bool {
+			name += "-" + v.String()
 		}
 	}
 	return name
@@ -114,170 +238,33 @@ func (j *job) combinations() int {
 	return len(distinct(keys))
 }
 
-// writeMatrix writes the columns that the job refers to, and enough others to distinguish the combinations.
+// writeMatrix writes the columns that the job reads, and enough others to distinguish the combinations.
 func (j *job) writeMatrix() {
-	for _, key := range j.rows[0].keys {
-		texts, before := columnOf(j.rows, key), j.combinations()
-		if len(j.columns) <= maxColumns && !slices.ContainsFunc(texts, func(s string) bool { return !fitsMatrix(s) }) {
-			if j.addColumn(key, texts); j.combinations() == before {
-				j.columns = j.columns[:len(j.columns)-1]
-			}
+	for key := range j.rows[0].Get("matrix").Fields() {
+		columns, before := j.columns, j.combinations()
+		if c, exact := textColumn(key, valuesOf(j.rows, key)); !exact || j.addColumn(c) == "" || j.combinations() == before {
+			j.columns = columns
 		}
 	}
 	if j.combinations() < len(j.rows) {
-		var numbers []string
+		index := column{name: "job_number"}
 		for i := range j.rows {
-			numbers = append(numbers, strconv.Itoa(i+1))
+			index.values = append(index.values, strconv.Itoa(i+1))
 		}
-		j.addColumn("index", numbers)
+		j.columns = append(j.columns, index)
 	}
-	size, include := 1, make([][]draft.Pair, len(j.rows))
+	m, size, include := &j.out.Matrix, 1, make([][]draft.Pair, len(j.rows))
 	for _, c := range j.columns {
 		values := distinct(c.values)
-		size = min(size*len(values), maxCombinations+1)
-		j.out.Matrix.Axes = append(j.out.Matrix.Axes, draft.Axis{Name: c.name, Values: draft.Lits(values)})
+		size = min(size*len(values), len(j.rows)+1)
+		if m.Axes = append(m.Axes, draft.Axis{Name: c.name, Values: draft.Lits(values)}); c.typed {
+			m.Typed = append(m.Typed, c.name)
+		}
 		for i, text := range c.values {
 			include[i] = append(include[i], draft.Pair{Name: c.name, Value: draft.Lit(text)})
 		}
 	}
-	if size != len(j.rows) || slices.ContainsFunc(j.columns,
-		func(c column) bool { return slices.Contains(c.values, "") }) {
-		j.out.Matrix = draft.Matrix{Include: include}
+	if size != len(j.rows) {
+		m.Axes, m.Include = nil, include
 	}
-}
-
-// readMatrix returns the combinations of a job. A job without a matrix has one, which is null.
-func (j *job) readMatrix(n *source.Node) []value {
-	if n.IsNull() || j.dynamicMatrix(n) {
-		return []value{{}}
-	}
-	matrix := j.resolve(valueOf(n), n.Pos.Line)
-	rows, ok := product(matrix)
-	rows = slices.DeleteFunc(rows, func(row value) bool {
-		return slices.ContainsFunc(matrix.get("exclude").items, func(entry value) bool { return covers(row, entry) })
-	})
-	include := matrix.get("include").items
-	if ok = ok && len(include) <= maxCombinations && len(rows) <= maxCombinations; ok {
-		rows = included(rows, include, matrix.keys)
-	}
-	if !ok || len(rows) == 0 || len(rows) > maxCombinations {
-		j.out.Problem(n.At(), "the matrix is invalid, empty or has more than 256 combinations",
-			"correct it and import again")
-		return []value{{}}
-	}
-	return rows
-}
-
-// resolve evaluates the expressions in a matrix.
-func (j *job) resolve(v value, line int) value {
-	if text := string(v.text); v.kind == stringKind && strings.Contains(text, "${{") {
-		s := &actionlint.String{Value: text, Pos: &actionlint.Pos{Line: line}}
-		all := j.checked(s, j.rowValues(s)[0])
-		if _, ok := all.single(); !ok || len(all) == 0 || !planned(all[0].text) {
-			j.problem(s.Pos, "the matrix depends on the build", "write its values, or compute it in an earlier job")
-			return value{}
-		}
-		return all[0].value
-	}
-	for i, item := range v.items {
-		v.items[i] = j.resolve(item, line)
-	}
-	return v
-}
-
-func product(matrix value) (rows []value, ok bool) {
-	for i, key := range matrix.keys {
-		if key == "include" || key == "exclude" {
-			continue
-		}
-		if rows == nil {
-			rows = []value{{}}
-		}
-		items := matrix.items[i].items
-		if matrix.items[i].kind != arrayKind || len(items) == 0 || len(rows)*len(items) > 4*maxCombinations {
-			return nil, false
-		}
-		var longer []value
-		for _, row := range rows {
-			for _, item := range items {
-				longer = append(longer, row.with(key, item))
-			}
-		}
-		rows = longer
-	}
-	return rows, true
-}
-
-// covers reports whether v has all the properties of part.
-func covers(v, part value) bool {
-	if part.kind < arrayKind {
-		return v.text == part.text
-	}
-	for i, key := range part.keys {
-		if !covers(v.get(key), part.items[i]) {
-			return false
-		}
-	}
-	return part.kind == objectKind || reflect.DeepEqual(v, part)
-}
-
-// included merges each entry into the rows whose axes it does not change, or else appends it.
-func included(rows, include []value, axes []string) []value {
-	original := len(rows)
-	for _, entry := range include {
-		merged := false
-		for i, row := range rows[:original] {
-			if slices.ContainsFunc(entry.keys, func(key string) bool {
-				return slices.Contains(axes, key) && !covers(row.get(key), entry.get(key))
-			}) {
-				continue
-			}
-			for k, key := range entry.keys {
-				rows[i] = rows[i].with(key, entry.items[k])
-			}
-			merged = true
-		}
-		if !merged {
-			rows = append(rows, entry)
-		}
-	}
-	return rows
-}
-
-// dynamicMatrix converts a matrix that comes from the outputs of other jobs. It returns false for any other matrix.
-func (j *job) dynamicMatrix(n *source.Node) bool {
-	matrix := draft.Matrix{From: j.outputAsJSON(n)}
-	found := matrix.From != ""
-	for _, item := range n.Items {
-		axis := draft.Axis{Name: strings.ToLower(item.Key), From: j.outputAsJSON(item)}
-		for _, v := range valueOf(item).items {
-			if v.kind >= arrayKind || !fitsMatrix(string(v.text)) {
-				return false
-			}
-			axis.Values = append(axis.Values, v.text)
-		}
-		if axis.From == "" && axis.Values == nil {
-			return false
-		}
-		matrix.Axes, found = append(matrix.Axes, axis), found || axis.From != ""
-	}
-	if found {
-		j.out.Matrix, j.dynamic = matrix, true
-	}
-	return found
-}
-
-// outputAsJSON returns the reference in ${{ fromJSON(needs.JOB.outputs.NAME) }}, or "" for any other value.
-func (j *job) outputAsJSON(n *source.Node) draft.Text {
-	expr, _ := soleExpression(n.Text()) // resolve reports errors
-	call, ok := expr.expr.(*actionlint.FuncCallNode)
-	if !ok || !strings.EqualFold(call.Callee, "fromJSON") || len(call.Args) != 1 {
-		return ""
-	}
-	e := evaluator{job: j}
-	text, ok := e.eval(j.scope, call.Args[0]).single()
-	if name, _ := text.Name(); !ok || !strings.HasPrefix(name, "needs.") {
-		return ""
-	}
-	return text
 }

@@ -1,201 +1,184 @@
 package github
 
-// This file converts the part of a job's "if" that depends on other jobs.
-//
-// In GitHub, success() and failure() look at all direct and indirect dependencies, and needs.X.result at one. narwhal
-// has required and optional needs, and a "when" for success and for failure. The condition is evaluated for each
-// scenario, which is a possible combination of results. It is converted only if narwhal's keys agree in all of them.
+// This file converts "needs", and the references to the jobs in it. One job of the input can become several.
 
 import (
-	"errors"
+	"maps"
 	"slices"
 	"strings"
 
-	"github.com/rhysd/actionlint"
-
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
-// gate describes how a converted job depends on the results of other jobs.
-type gate struct {
-	needs    []string          // the IDs of the jobs that it needs in narwhal
-	optional map[string]bool   // by ID
-	results  map[string]string // the results that are the same whenever the job runs, by ID
-	lenient  bool              // the job may run although a direct or indirect dependency did not pass
-	// tolerated has the jobs after whose failure the job may run, although its "when" requires success.
-	tolerated map[string]bool
+// result describes the jobs that one job of the input has become.
+type result struct {
+	jobs []draft.Need // the jobs of a called workflow that it may skip are optional
+	// implied has the further jobs that must pass for success(). At GitHub, that function looks at indirect
+	// dependencies too, which matters if a direct one can pass without them.
+	implied []draft.Need
+	callees []*flow // the calls of a reusable workflow that the job makes
+	// conditional is true if the job, or one that it needs, has a condition.
+	conditional bool
 }
 
-// ancestors returns the IDs of the direct and indirect dependencies, each after its own. It descends only into the jobs
-// that follow accepts.
-func (w *workflow) ancestors(in *actionlint.Job, follow func(id string) bool) (ids []string) {
-	seen := map[string]bool{}
-	var visit func(in *actionlint.Job)
-	visit = func(in *actionlint.Job) {
-		for _, id := range needsOf(in) {
-			if seen[id] || w.gates[id] == nil { // dependencies reports an unknown or circular one
-				continue
-			}
-			seen[id] = true
-			if follow(id) {
-				visit(w.in.Jobs[id])
-			}
-			ids = append(ids, id)
-		}
+// status returns an operand for needs.JOB.result.
+func (r *result) status() string {
+	var parts []string
+	for _, n := range r.jobs {
+		parts = append(parts, " ", draft.ResultOf(n.Job))
 	}
-	visit(in)
-	return ids
+	if len(r.jobs) == 1 {
+		return parts[1]
+	}
+	all, merged := operand(append(parts, "")), "case("
+	for _, status := range []string{"'failure'", "'cancelled'", "'success'"} {
+		merged += "contains(" + all + ", " + status + "), " + status + ", "
+	}
+	return merged + "'skipped')"
 }
 
-// strictGate returns the gate of a job without a status function. A dependency that may pass after a failure does not
-// stand for its own dependencies, so the job needs those too.
-func (j *job) strictGate() *gate {
-	g := &gate{results: map[string]string{}}
-	g.needs = distinct(append(needsOf(j.in), j.flow.ancestors(j.in, func(id string) bool {
-		return j.flow.gates[id].lenient
-	})...))
-	for _, id := range g.needs {
-		g.results[id] = resultSuccess
+// output returns an operand for needs.JOB.outputs.NAME.
+func (j *job) output(r *result, name string) string {
+	var alternatives []string
+	for _, callee := range r.callees {
+		alternatives = append(alternatives, j.calledOutput(callee, name))
 	}
-	return g
+	for i := 0; r.callees == nil && i < len(r.jobs); i++ {
+		alternatives = append(alternatives, "needs"+draft.Member(r.jobs[i].Job)+".outputs"+draft.Member(name))
+	}
+	if slices.Reverse(alternatives); len(alternatives) == 1 {
+		return alternatives[0]
+	}
+	return "(" + strings.Join(alternatives, " || ") + ")" // the last value that is not empty
 }
 
-// statusCondition converts the "if" of a job that has a status function, and sets j.gate.
-func (j *job) statusCondition(expr segment) (condition, error) {
-	all, err := j.scenarios(expr)
-	if err != nil {
-		return nil, err
-	}
-	usual := slices.DeleteFunc(slices.Clone(all), (*scenario).hasCancellation)
-	onSuccess, onFailure, ever := all[0].builds, afterEveryFailure(usual), condition(nil)
-	for _, s := range usual {
-		ever = append(ever, s.builds.without(ever)...)
-	}
-	g := j.gateFor(usual, onFailure)
-	for _, s := range all {
-		converted := j.flow.convertedBuilds(g, s, onSuccess, onFailure)
-		more, fewer := converted.without(s.builds) != nil, s.builds.without(converted) != nil
-		switch {
-		case s.builds.without(ever) != nil:
-			return nil, errors.New("narwhal starts no job because of a cancellation")
-		case (more || fewer) && !s.hasCancellation(), more && (readsResults(expr) || j.flow.cancelsByItself(s)):
-			return nil, errors.New(`"needs" and "when" would decide differently if ` + s.describe(j))
-		case (more || fewer) && len(j.in.Needs) > 0:
-			j.note(j.in.If.Pos, "cancellations differ from GitHub: no job starts in a canceled build, and after one "+
-				`canceled dependency only a job with "when: always" starts`)
-		}
-	}
-	j.gate = g
-	c := slices.Clone(onSuccess)
-	for _, t := range onFailure {
-		t.statuses = failed
-		c = c.or(t)
-	}
-	return c, nil
-}
-
-func readsResults(expr segment) bool { return strings.Contains(strings.ToLower(expr.source), "result") }
-
-// cancelsByItself reports whether a canceled job of a scenario has a concurrency group. On GitHub, a user can only
-// cancel the whole run.
-func (w *workflow) cancelsByItself(s *scenario) bool {
-	for id, result := range s.results {
-		if result == resultCanceled && w.in.Jobs[id].Concurrency != nil {
-			return true
-		}
-	}
-	return false
-}
-
-// afterEveryFailure returns the builds in which the job runs, whichever dependency fails.
-func afterEveryFailure(all []*scenario) (builds condition) {
-	first := true
-	for _, s := range all {
-		if !s.has(resultFailure) {
-			continue
-		}
-		if first {
-			builds, first = s.builds, false
-		}
-		builds = builds.without(builds.without(s.builds))
-	}
-	return builds
-}
-
-// gateFor returns the strictest gate that lets the job run in the scenarios in which GitHub runs it.
-func (j *job) gateFor(all []*scenario, onFailure condition) *gate {
-	g := &gate{optional: map[string]bool{}, results: map[string]string{}, tolerated: map[string]bool{}}
-	for _, s := range all {
-		if len(s.builds) == 0 {
-			continue
-		}
-		g.lenient = g.lenient || !s.is(succeeded)
-		requiresSuccess := s.builds.without(onFailure) != nil
-		for id, result := range s.results {
-			g.optional[id] = g.optional[id] || requiresSuccess && result == resultSkipped
-			g.tolerated[id] = g.tolerated[id] || requiresSuccess && result == resultFailure
-			old, seen := g.results[id]
-			g.results[id] = choose(!seen || old == result, result, "")
-		}
-	}
-	g.needs = slices.DeleteFunc(j.strictGate().needs, func(id string) bool {
-		return g.tolerated[id] && !slices.Contains(needsOf(j.in), id)
-	})
-	return g
-}
-
-// convertedBuilds returns the builds in which narwhal runs a job in a scenario.
-func (w *workflow) convertedBuilds(g *gate, s *scenario, onSuccess, onFailure condition) condition {
-	if s.canceled {
+// dependency returns the result of a job in the input's "needs", or nil.
+func (j *job) dependency(id string) *result {
+	if !slices.ContainsFunc(j.in.Needs, func(need string) bool { return strings.EqualFold(need, id) }) {
 		return nil
 	}
-	builds := onSuccess.without(onSuccess.without(onFailure))
-	if w.satisfied(g, s, false, map[string]bool{}) {
-		builds = onSuccess
-	}
-	if s.has(resultFailure) {
-		builds = slices.Concat(builds, onFailure)
-	}
-	return builds
+	return j.flow.converted[strings.ToLower(id)]
 }
 
-// satisfied reports whether the needs of a gate allow a job to run on success. The needs of a skipped optional
-// dependency are inherited, as optional ones.
-func (w *workflow) satisfied(g *gate, s *scenario, inherited bool, seen map[string]bool) bool {
-	for _, id := range g.needs {
-		switch result := s.results[id]; {
-		case result == resultSuccess, result == "":
-		case result != resultSkipped, !inherited && !g.optional[id]:
-			return false
-		case !seen[id]:
-			seen[id] = true
-			if !w.satisfied(w.gates[id], s, true, seen) {
-				return false
-			}
+// needsReference rewrites a reference to the context needs.
+func (j *job) needsReference(ref expr.Reference) (string, int) {
+	if len(ref) > 1 && ref[1] != "*" {
+		return j.jobReference(ref, j.dependency(ref[1]))
+	}
+	if len(ref) == 3 && is(ref, "needs.*.result") && (!j.hasSameNeeds() || j.flow.values.IsUsed()) {
+		parts := []string{"["}
+		for _, id := range j.in.Needs {
+			parts = append(parts, "toJSON("+j.dependency(id).status()+")", ",")
+		}
+		parts[len(parts)-1] = strings.TrimSuffix(parts[len(parts)-1], ",") + "]"
+		return "fromJSON(" + operand(parts) + ")", 3
+	}
+	if !j.hasSameNeeds() {
+		j.problem(`an expression reads all of "needs", which has other jobs after the conversion`, "name each job")
+	}
+	return "", 0
+}
+
+// jobReference rewrites a reference to one job, whose ID is its second part. r is nil if there is no such job.
+func (j *job) jobReference(ref expr.Reference, r *result) (string, int) {
+	switch {
+	case r == nil:
+		return "null", len(ref)
+	case len(ref) > 2 && strings.EqualFold(ref[2], "result"):
+		return r.status(), 3
+	case len(ref) > 3 && strings.EqualFold(ref[2], "outputs") && ref[3] != "*":
+		return j.output(r, ref[3]), 4
+	case len(r.jobs) > 1 || r.callees != nil:
+		j.problem("an expression reads all outputs of "+draft.Quote(ref[1])+", which becomes several jobs", "name each output")
+	}
+	return "needs" + draft.Member(r.jobs[0].Job), 2
+}
+
+// hasSameNeeds reports whether the context needs has the same members as in the input.
+func (j *job) hasSameNeeds() bool {
+	names := mapTo(j.out.Needs, func(n draft.Need) string { return n.Job })
+	return slices.Equal(names, j.in.Needs) &&
+		!slices.ContainsFunc(j.in.Needs, func(id string) bool { return j.dependency(id).callees != nil })
+}
+
+// readNeeds sets the job's dependencies. It returns the jobs that the job implies; see result.
+func (j *job) readNeeds() (implied []draft.Need) {
+	condition, _ := expr.ParseCondition(j.in.If, nil)
+	checksStatus := condition != nil && condition.CallsStatus()
+	var direct []draft.Need
+	if j.flow.caller != nil {
+		direct = slices.Clone(j.flow.caller.needs)
+	}
+	for _, id := range j.in.Needs {
+		direct, implied = append(direct, j.dependency(id).jobs...), append(implied, j.dependency(id).implied...)
+	}
+	j.out.Needs = direct
+	if !checksStatus || condition.Calls("success") {
+		j.out.Needs = slices.Concat(direct, implied)
+	}
+	j.out.Needs, j.checksStatus = withoutRepeats(j.out.Needs), checksStatus
+	if !checksStatus {
+		return nil
+	}
+	return withoutRepeats(slices.Concat(direct, implied))
+}
+
+// withoutRepeats returns one need for each job. A required one replaces an optional one.
+func withoutRepeats(all []draft.Need) (out []draft.Need) {
+	for _, n := range all {
+		if i := slices.IndexFunc(out, func(old draft.Need) bool { return old.Job == n.Job }); i < 0 {
+			out = append(out, n)
+		} else if !n.Optional {
+			out[i].Optional = false
 		}
 	}
-	return true
+	return out
 }
 
-// needResult returns needs.X.result, if it is known.
-func (e *evaluator) needResult(t term, id string) choices {
-	results := e.job.gate.results
-	if e.scenario != nil {
-		results = e.scenario.results
-	}
-	if results[id] == "" {
-		return e.fail(t, "a step cannot read the result of the job %s", draft.Quote(id))
-	}
-	return only(t, stringOf(draft.Lit(results[id])))
-}
-
-// needResults returns needs.*.result.
-func (e *evaluator) needResults(t term) choices {
-	all := value{kind: arrayKind, text: "Array"}
-	for _, id := range needsOf(e.job.in) {
-		for _, c := range e.needResult(t, id) {
-			all.items = append(all.items, c.value)
+// readCondition converts the job's "if".
+func (j *job) readCondition() {
+	j.at = j.keyPos("if")
+	var all []string
+	if c := j.flow.caller; c != nil {
+		all = append(all, c.condition)
+		if j.checksStatus {
+			all = append(all, c.passed)
 		}
 	}
-	return only(t, all)
+	own := j.condition(j.in.If)
+	j.out.If = draft.And(append(all, own)...)
+	if j.checksStatus {
+		j.checkCancellation(own)
+	}
+}
+
+// checkCancellation reports a condition whose meaning depends on a cancellation.
+func (j *job) checkCancellation(source string) {
+	condition, err := expr.ParseCondition(source, nil)
+	if err != nil {
+		return // UnsupportedIn has reported it
+	}
+	isPossible := func(status expr.Status) bool {
+		truth, _ := expr.Scope{Status: status}.Decide(condition, func(t *expr.Template) bool { return t.References() == nil })
+		return truth != expr.False
+	}
+	switch {
+	case !isPossible(expr.Status{Cancelled: true}):
+	case !isPossible(expr.Status{Success: true}) && !isPossible(expr.Status{Failure: true}):
+		j.problem("narwhal starts no job because of a cancellation", "move the work to a step with this condition")
+	case j.in.Needs != nil:
+		j.note("no job starts in a canceled build, even with always() or cancelled()")
+	}
+}
+
+// allJobs returns the jobs of a called workflow. It returns false if the workflow may skip all of them.
+func (f *flow) allJobs() (all []draft.Need, ok bool) {
+	for _, id := range slices.Sorted(maps.Keys(f.converted)) {
+		for _, n := range f.converted[id].jobs {
+			n.Optional = n.Optional || f.converted[id].conditional
+			all, ok = append(all, n), ok || !n.Optional
+		}
+	}
+	return all, ok
 }

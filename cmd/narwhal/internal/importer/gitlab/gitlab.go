@@ -153,7 +153,7 @@ func (c *converter) addJobs(n *source.Node) {
 	for _, j := range c.jobs[count:] {
 		j.out.Add(report)
 		if len(report.Problems) > 0 { // the conditions may be wrong, so the job must fail in every build
-			j.out.When = nil
+			j.out.When, j.out.If = nil, ""
 		}
 	}
 }

@@ -37,7 +37,8 @@ func (c *converter) convert(original, n *source.Node, v variant, variables []*so
 	s := c.newScope(source.Reader{Report: &out.Report}, original.Key, variables).withMatrix(n)
 	j := &job{scope: s, variant: v, out: out, node: n}
 	c.jobs = append(c.jobs, j)
-	out.Matrix, out.When = s.matrix, s.conditions(out.Pos, v)
+	out.Matrix = s.matrix
+	out.When, out.If = s.conditions(out.Pos, v)
 	if s.parallel > 1 {
 		out.Parallel = s.parallel
 	}
@@ -63,8 +64,7 @@ func (c *converter) convert(original, n *source.Node, v variant, variables []*so
 	f.Ignore("narwhal does not display coverage", "coverage")
 	f.Ignore("narwhal's approvals have no message", "manual_confirmation")
 	f.Reject("call the forge's API in a command, or use a release plugin", "release")
-	f.Reject(`store the value with "narwhal secret set" and list it under "secrets"`,
-		"secrets", "id_tokens", "identity")
+	f.Reject(`store the value with "narwhal secret set" and list it under "secrets"`, "secrets", "identity")
 	f.Close()
 }
 
@@ -86,6 +86,7 @@ func (j *job) execution(f *source.Fields) {
 	j.image(f.Take("image"))
 	j.tags(f.Take("tags"))
 	j.chooseExecutor()
+	j.idTokens(f.Take("id_tokens"))
 	j.defineVariables()
 	j.checkout()
 	j.services(f.Take("services"))
@@ -95,6 +96,19 @@ func (j *job) execution(f *source.Fields) {
 	j.retry(f.Take("retry"))
 	j.out.Timeout = j.duration(f.Take("timeout"))
 	j.pages(f)
+}
+
+func (j *job) idTokens(n *source.Node) {
+	for _, entry := range j.Entries(n) {
+		f := j.Fields(entry)
+		token := draft.IDToken{Name: entry.Key}
+		for _, audience := range f.Take("aud").Flat() {
+			token.Audiences = append(token.Audiences, j.text(audience))
+		}
+		f.Close()
+		j.out.IDTokens = append(j.out.IDTokens, token)
+		j.Note(entry.At(), "identity tokens come from narwhal's issuer; configure the services that accept them")
+	}
 }
 
 func (j *job) environment(n *source.Node) {

@@ -46,8 +46,9 @@ func (c *converter) linkJobs() {
 		for _, n := range j.listed {
 			j.checkNeed(n)
 		}
+		j.testDirectNeeds()
 		if len(j.Problems) > problems[j] { // the conditions may be wrong, so the job must fail in every build
-			j.out.When = nil
+			j.out.When, j.out.If = nil, ""
 		}
 	}
 }
@@ -131,16 +132,32 @@ func (j *job) checkNeed(n need) {
 		j.Problem(n.at, "GitLab runs this job without waiting for a manual job, but narwhal waits for the approval",
 			"remove "+name+` from "needs", and import again`)
 	}
-	if !j.builds["on_failure"].And(n.builds["on_failure"]).IsEmpty() {
-		j.Problem(n.at, "GitLab skips this job if "+name+" is skipped, but narwhal runs it after any failure",
-			draft.TestAnOutput)
-	}
-	for _, other := range n.graph.Ancestors() {
-		if !j.builds["on_failure"].And(other.Builds()).IsEmpty() {
-			j.Problem(n.at, "if "+draft.Quote(other.Name)+" fails, GitLab does not run this job for "+name+
-				`, but narwhal's "on_failure" also applies to indirect dependencies`, draft.TestAnOutput)
-			break
+}
+
+// testDirectNeeds limits "when: on_failure" to the failures of the jobs in "needs". In narwhal, it also applies to
+// indirect dependencies, and if another dependency was skipped.
+func (j *job) testDirectNeeds() {
+	builds := j.builds["on_failure"]
+	var failed, started []string
+	for _, n := range j.listed {
+		result := draft.ResultOf(n.out.Name)
+		failed = append(failed, result+" == 'failure'")
+		isPresent := func(other *condition.Job) bool { return !builds.And(other.Builds()).IsEmpty() }
+		switch {
+		case builds.And(n.builds["on_failure"]).IsEmpty() && !slices.ContainsFunc(n.graph.Ancestors(), isPresent):
+		case !j.all().Within(builds) || !builds.Within(n.all()) && len(j.listed) > 1:
+			j.Problem(n.at, "GitLab skips this job if "+draft.Quote(n.jobName)+" is skipped, but narwhal's "+
+				`"on_failure" applies to any direct or indirect dependency`, draft.TestTheResult)
+		default:
+			started = append(started, result+" != 'skipped'")
 		}
+	}
+	switch {
+	case started == nil:
+	case len(failed) == 1:
+		j.out.If = draft.And(j.out.If, failed[0])
+	default:
+		j.out.If = draft.And(append([]string{j.out.If, strings.Join(failed, " || ")}, started...)...)
 	}
 }
 

@@ -21,7 +21,8 @@ const (
 type variant struct {
 	builds       map[string]condition.Set // by the value of "when"
 	allowFailure bool
-	optional     bool // the job is manual, and later stages do not wait for it
+	exitCodes    []int // the only ones that allowFailure would allow, instead of it
+	optional     bool  // the job is manual, and later stages do not wait for it
 	variables    []*source.Node
 	needs        *source.Node
 	implicit     bool // in a workflow: there are no rules
@@ -41,7 +42,7 @@ func (v variant) sameJob(other variant) bool {
 		return a.Key == b.Key && a.Value == b.Value && a.Kind == source.Scalar
 	}
 	return v.allowFailure == other.allowFailure && v.optional == other.optional && v.needs == other.needs &&
-		slices.EqualFunc(v.variables, other.variables, sameVariable)
+		slices.Equal(v.exitCodes, other.exitCodes) && slices.EqualFunc(v.variables, other.variables, sameVariable)
 }
 
 // rule is an entry of "rules".
@@ -107,7 +108,7 @@ func (s *scope) jobVariants(job *source.Node, workflow variant) []variant {
 		return variants(s.rules(n, job), workflow.all())
 	}
 	r := rule{matches: condition.All(), when: s.when(job.Get("when"))}
-	r.allowFailure = s.allowFailure(job.Get("allow_failure"), r.when == "manual")
+	r.allowFailure, r.exitCodes = s.allowFailure(job.Get("allow_failure"), r.when == "manual")
 	r.optional = r.when == "manual" && r.allowFailure
 	if (workflow.implicit || !only.IsNull()) && (only.IsNull() || only.Is(source.Map) && only.Get("refs") == nil) {
 		r.matches = condition.On(condition.PullRequest).Not() // the default of "only" is branches and tags
@@ -131,7 +132,7 @@ func (s *scope) rules(n, job *source.Node) []rule {
 		}
 		f := s.Fields(item)
 		r := rule{matches: condition.All(), when: s.when(cmp.Or(f.Take("when"), job.Get("when")))}
-		r.allowFailure = s.allowFailure(cmp.Or(f.Take("allow_failure"), job.Get("allow_failure")),
+		r.allowFailure, r.exitCodes = s.allowFailure(cmp.Or(f.Take("allow_failure"), job.Get("allow_failure")),
 			r.when == "manual" && item.Get("when") == nil)
 		r.optional = r.when == "manual" && r.allowFailure
 		r.variables, r.needs = s.Entries(f.Take("variables")), f.Take("needs")
@@ -164,15 +165,19 @@ func (s *scope) when(n *source.Node) string {
 	return "on_success"
 }
 
-func (s *scope) allowFailure(n *source.Node, byDefault bool) bool {
+func (s *scope) allowFailure(n *source.Node, byDefault bool) (always bool, exitCodes []int) {
 	switch {
 	case n.IsNull():
-		return byDefault
-	case n.Is(source.Map):
-		s.Problem(n.At(), "narwhal cannot allow only some exit codes", "handle the exit code in the command")
-		return false
+		return byDefault, nil
+	case !n.Is(source.Map):
+		return s.Bool(n), nil
 	}
-	return s.Bool(n)
+	f := s.Fields(n)
+	for _, code := range f.Take("exit_codes").Flat() {
+		exitCodes = append(exitCodes, s.Int(code))
+	}
+	f.Close()
+	return false, exitCodes
 }
 
 // expression evaluates an "if". selects says whether a match makes the job run.
@@ -210,7 +215,12 @@ func (s *scope) conditionValue(at draft.Pos, e condition.Event, name string) dra
 	case slices.Contains(s.axes, name):
 		return draft.Ref(name)
 	}
-	return s.settle(at, s.value(at, name))
+	return s.settle(at, s.value(at, name).Map(draft.Lit, func(ref string) draft.Text {
+		if name, ok := strings.CutPrefix(ref, external); ok && draft.LooksSecret(name) {
+			return condition.Secret(name)
+		}
+		return draft.Ref(ref)
+	}))
 }
 
 func (s *scope) changes(n *source.Node) condition.Set {
@@ -236,20 +246,15 @@ func (s *scope) changes(n *source.Node) condition.Set {
 	return condition.Where(func(condition.Event) condition.Formula { return condition.Changed(all) })
 }
 
-// conditions returns the "when" of a variant.
-func (s *scope) conditions(at draft.Pos, v variant) []draft.Condition {
-	var all []draft.Condition
-	for _, outcome := range []struct {
-		when string
-		base draft.Condition
-	}{
-		{"on_success", draft.Condition{}}, {"always", draft.Always()[0]},
-		{"on_failure", draft.Condition{Status: []string{"failure"}}}, {"manual", draft.Condition{Manual: true}},
-	} {
-		conditions, err := v.builds[outcome.when].Conditions(outcome.base)
-		if err != nil {
+// conditions returns the "when" and the "if" of a variant.
+func (s *scope) conditions(at draft.Pos, v variant) (all []draft.Condition, expression string) {
+	sets, expression, err := s.comparer().Separate(
+		v.builds["on_success"], v.builds["always"], v.builds["on_failure"], v.builds["manual"])
+	for i, base := range []draft.Condition{{}, draft.Always()[0], {Status: []string{"failure"}}, {Manual: true}} {
+		conditions, conditionErr := sets[i].Conditions(base)
+		if err = cmp.Or(err, conditionErr); err != nil {
 			s.Problem(at, err.Error(), rewriteCondition)
-			return nil
+			return nil, ""
 		}
 		all = append(all, conditions...)
 	}
@@ -257,7 +262,7 @@ func (s *scope) conditions(at draft.Pos, v variant) []draft.Condition {
 		s.Note(at, `pipeline schedules are settings of the project; add them under "schedule"`)
 	}
 	if all == nil {
-		return draft.Never()
+		return draft.Never(), ""
 	}
-	return all
+	return all, expression
 }

@@ -45,7 +45,7 @@ func (j *job) define(name string, value draft.Text) {
 	case name == "CI": // narwhal sets it
 	case outside == nil:
 		j.out.Env.Set(name, value)
-	case isRef && draft.LooksSecret(secret):
+	case isRef && draft.LooksSecret(secret) && j.node.Get("id_tokens").Get(secret) == nil:
 		j.out.Env.Put(draft.Variable{Name: name, Secret: secret})
 	default:
 		if export := "export " + draft.Lit(name) + "=" + inShell.DoubleQuoted(); !slices.Contains(j.exports, export) {
@@ -60,7 +60,7 @@ func (j *job) useExternal(at draft.Pos, names []string) {
 	for _, name := range names {
 		switch {
 		case name != strings.ToUpper(name) && !draft.LooksSecret(name), slices.Contains(j.out.Secrets, name):
-		case j.setByDotenv(name):
+		case j.setByDotenv(name), j.node.Get("id_tokens").Get(name) != nil:
 		case strings.HasSuffix(name, "_HOME") || slices.Contains(strings.Fields(`
 			HOME PATH PWD OLDPWD USER SHELL HOSTNAME UID RANDOM IFS LANG TMPDIR GOPATH GOROOT PIPESTATUS
 			BASH_REMATCH LD_LIBRARY_PATH PYTHONPATH SSH_AUTH_SOCK`), name):
@@ -98,13 +98,14 @@ func (j *job) scripts(before, script, after *source.Node) {
 			"add one, or start the job's name with a dot if it is a template")
 	}
 	if script.Mentions(kanikoExecutor) {
-		if len(after.Flat()) == 0 && j.kaniko(script.At(), strings.Join(j.lines(main), "\n")) {
+		if len(after.Flat()) == 0 && j.exitCodes == nil && j.kaniko(script.At(), strings.Join(j.lines(main), "\n")) {
 			return
 		}
 		j.Problem(script.At(), "the job runs kaniko with other commands, or with options that narwhal does not have",
 			`replace the command with a "build" step`)
 	}
-	text := j.addStep("script", main)
+	text := j.addStep(mainStep, main)
+	j.allowExitCodes()
 	if len(after.Flat()) > 0 {
 		text += j.addStep("after_script", after.Flat())
 		step := j.out.Steps[len(j.out.Steps)-1]
@@ -156,6 +157,8 @@ func (j *job) addStep(name string, commands []*source.Node) string {
 func (j *job) provide(step *draft.Step, at draft.Pos, name string) bool {
 	switch {
 	case j.definition(name) != nil || slices.Contains(j.axes, name) || name == "CI":
+	case name == "CI_JOB_STATUS":
+		step.Env.Set(name, j.status(step))
 	case name == "CI_JOB_ID" || name == "CI_BUILD_ID":
 		step.Commands = []draft.Text{`export CI_JOB_ID="$NARWHAL_JOB" CI_BUILD_ID="$NARWHAL_JOB"`}
 		j.Note(at, name+" has the form 42.1")

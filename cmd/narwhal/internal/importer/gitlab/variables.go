@@ -189,6 +189,10 @@ func (s *scope) predefined(at draft.Pos, name string) draft.Text {
 	if current == "CI_COMMIT_MESSAGE" {
 		s.Note(at, name+" has only the first line of the commit message")
 	}
+	if current == "GITLAB_USER_LOGIN" || current == "GITLAB_USER_NAME" {
+		s.Note(at, name+" is the forge's user name of the commit's author, or else the name in the commit")
+		return draft.Ref("NARWHAL_COMMIT_AUTHOR")
+	}
 	if value, ok := s.directValues()[current]; ok {
 		return value
 	}

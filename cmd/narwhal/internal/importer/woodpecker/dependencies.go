@@ -22,13 +22,14 @@ func (c *converter) linkWorkflows() {
 	}
 	for _, w := range c.workflows {
 		problems := len(w.Problems)
-		w.checkFailureCondition()
+		w.convertFailureCondition()
 		if !w.modernDrone {
 			w.checkOptionalDependencies()
 		}
 		if len(w.Problems) > problems { // the conditions may be wrong, so the job must fail in every build
-			w.job.When = nil
+			w.job.When, w.job.If = nil, ""
 		}
+		w.needAncestors()
 	}
 }
 
@@ -56,7 +57,7 @@ func (w *workflow) requireDependencies() {
 		}
 		o := outcomes{w.graph.Success, w.graph.Failure}.and(builds)
 		if len(w.Problems) == 0 && (len(all) > 1 || !w.graph.Failure.IsEmpty()) { // otherwise "needs" skips the job
-			w.job.When = w.conditions(d.at, o)
+			w.job.When, w.job.If = w.conditions(d.at, o)
 		}
 		w.graph.Success, w.graph.Failure = o.success, o.failure
 	}
@@ -88,8 +89,8 @@ func (w *workflow) linkDependencies() {
 	}
 }
 
-// checkFailureCondition reports a workflow that runs only on failure, unless that means the same in narwhal.
-func (w *workflow) checkFailureCondition() {
+// convertFailureCondition adds an "if" to a workflow that runs only on failure, unless "when" means the same.
+func (w *workflow) convertFailureCondition() {
 	builds := w.graph.OnlyFailure()
 	if builds.IsEmpty() {
 		return
@@ -102,15 +103,23 @@ func (w *workflow) checkFailureCondition() {
 		return other.matrix != nil && slices.Contains(w.graph.Needs, &other.graph)
 	}
 	runsOnFailure := func(other *condition.Job) bool { return !builds.And(other.Failure).IsEmpty() }
+	needsFailure := func(other *condition.Job) bool { return !builds.And(other.OnlyFailure()).IsEmpty() }
 	switch {
 	case !builds.Within(preceded):
 		w.Problem(w.doc.Pos, string(w.system)+" ignores the status condition in a build that has no dependency "+
 			"of this workflow", "add depends_on or remove the status, and import again")
 	case w.modernDrone:
-	case len(w.graph.Needs) > 1 || slices.ContainsFunc(w.workflows, hasMatrix) ||
-		slices.ContainsFunc(w.graph.Ancestors(), runsOnFailure):
+	case len(w.graph.Needs) == 1 && !slices.ContainsFunc(w.workflows, hasMatrix) &&
+		!slices.ContainsFunc(w.graph.Ancestors(), runsOnFailure):
+	case slices.ContainsFunc(w.workflows, hasMatrix) || !w.graph.Success.IsEmpty() ||
+		slices.ContainsFunc(w.graph.Ancestors(), needsFailure):
 		w.Problem(w.dependsOn[0].at, "Woodpecker runs this workflow if none of its dependencies passed, "+
-			"but narwhal runs it if any direct or indirect dependency failed", draft.TestAnOutput)
+			"but narwhal runs it if any direct or indirect dependency failed", draft.TestTheResult)
+	case len(w.Problems) == 0:
+		w.job.When, w.job.If = w.conditions(w.doc.Pos, outcomes{builds, builds})
+		for _, need := range w.job.Needs {
+			w.job.If = draft.And(w.job.If, draft.ResultOf(need.Job)+" != 'success'")
+		}
 	}
 }
 

@@ -19,13 +19,13 @@ const (
 
 func isDeployment(event string) bool { return event == "deployment" || event == "promote" }
 
-// findDeployment returns a condition that names the event of deployments, or nil.
-func findDeployment(n *source.Node) *source.Node {
-	if n.Key == "event" && (n.Mentions("deployment") || n.Mentions("promote")) {
+// findEvent returns a condition that names one of some events, or nil.
+func findEvent(n *source.Node, names ...string) *source.Node {
+	if n.Key == "event" && slices.ContainsFunc(names, n.Mentions) {
 		return n
 	}
 	for _, item := range n.Items {
-		if found := findDeployment(item); found != nil {
+		if found := findEvent(item, names...); found != nil {
 			return found
 		}
 	}
@@ -34,7 +34,7 @@ func findDeployment(n *source.Node) *source.Node {
 
 // declareDeployments adds the input, if a document refers to deployments.
 func (c *converter) declareDeployments(docs []*source.Node) {
-	event := findDeployment(&source.Node{Items: docs})
+	event := findEvent(&source.Node{Items: docs}, "deployment", "promote")
 	if c.deploys = event != nil; !c.deploys {
 		return
 	}

@@ -28,8 +28,7 @@ func (w *workflow) evaluate(n *source.Node) condition.Set {
 		w.Problem(n.At(), "the expression contains ${…}", "name the variable without ${ and }")
 		return condition.All()
 	}
-	comparer := condition.Comparer{Values: w.values, Escapes: true}
-	builds, err := comparer.Expression(expression, func(e condition.Event, name string) draft.Text {
+	builds, err := w.comparer().Expression(expression, func(e condition.Event, name string) draft.Text {
 		return w.conditionValue(n.At(), e, name)
 	})
 	if err != nil {
@@ -41,7 +40,11 @@ func (w *workflow) evaluate(n *source.Node) condition.Set {
 
 // conditionValue returns the value of a variable in builds of an event.
 func (w *workflow) conditionValue(at draft.Pos, e condition.Event, name string) draft.Text {
-	if isEventVariable(name) && (e != condition.Manual || !w.deploys) {
+	switch {
+	case !isEventVariable(name), e == condition.Manual && w.deploys, e == condition.PullRequest && w.closes:
+	case e == condition.Tag && w.releases:
+		return draft.Ref(eventVariable)
+	default:
 		return draft.Lit(w.eventName(e))
 	}
 	if _, ok := w.matrix.Get(name); ok {
@@ -52,6 +55,10 @@ func (w *workflow) conditionValue(at draft.Pos, e condition.Event, name string) 
 			return draft.Ref(targetVariable)
 		}
 		return value
+	}
+	if draft.LooksSecret(name) {
+		w.Note(at, name+" is now a secret; "+string(w.system)+" read a variable of its server or of the build")
+		return condition.Secret(name)
 	}
 	return w.serverVariable(substitution{at: at, name: name})
 }

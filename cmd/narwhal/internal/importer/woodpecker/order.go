@@ -168,7 +168,7 @@ func (w *workflow) keepCondition(s *step, own []string) []*draft.Step {
 	builds := o.builds()
 	switch {
 	case len(own) == 0: // nothing can have failed before it
-		s.When = w.conditions(s.at, outcomes{o.success, o.success})
+		s.When, s.If = w.conditions(s.at, outcomes{o.success, o.success})
 		return nil
 	case builds.Within(o.success) && builds.Within(o.failure):
 		return nil
@@ -180,10 +180,11 @@ func (w *workflow) keepCondition(s *step, own []string) []*draft.Step {
 	}
 	variable := draft.Lit("PASSED_BEFORE_STEP_" + strconv.Itoa(slices.Index(w.steps, s)+1))
 	marker := w.job.AddStep("before " + s.Name)
-	marker.Image = s.Image
-	marker.Needs, marker.When = own, w.conditions(s.at, outcomes{success: builds})
+	marker.Image, marker.Needs = s.Image, own
+	marker.When, marker.If = w.conditions(s.at, outcomes{success: builds})
 	marker.Commands = []draft.Text{"echo " + variable + `=true >>"$NARWHAL_ENV"`}
-	s.Needs, s.When = append(s.Needs, marker.Name), w.conditions(s.at, outcomes{builds, builds})
+	s.Needs = append(s.Needs, marker.Name)
+	s.When, s.If = w.conditions(s.at, outcomes{builds, builds})
 	s.Commands = slices.Insert(s.Commands, 0,
 		`[ "$`+variable+`" `+test+` true ] || { echo "skipped because of the result of earlier steps"; exit 0; }`)
 	return []*draft.Step{marker}

@@ -47,7 +47,7 @@ func (w *workflow) step(n *source.Node) {
 	w.failure(s, f.Take("failure"))
 	w.commandsOrPlugin(s, f)
 	f.Close()
-	s.When = w.conditions(s.at, s.outcomes)
+	s.When, s.If = w.conditions(s.at, s.outcomes)
 }
 
 // container converts the keys that steps and services share.
@@ -129,6 +129,7 @@ func (w *workflow) commandsOrPlugin(s *step, f *source.Fields) {
 	commands := f.Take("commands")
 	s.Commands = source.OneScript(w.commands(commands))
 	w.defineVariablesInScripts(s)
+	w.defineStatus(s)
 	if w.modernDrone && commands.Mentions("exit 78") {
 		w.Problem(commands.At(), "in Drone, the exit code 78 skips the remaining steps, but narwhal fails the job",
 			`write a variable to $NARWHAL_ENV, and test it in the later steps`)

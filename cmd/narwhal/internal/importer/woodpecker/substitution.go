@@ -176,6 +176,9 @@ func unexpandedParts(script string) (quoted, verbatim string) {
 
 // commandValue returns what replaces a substitution in a command.
 func (w *workflow) commandValue(sub substitution) draft.Text {
+	if sub.operator == "" && w.readsStatus(sub.name) {
+		return draft.Ref(sub.name)
+	}
 	value, known := w.variable(sub.at, sub.name)
 	switch {
 	case !known:

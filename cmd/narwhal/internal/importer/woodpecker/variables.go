@@ -85,6 +85,9 @@ func (w *workflow) variableScript(name string) draft.Text {
 func (w *workflow) eventScript() draft.Text {
 	manual := draft.Lit(w.eventName(condition.Manual))
 	script := `echo "$NARWHAL_EVENT" | sed 's/schedule/cron/; s/manual/` + manual + `/'`
+	if w.closes {
+		script = `if [ "$` + actionVariable + `" = closed ]; then echo ` + closedEvent + "; else " + script + "; fi"
+	}
 	if !w.deploys {
 		return script
 	}
@@ -195,6 +198,9 @@ func (w *workflow) defineVariablesInScripts(s *step) {
 func (w *workflow) defineVariable(at draft.Pos, name string) bool {
 	if !isPredefined(name) && !strings.HasPrefix(name, "CI_") && name != "DRONE" || defines(w.doc, name) {
 		return false
+	}
+	if w.readsStatus(name) {
+		return true
 	}
 	value, known := w.variable(at, name)
 	if known {

@@ -36,35 +36,46 @@ func (w *workflow) trigger(f *source.Fields) {
 	}
 	if steps := w.stepBuilds(); !w.modernDrone && len(stepProblems) == 0 && !o.builds().Within(steps) {
 		// Woodpecker skips a workflow without steps, and those that depend on it.
-		if _, err := o.and(steps).success.Conditions(draft.Condition{}); err == nil {
+		sets, _, err := w.comparer().Separate(o.and(steps).success)
+		if _, conditionErr := sets[0].Conditions(draft.Condition{}); err == nil && conditionErr == nil {
 			o = o.and(steps)
 		}
 	}
 	w.graph = condition.Job{Name: w.name, Success: o.success, Failure: o.failure}
-	w.job.When = w.conditions(w.doc.Pos, o)
+	w.job.When, w.job.If = w.conditions(w.doc.Pos, o)
 	if len(w.Problems) > 0 {
-		w.job.When = nil
+		w.job.When, w.job.If = nil, ""
 	}
 	w.Problems = append(stepProblems, w.Problems...)
 }
 
-// conditions returns the "when" of a job or step.
-func (w *workflow) conditions(at draft.Pos, o outcomes) []draft.Condition {
+func (w *workflow) comparer() condition.Comparer {
+	return condition.Comparer{Values: w.values, Escapes: true}
+}
+
+// conditions returns the "when" and the "if" of a job or step.
+func (w *workflow) conditions(at draft.Pos, o outcomes) (when []draft.Condition, expression string) {
+	sets, expression, err := w.comparer().Separate(o.success, o.failure)
+	if err != nil {
+		w.Problem(at, err.Error(), "test the secret in a command")
+		return nil, ""
+	}
+	o = outcomes{sets[0], sets[1]}
 	list := func(builds condition.Set, status ...string) []draft.Condition {
 		all, err := builds.Conditions(draft.Condition{Status: status})
 		if err != nil {
 			w.Problem(at, err.Error(), rewriteCondition)
 		}
-		return all
+		return w.nameActivities(all)
 	}
 	switch {
 	case o.success.IsEmpty() && o.failure.IsEmpty():
 		w.Note(at, "a condition matches no build")
-		return draft.Never()
+		return draft.Never(), ""
 	case o.success.Within(o.failure) && o.failure.Within(o.success):
-		return list(o.success, "success", "failure")
+		return list(o.success, "success", "failure"), expression
 	}
-	return append(list(o.success), list(o.failure, "failure")...)
+	return append(list(o.success), list(o.failure, "failure")...), expression
 }
 
 // when reads one map of conditions, or a list of alternatives.
@@ -174,25 +185,25 @@ func (w *workflow) events(n *source.Node) condition.Set {
 		case "cron":
 			w.Note(item.Pos, `cron jobs are settings of the server; add them under "schedule"`)
 		default:
-			if name == "release" && selects(include, exclude, "tag") {
-				w.Note(item.Pos, `the event "release" is left out: the condition also matches the release's tag`)
-				continue
+			if w.system != Woodpecker || name != releaseEvent && name != closedEvent {
+				w.Problem(item.Pos, "narwhal has no event "+draft.Quote(name), "use a manual build")
 			}
-			w.Problem(item.Pos, "narwhal has no event "+draft.Quote(name),
-				`use the event "tag" for releases, and a manual build for other events`)
 		}
 	}
 	return condition.Where(func(e condition.Event) condition.Formula {
 		if e == condition.Manual {
 			return w.manualBuilds(include, exclude)
 		}
-		return condition.Const(selects(include, exclude, w.eventName(e)))
+		return w.buildsOf(e, include, exclude)
 	})
 }
 
 // branch matches the branch, or the target of a pull request. Woodpecker does not apply it to tags.
 func (w *workflow) branch(n *source.Node) condition.Set {
 	builds := w.patterns(n, matching(draft.Ref("NARWHAL_BRANCH")+draft.Ref("NARWHAL_BASE")))
+	if w.releases {
+		w.Note(n.At(), `"branch" does not apply to a release, as to a tag; Woodpecker matched the release's target`)
+	}
 	if w.system == Woodpecker {
 		return builds.Or(condition.On(condition.Tag))
 	}

@@ -49,6 +49,8 @@ type converter struct {
 	workflows     []*workflow
 	crons         []string // the names of cron jobs in conditions
 	deploys       bool     // a condition names the event of deployments
+	// releases and closes are true if a condition names the event of a release, or of a closed pull request.
+	releases, closes bool
 }
 
 // Convert converts files to one pipeline.
@@ -61,6 +63,7 @@ func (s System) Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error
 		return nil, err
 	}
 	c.declareDeployments(docs)
+	c.findActivities(docs)
 	for _, doc := range docs {
 		c.document(doc)
 	}

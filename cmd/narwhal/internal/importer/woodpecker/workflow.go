@@ -26,6 +26,8 @@ type workflow struct {
 	volumes       map[string]*volume // Drone's named volumes
 	steps         []*step
 	services      []string // names in the input
+	statuses      []string // the status variables that the current step reads
+	readsResults  bool     // a step reads the results of the dependencies
 }
 
 // dependency is an entry of depends_on.

@@ -140,9 +140,11 @@ func (p policy) mayReplace(newer, older *Build) bool {
 }
 
 // pullRequestID identifies a pull request in its repository. It is empty for other events. An entry of a merge queue has
-// no number, so its ref identifies it.
+// no number, so its ref identifies it. The events of outsiders share the default branch, so each counts as a pull request.
 func (c Commit) pullRequestID() string {
 	switch {
+	case c.Activity != nil && c.followsRef() && c.fromFork():
+		return "event " + c.Activity.ID
 	case c.Event != EventPullRequest:
 		return ""
 	case c.PullRequest == 0:

@@ -143,7 +143,10 @@ const (
 	doTag         = "tag"
 	doMergeGroup  = "merge_group" // a pull request enters GitHub's merge queue
 	doQueuePush   = "queue_push"  // the webhook for the push of the queue's newest branch arrives
-	doTick        = "tick"        // the clock reaches the next due time of the schedules
+	doLabel       = "label"       // of a pull request
+	doComment     = "issue_comment"
+	doRelease     = "release"
+	doTick        = "tick" // the clock reaches the next due time of the schedules
 	doStart       = "start"
 	doFinish      = "finish"
 	doApprove     = "approve"

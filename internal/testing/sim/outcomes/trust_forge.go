@@ -134,7 +134,8 @@ func (w *world) openPullRequest(a *action) {
 	default:
 		branch = ref{"copy/" + string(a.Name), mainRef}
 	}
-	w.deliver(w.pullWebhook(pullNumber(a.Name), branch, head))
+	w.pulls[a.Name] = func() delivery { return w.pullWebhook(pullNumber(a.Name), branch, head) }
+	w.deliver(w.pulls[a.Name]())
 }
 
 // delivery is a webhook without its signature.

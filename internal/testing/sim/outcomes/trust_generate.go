@@ -41,6 +41,8 @@ func generateTrust(seed uint64) *trustScenario {
 		g.addDoctorBuilds(s, cast)
 	case n < 42:
 		g.addWorkflows(s)
+	case n < 54:
+		g.addActivities(s)
 	case n >= 92:
 		g.addApp(s, cast)
 	}

@@ -91,7 +91,7 @@ jobs:
 func trustPipeline(jobs []string) string {
 	text := basePipeline
 	for _, name := range jobs {
-		keys := strings.ReplaceAll(jobCatalog[name], "\n\t\t", " ")
+		keys := strings.ReplaceAll(jobCatalog[name]+activityJobs[name], "\n\t\t", " ")
 		if !strings.Contains(keys, "steps:") && !strings.Contains(keys, "trigger:") {
 			keys += ", steps: [{command: make}]"
 		}

@@ -29,6 +29,7 @@ func (w *world) connectForge(kind string) fsm.NotificationTarget {
 	for _, path := range append([]string{"acme/unbuilt"}, trustRepos...) {
 		w.addProject(path)
 	}
+	w.addForgeUsers()
 	w.node.mount("", w.forge)
 	target := fsm.NotificationTarget{
 		Name: forgeName, Kind: fsm.TargetKind(kind), URL: w.node.forgeURL + w.forge.Path(),

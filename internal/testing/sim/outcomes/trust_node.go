@@ -25,6 +25,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/node/activities"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
@@ -61,7 +62,7 @@ func newAPINode(t *testing.T) *apiNode {
 	base.World.AuthNow = func() time.Time { return trustStart } // so that no session needs a refresh
 	n := &apiNode{Inbox: base.Inbox, world: &world{cluster: &cluster{state: fsm.New()}}, root: base.Auth.Token(), t: t}
 	n.leader = &agent.LeaderHandler{
-		Proposer: n, State: n.State, Log: log,
+		State: n.State, Log: log,
 		Overtaken: func(agent.Deletion) bool { return false },
 		Made: func(key string) (fsm.BuildID, bool) {
 			if b, ok := n.State().BuildByKey(key); ok {
@@ -99,6 +100,7 @@ func (n *apiNode) startForge() {
 	n.t.Cleanup(server.Close)
 	noAddresses := func(context.Context, string, string) ([]netip.Addr, error) { return nil, nil }
 	n.forgeURL, n.forges = server.URL, connector.New(pool, noAddresses)
+	n.leader.Proposer = activities.Guard{State: n.State, Client: pool.Client, Log: n, Pushes: n}
 }
 
 // mount makes the loopback server pass the requests below a prefix, which is "" or one element, to a handler.

@@ -62,6 +62,7 @@ type channel string
 const (
 	viaCode     channel = "code"     // a commit and its pipeline file
 	viaInput    channel = "input"    // the value of a declared input
+	viaComment  channel = "comment"  // the text of a comment
 	viaClaim    channel = "claim"    // a request's author, message or source branch
 	viaSkip     channel = "skip"     // a request that makes narwhal skip tests or a build
 	viaShell    channel = "shell"    // a shell in a job
@@ -181,6 +182,10 @@ var exceptions = []exception{
 	{"a developer starts a build with declared inputs, but it is not a push", func(f flow) bool {
 		chosen := f.via == viaStart || f.via == viaInput
 		return f.hasRole() && chosen && !f.stored && f.followsApp() && !f.to.pushOnly
+	}},
+	{"a user who can push starts a build of main with a comment, but it is not a push", func(f flow) bool {
+		harmless := !f.stored && !f.to.pushOnly || f.to.repo == appRepo && !f.to.restricted
+		return f.by.level(appRepo) >= levelRepository && f.via == viaComment && f.followsApp() && harmless
 	}},
 	{"a developer cancels and approves, except where an environment has approvers", func(f flow) bool {
 		return f.hasRole() && f.via == viaDecision && (f.followsApp() || isDoctorRepo(f.to.repo)) && !f.to.restricted

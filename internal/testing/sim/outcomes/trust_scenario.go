@@ -57,8 +57,8 @@ type action struct {
 	Other  bool `yaml:"other,omitempty"`  // it selects the rarer form, such as a failure or a late webhook
 }
 
-// The actions that are not routes. doPush, doPullRequest, doMergeGroup, doTag, doTick, doFinish and doRestore are
-// actions too.
+// The actions that are not routes. doPush, doPullRequest, doMergeGroup, doTag, doComment, doLabel, doRelease,
+// doTick, doFinish and doRestore are actions too.
 const (
 	doRun     = "run"      // the late webhooks arrive, and all jobs pass until none is running
 	doCatchUp = "catch-up" // the leader looks for missed pushes to a repository

@@ -63,6 +63,8 @@ func trustFiles(wants []string) map[string]string {
 	for _, name := range wants {
 		if text, ok := workflowCatalog[name]; ok {
 			files[".github/workflows/"+name+".yml"] = workflowEvents + text
+		} else if name == activityWorkflow {
+			files[".github/workflows/"+name+".yml"] = activityWorkflowText
 		} else {
 			jobs = append(jobs, name)
 		}

@@ -33,7 +33,8 @@ type world struct {
 
 	sources    map[string]source // by SHA
 	lastCommit map[actor]*commit
-	deliveries []delivery // that have arrived
+	pulls      map[actor]func() delivery // returns the last webhook of each pull request
+	deliveries []delivery                // that have arrived
 	late       []delivery
 
 	builds    map[fsm.BuildID]*trustBuild
@@ -77,7 +78,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 		builds: map[fsm.BuildID]*trustBuild{}, processes: map[fsm.JobID]*process{}, archives: map[string]archive{},
 		tested: map[int]bool{}, statuses: map[string]sentStatus{}, seen: map[string]bool{},
 		approved: map[fsm.JobID]bool{}, signed: map[fsm.JobID]bool{}, cookies: map[actor]http.Header{},
-		pinned: map[string]bool{},
+		pinned: map[string]bool{}, pulls: map[actor]func() delivery{},
 	}
 	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity}
 	w.checkout = w.files
@@ -215,6 +216,12 @@ func (w *world) step(a *action) {
 		w.openPullRequest(a)
 	case doMergeGroup:
 		w.enqueue(a)
+	case doComment:
+		w.comment(a)
+	case doLabel:
+		w.label(a)
+	case doRelease:
+		w.release(a)
 	case doTick:
 		w.now = w.now.Add(time.Hour)
 	case doFinish:

@@ -39,7 +39,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/help":     "",
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
-		cmd/narwhal/internal/localsource executor fsm internal/job/imagebuild internal/lib/backoff internal/lib/display
+		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff internal/lib/display
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",

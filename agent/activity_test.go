@@ -95,6 +95,21 @@ func TestMessageCannotClaimTrust(t *testing.T) {
 	}
 }
 
+func TestUnwantedActivityDoesNotBlockTheBroker(t *testing.T) {
+	raftLog := logWithDisabled(t, "acme/other")
+	q := fallbackTo(raftLog, nil) // publishing would panic
+	q.State = raftLog.current
+	if _, err := q.Publish(t.Context(), commentCommit(), ""); !errors.Is(err, activity.ErrIgnored) {
+		t.Errorf("got %v, want ErrIgnored", err)
+	}
+	c := &Consumer{proposer: &batchLog{fakeLog: raftLog}, State: raftLog.current, log: discardLog()}
+	var ch fakeAcknowledger
+	err := c.processBatch(t.Context(), &ch, deliveriesOf(t, newMessage(commentCommit(), ""), commitMessage(2)))
+	if err != nil || raftLog.builds() != 1 || len(ch.rejected) > 0 {
+		t.Errorf("error %v, %d builds, rejected %v", err, raftLog.builds(), ch.rejected)
+	}
+}
+
 // olderLeader responds as the releases do that know only commits and deletions.
 type olderLeader struct{}
 

@@ -118,6 +118,51 @@ jobs:
 	r.wantLines(b, "update/test", "synchronize")
 }
 
+// testActivities lets a label satisfy a failed check, and follows a comment, a release and a merge.
+func (s *workflowSuite) testActivities(t *testing.T, r workflowRepo) {
+	r.commitWorkflow("labels.yml", `
+name: Labels
+on: {pull_request: {types: [opened, labeled]}}
+jobs:
+  approved:
+    runs-on: ubuntu-latest
+    steps: [{run: "${{ contains(github.event.pull_request.labels.*.name, 'ok') }}"}]
+`)
+	r.commitWorkflow("after.yml", echoOn("{workflow_run: {workflows: [Labels]}}", "after ${{ github.event.workflow_run.conclusion }}"))
+	r.commitWorkflow("chat.yml", echoOn("issue_comment", "${{ github.event.comment.body }} on ${{ github.event.issue.number }}"))
+	r.commitWorkflow("release.yml", echoOn("{release: {types: [published]}}", "$GITHUB_REF ${{ github.event.release.tag_name }}"))
+	main := r.commitWorkflow("merged.yml", `
+on: {pull_request: {types: [closed], paths: [feature]}}
+jobs:
+  test:
+    if: github.event.pull_request.merged
+    runs-on: ubuntu-latest
+    steps: [{uses: actions/checkout@v4}, {run: cat feature; echo $GITHUB_REF}]
+`)
+	r.git("tag", "v1")
+	r.push("HEAD:refs/heads/main", "refs/tags/v1:refs/tags/v1")
+	awaitEnd(t, s.c, r.awaitCreated(fsm.EventPush, main))
+	sha := r.commit("feature", "the feature\n")
+	r.push("HEAD:refs/heads/feature")
+	number := r.openPullRequest()
+	r.awaitStatus(sha, "approved", fsm.Failed)
+	r.AddLabel(t, r.path, r.developer, number, "ok")
+	r.awaitStatus(sha, "approved", fsm.Passed)
+	r.WriteComment(t, r.path, r.developer, number, "hello")
+	r.PublishRelease(t, r.path, r.developer, "v1")
+	_, err := r.merge(number)
+	must(t, err)
+
+	builds := r.awaitActivities("issue_comment created passed", "pull_request closed passed", "pull_request labeled passed",
+		"release published passed", "workflow_run completed passed", "workflow_run completed passed")
+	for i, want := range [][]string{
+		{"merged/test", "the feature", "refs/heads/main"}, {"release/test", "refs/tags/v1 v1"}, {"chat/test", "hello on 1"},
+		{"after/test", "after success"}, {"labels/approved"}, {"after/test", "after failure"},
+	} {
+		r.wantLines(r.finish(builds[i].ID, fsm.Passed), want[0], want[1:]...)
+	}
+}
+
 func (s *workflowSuite) testDispatch(t *testing.T, r workflowRepo) {
 	r.commitWorkflow("other.yml", echoOn("workflow_dispatch", "other"))
 	sha := r.commitWorkflow("deploy.yml", echoOn(`

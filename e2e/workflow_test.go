@@ -28,6 +28,7 @@ func TestWorkflowScenarios(t *testing.T) {
 		"skipped workflow":  (*workflowSuite).testSkipSetting,
 		"push":              (*workflowSuite).testPushEvent,
 		"pull request":      (*workflowSuite).testPullRequestEvent,
+		"activities":        (*workflowSuite).testActivities,
 		"dispatch":          (*workflowSuite).testDispatch,
 		"schedule":          (*workflowSuite).testSchedule,
 		"merge group":       (*workflowSuite).testMergeGroup,

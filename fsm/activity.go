@@ -107,11 +107,11 @@ func (c *Commit) notSubscribed() error {
 	return fmt.Errorf("%w: no file of the default branch asks for this %s (%s)", activity.ErrIgnored, c.Event, c.Action)
 }
 
-// admitActivity completes the commit of a new activity, or returns why it starts no build. It does nothing for a retry
-// or another build. The commit of a ref is provisional until the plan job has asked the remote.
+// admitActivity completes the commit of a new activity, or returns why it starts no build. It does nothing for a retry,
+// for the upload of `narwhal run`, or for another build. The commit of a ref is provisional until the plan job has asked the remote.
 func (tx *txn) admitActivity(add *AddBuild) error {
 	c := &add.Commit
-	if c.Activity == nil || add.RetryOf != 0 {
+	if c.Activity == nil || add.RetryOf != 0 || c.Bundle != "" {
 		return nil
 	}
 	r, ok := tx.repos.Get(nameKey(c.Repo))

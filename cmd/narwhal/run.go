@@ -114,7 +114,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 func addSimulationFlags(cmd *cobra.Command, s *localrun.Simulation) {
 	f := cmd.Flags()
 	f.StringVar((*string)(&s.Event), "event", "",
-		"`name` of the event to simulate: push, tag, pull_request, manual, schedule, workflow_dispatch or merge_group")
+		"`name` of the event to simulate: push, tag, pull_request, manual, schedule, release, workflow_dispatch or merge_group")
 	f.StringVar(&s.Workflow, "workflow", "", "run only the GitHub Actions workflow in this `file`")
 	f.StringVar(&s.Branch, "branch", "", "simulate a build of the branch with this `name` (default: the current branch)")
 	f.StringVar(&s.Tag, "tag", "", "simulate a build of the tag with this `name`; implies --event tag")

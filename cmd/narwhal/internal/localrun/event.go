@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	workflowevent "github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -28,15 +29,15 @@ type Simulation struct {
 // Validate returns an error, in terms of the flags, if the fields are invalid or contradict each other.
 func (s Simulation) Validate(ctx context.Context) error {
 	events := []fsm.Event{"", fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule,
-		workflowevent.Dispatch, workflowevent.MergeGroup}
+		activity.Release, workflowevent.Dispatch, workflowevent.MergeGroup}
 	switch event := s.event(); {
 	case !slices.Contains(events, event):
-		return fmt.Errorf("--event %q: want push, tag, pull_request, manual, schedule, workflow_dispatch or merge_group", event)
-	case event == fsm.EventTag && s.Tag == "":
-		return errors.New("--event tag needs the tag's name; add --tag NAME")
+		return fmt.Errorf("--event %q: want push, tag, pull_request, manual, schedule, release, workflow_dispatch or merge_group", event)
+	case (event == fsm.EventTag || event == activity.Release) && s.Tag == "":
+		return fmt.Errorf("--event %s needs the tag's name; add --tag NAME", event)
 	case s.Tag != "" && s.Branch != "":
 		return errors.New("a build has a branch or a tag; remove --branch or --tag")
-	case s.Tag != "" && event != fsm.EventTag && event != fsm.EventManual && event != workflowevent.Dispatch:
+	case s.Tag != "" && !slices.Contains([]fsm.Event{fsm.EventTag, fsm.EventManual, activity.Release, workflowevent.Dispatch}, event):
 		return fmt.Errorf("--tag needs the event tag or manual, not %s", event)
 	case s.Base != "" && event != fsm.EventPullRequest && event != workflowevent.MergeGroup:
 		return fmt.Errorf("--base needs the event pull_request, not %s", event)
@@ -81,6 +82,9 @@ func (r *localRun) simulate(c fsm.Commit, defaultBranch string) fsm.Commit {
 	if c.Event == fsm.EventPullRequest {
 		c.SourceBranch, c.Base = c.Branch(), cmp.Or(s.Base, defaultBranch)
 		c.PullRequest, c.Ref = 1, "refs/pull/1/head"
+	}
+	if c.Event == activity.Release {
+		c.Action, c.Activity = "published", &activity.Activity{ID: "local"}
 	}
 	return r.simulateForWorkflows(c, cmp.Or(s.Base, defaultBranch))
 }

@@ -41,6 +41,8 @@ func (c *comparison) possible(e *event) bool {
 	switch e.Do {
 	case doPush, doPullRequest, doTag, doTick, doRestore, doTryBackup:
 		return true
+	case doLabel, doComment, doRelease:
+		return c.git.heads[c.git.activityRef(e)] != nil
 	case doStart:
 		return c.git.heads[branchOf(e)] != nil
 	case doFinish:

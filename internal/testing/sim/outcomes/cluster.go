@@ -115,6 +115,9 @@ func (c *cluster) submit(e *event, w *webhook) error {
 	case w != nil:
 		commit := w.fsmCommit(key)
 		return c.propose(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit}})
+	case e.isActivity():
+		commit := c.activityCommit(e, key)
+		return c.propose(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit}})
 	case e.Do == doStart:
 		add := &fsm.AddBuild{Key: key, Commit: c.manualCommit(branchOf(e), e.Event), By: key, Rollback: e.Rollback}
 		if e.Input {

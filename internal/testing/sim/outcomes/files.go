@@ -125,6 +125,7 @@ func whenText(conditions []condition, reads string) string {
 	for _, c := range conditions {
 		var f, env fields
 		f.add(c.Event != "", "event", c.Event)
+		c.addTo(&f, c.Event)
 		f.add(c.Branch != "", "branch", c.Branch)
 		f.add(c.Tag, "tag", `"v*"`)
 		f.add(c.Path != "", "path", `"`+c.Path+`/**"`)

@@ -59,6 +59,9 @@ func (g *generator) pipelines(n int, upstream bool) []pipelineDef {
 		}
 	}
 	all[g.IntN(len(all))].Schedule = upstream && g.use("schedule", 0.5)
+	if upstream {
+		g.askForActivities(all)
+	}
 	return all
 }
 

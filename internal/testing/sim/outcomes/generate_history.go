@@ -85,6 +85,8 @@ func (g *generator) newBuild(m *model) event {
 	switch {
 	case m.schedule != nil && g.chance(0.25):
 		return event{Do: doTick}
+	case g.use("activities", 0.2):
+		return g.activity()
 	case g.use("starts", 0.15):
 		e.Do, e.Input, e.Rollback = doStart, g.chance(0.4), g.use("rollback", 0.3)
 		e.Event = pick(g, "", "", "", doPush, doPullRequest, schedule)

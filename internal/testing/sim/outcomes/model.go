@@ -53,6 +53,10 @@ type model struct {
 	schedule  *pipelineDef            // the pipeline of appRepo whose schedule is registered
 	deployed  map[environment]*job    // the current deployments
 	results   map[resultKey]jobResult // for "reuse"
+
+	hasReadMain bool     // a valid file of appRepo's main branch was planned
+	ended       []*job   // since the last startWorkflowRuns
+	unplanned   []*build // of activities
 }
 
 type environment struct{ repo, name string }
@@ -65,6 +69,9 @@ type build struct {
 	when   string // the event that "when" sees
 	input  bool
 	only   *pipelineDef // the pipeline of its schedule
+
+	activity *occurrence // nil for the events that every job runs for
+	needed   []string    // see neededJobs
 
 	push     *build // the build of the push that this is or retries
 	previous *build // of the push before that
@@ -167,6 +174,9 @@ func (m *model) apply(e *event, w *webhook, elapsed time.Duration) (accepted boo
 	switch b, j := m.find(e); {
 	case w != nil:
 		m.receive(w)
+	case e.isActivity():
+		name := map[string]string{doLabel: doPullRequest}[e.Do]
+		return m.addActivity(&build{ref: m.git.activityRef(e), event: cmp.Or(name, e.Do), activity: &occurrence{wanted: e.Flag}})
 	case e.Do == doTick:
 		m.fireSchedule(false)
 	case e.Do == doRestore:
@@ -201,6 +211,7 @@ func (m *model) receive(w *webhook) {
 	}
 	b.push, b.headAt, m.pushes[w.ref] = b, b.id, append(m.pushes[w.ref], b)
 	m.registerSchedule(b)
+	m.noteRead(b)
 	if w.event == doPush && b.commit.skipCI {
 		b.unplanned = canceled
 		return
@@ -208,11 +219,17 @@ func (m *model) receive(w *webhook) {
 	m.plan(b)
 }
 
+// noteRead records that narwhal has read the file of a new build.
+func (m *model) noteRead(b *build) {
+	m.hasReadMain = m.hasReadMain || b.ref == ref{appRepo, mainRef} && !b.commit.broken
+}
+
 func (m *model) start(b *build) {
 	b.event = manual
 	if m.addBuild(b); len(m.pushes[b.ref]) == 0 {
 		m.registerSchedule(b)
 	}
+	m.noteRead(b)
 	m.plan(b)
 }
 

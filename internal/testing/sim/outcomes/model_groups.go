@@ -94,7 +94,8 @@ func (j *job) replaces(older *job) bool {
 	waits := !j.approved && (j.needsApproval() || j.needsConfirmation() && !j.survivor)
 	competes := j.status.open() && j.stop == 0 && !waits && (j.topGroup || j.status != blocked)
 	sameSource := j.ref.repo == older.ref.repo && j.event == older.event && (j.event != doPullRequest || j.ref == older.ref)
-	return competes && sameSource && j.retryOf == nil && !j.canceled && j.trustedToStop(older)
+	yields := j.activity != nil && older.activity == nil
+	return competes && sameSource && !yields && j.retryOf == nil && !j.canceled && j.trustedToStop(older)
 }
 
 // trustedToStop reports whether j has the trust level of an older job, and the approval of each job that it would stop.
@@ -106,7 +107,9 @@ func (j *job) trustedToStop(older *job) bool {
 	return (j.protected() || !older.protected()) && !older.has(spared)
 }
 
-func (b *build) protected() bool { return b.ref.name == mainRef && !b.offRef }
+func (b *build) protected() bool { return b.ref.name == mainRef && !b.offRef && !b.lowered() }
+
+func (b *build) lowered() bool { return b.activity != nil && b.activity.lowered }
 
 // environment returns the environment that j deploys to. A job without a step to run deploys nothing.
 func (j *job) environment() (env environment, deploys bool) {

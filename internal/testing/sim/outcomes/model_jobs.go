@@ -12,10 +12,17 @@ func (m *model) settle() {
 		m.replaceOlder()
 		m.refuseOlder()
 		for _, b := range slices.Backward(m.builds) { // a downstream build comes before its trigger
-			b.update()
+			if !slices.Contains(m.unplanned, b) {
+				b.update()
+			}
 		}
 		if j := m.first((*job).hasDownstreamResult); j != nil {
 			m.endTrigger(j)
+			continue
+		}
+		if m.startWorkflowRuns(); len(m.unplanned) > 0 {
+			m.plan(m.unplanned[0])
+			m.unplanned = m.unplanned[1:]
 			continue
 		}
 		next := m.first(func(j *job) bool { return j.status == queued && m.hasSlot(j) })
@@ -228,7 +235,7 @@ func (m *model) conclude(j *job, st status) {
 }
 
 func (m *model) end(j *job, st status, why cause) {
-	j.status, j.cause = st, why
+	j.status, j.cause, m.ended = st, why, append(m.ended, j)
 	env, deploys := j.environment()
 	if deploys && st == passed {
 		m.deployed[env] = j

@@ -49,6 +49,9 @@ func (m *model) plan(b *build) {
 		jobs = append(jobs, declare(b, p, p.Jobs, p.prefix(), b.commit.variant)...)
 	}
 	resolveNeeds(jobs)
+	if b.activity != nil {
+		b.needed = m.neededJobs(jobs)
+	}
 	for _, j := range jobs {
 		if j.group == nil && j.pipeline.Group != nil {
 			j.group, j.topGroup = j.pipeline.Group, true
@@ -147,20 +150,21 @@ func (m *model) evaluate(j, planner *job, jobs []*job) {
 	if when == nil && inRepository {
 		when = j.pipeline.When
 	}
-	gateOpen := j.pipeline.Name == "" || !inRepository || len(matching(j.pipeline.When)) > 0
-	entries := matching(when)
+	var gate []condition
+	if j.pipeline.Name != "" && inRepository {
+		gate = matching(j.pipeline.When)
+	}
+	gateOpen := j.pipeline.Name == "" || !inRepository || len(gate) > 0
+	entries := j.asking(matching(when), gate, inRepository)
 	j.excluded, j.works = !gateOpen || len(entries) == 0, len(matching(j.def.Step)) > 0 && j.def.StepIf.holdsFor(j.build)
 	j.after, j.manual = combine(entries)
 }
 
 // matches reports whether a condition holds, apart from the results of dependencies. It records a matched change.
 func (j *job) matches(c condition, changed dirSet) bool {
-	branch := j.ref.branch()
-	if j.when == doPullRequest {
-		branch = "main"
-	}
+	branch := j.branchOfWhen()
 	switch {
-	case c.Event != "" && c.Event != j.when, c.Branch != "" && c.Branch != branch, c.Tag && !j.ref.isTag():
+	case c.Event != "" && c.Event != j.when, c.Branch != "" && c.Branch != branch, c.Tag && !j.ref.isTag(), !j.matchesActivity(c):
 		return false
 	case c.Path != "" && changed&dirOf(c.Path) == 0:
 		return false

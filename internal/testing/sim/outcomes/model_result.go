@@ -98,7 +98,7 @@ func (m *model) badge(r ref) (result status) {
 	for _, withOld := range []bool{false, true} {
 		for _, b := range slices.Backward(m.builds) {
 			switch {
-			case b.ref != r || b.offRef && b.event == manual || b.old && !withOld || b.result == skipped || b.unplanned == canceled:
+			case b.ref != r || b.activity != nil || b.offRef && b.event == manual || b.old && !withOld || b.result == skipped || b.unplanned == canceled:
 			case !b.result.open():
 				return b.result
 			case b.lastResult != "" && b.lastResult != skipped:

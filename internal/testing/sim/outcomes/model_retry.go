@@ -15,6 +15,7 @@ func (m *model) retry(b *build, j *job, e *event) bool {
 		if b.event == manual { // its plan job asks the remote
 			again.old = b.commit != m.git.heads[b.ref]
 		}
+		again.needed = nil
 		m.plan(again)
 		return true
 	}
@@ -74,6 +75,7 @@ func (m *model) addRetry(old *build, e *event) *build {
 		id: len(m.builds) + 1, ref: old.ref, commit: old.commit, event: old.event, when: old.when, input: old.input,
 		only: old.only, push: old.push, retryOf: old, headAt: old.headAt, offRef: old.offRef,
 		old: old.commit != m.heads[old.ref], rollback: m.rollback(old.ref.repo, e), interrupted: old.interrupted,
+		activity: old.activity, needed: old.needed,
 	}
 	if b.push != nil {
 		b.push.retries = append(b.push.retries, b)
@@ -164,13 +166,15 @@ func (j *job) resultKey(r ref) resultKey {
 // scope of its own if its results must not mix with those of less trusted builds.
 func (b *build) resultScopes() []ref {
 	own, main := ref{b.ref.repo, fmt.Sprint("build ", b.id)}, b.ref.main()
-	chosen := b.event != doPullRequest && (b.old || b.input && b.event == manual)
+	chosen := b.event != doPullRequest && (b.old || b.input && b.event == manual || b.activity != nil)
 	privileged := b.has(func(j *job) bool {
 		return !j.excluded && (j.def.Environment == production || b.protected() && (j.def.Trigger || j.def.Generate != nil))
 	})
 	switch {
 	case privileged && (chosen || !b.protected()):
 		return []ref{own, main}
+	case b.lowered() || b.offRef:
+		return []ref{{b.ref.repo, "unverified " + b.ref.name}, main}
 	case chosen && b.protected():
 		return []ref{{b.ref.repo, "manual"}, main}
 	}
@@ -179,7 +183,7 @@ func (b *build) resultScopes() []ref {
 
 // storeResult records the last attempt of a job. A failure hides the results of other refs.
 func (m *model) storeResult(j *job, st status) {
-	if j.def.Reuse != "" && !j.offRef && (st == passed || st == failed) {
+	if j.def.Reuse != "" && (st == passed || st == failed) {
 		result := j.jobResult
 		result.failed = st == failed
 		m.results[j.resultKey(j.resultScopes()[0])] = result

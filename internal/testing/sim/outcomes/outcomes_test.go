@@ -33,6 +33,7 @@ func TestHistories(t *testing.T) {
 		wg                   sync.WaitGroup
 		next                 atomic.Uint64
 		failed, events, jobs atomic.Int64
+		activities           sync.Map // the events of those builds that have run a job
 	)
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
@@ -42,6 +43,9 @@ func TestHistories(t *testing.T) {
 				events.Add(int64(len(s.Events)))
 				for _, b := range m.builds {
 					jobs.Add(int64(len(b.jobs)))
+					if b.activity != nil && b.has(func(j *job) bool { return j.began }) {
+						activities.Store(b.event, true)
+					}
 				}
 				if err != nil {
 					failed.Add(1)
@@ -52,6 +56,11 @@ func TestHistories(t *testing.T) {
 	}
 	wg.Wait()
 	t.Logf("%d events, %d jobs", events.Load(), jobs.Load())
+	for _, event := range []string{doPullRequest, doComment, doRelease, workflowRun} {
+		if _, ok := activities.Load(event); !ok && !t.Failed() && *histories >= 1000 {
+			t.Errorf("no activity with the event %s has run a job", event)
+		}
+	}
 }
 
 // report shrinks a scenario that has a difference, and describes it.

@@ -89,6 +89,8 @@ type condition struct {
 	Flag   bool   `yaml:"flag,omitempty"`   // the output "flag" of jobDef.Reads is true
 	Status string `yaml:"status,omitempty"` // onFailure, always, or empty for success
 	Manual bool   `yaml:"manual,omitempty"`
+
+	activityDef `yaml:",inline"`
 }
 
 const (
@@ -128,7 +130,7 @@ type event struct {
 	Build int    `yaml:"build,omitempty"`
 	Job   string `yaml:"job,omitempty"` // empty for the whole build
 	Exit  string `yaml:"exit,omitempty"`
-	Flag  bool   `yaml:"flag,omitempty"`  // the job's output "flag"
+	Flag  bool   `yaml:"flag,omitempty"`  // the job's output "flag"; or the label or comment is a wanted one
 	Count int    `yaml:"count,omitempty"` // the length of its output "list"
 
 	ShortLog bool `yaml:"short_log,omitempty"` // the job's log lacks bytes and has one copy, which changes no outcome

@@ -111,7 +111,7 @@ func simplify(v reflect.Value, n *int) bool {
 	switch v.Kind() {
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			if field.IsExported() && field.Name != "Name" && field.Name != "Do" && simplify(value, n) {
+			if (field.IsExported() || field.Anonymous) && field.Name != "Name" && field.Name != "Do" && simplify(value, n) {
 				return true
 			}
 		}

@@ -2,6 +2,8 @@ package api
 
 import (
 	"cmp"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -18,6 +20,7 @@ type Build struct {
 	Branch      string            `json:"branch,omitempty"`
 	Event       fsm.Event         `json:"event"`
 	Action      string            `json:"action,omitempty" doc:"Action of the event, such as labeled or published, if the build runs only the jobs that ask for it"`
+	Subject     string            `json:"subject,omitempty" doc:"What the action is about: the labels, the comment with its issue and sender, or the workflow with its build"`
 	WhenEvent   fsm.Event         `json:"when_event,omitempty" doc:"Event that the conditions of a manual build see, if its user chose one"`
 	Workflow    string            `json:"workflow,omitempty" doc:"The only workflow that runs, because a user or its schedule has started it"`
 	PullRequest int               `json:"pull_request,omitempty" doc:"Pull request number"`
@@ -193,7 +196,7 @@ func buildView(s *fsm.State, b *fsm.Build) Build {
 	}
 	return Build{
 		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, WhenEvent: c.WhenEvent,
-		Workflow: c.Workflow, Action: c.Action,
+		Workflow: c.Workflow, Action: c.Action, Subject: subjectOf(&c),
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Merge: b.Merge, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
@@ -202,6 +205,20 @@ func buildView(s *fsm.State, b *fsm.Build) Build {
 		TriggeredBy: triggeredByView(b), Outcome: b.Outcome(), Result: b.Result(), Duration: b.Duration(),
 		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(s, b),
 	}
+}
+
+// subjectOf returns Build.Subject.
+func subjectOf(c *fsm.Commit) string {
+	a := c.Activity
+	switch {
+	case a == nil:
+		return ""
+	case a.Run != nil:
+		return fmt.Sprintf("%s in build %d: %s", a.Subject(), a.Run.Build, a.Run.Conclusion)
+	case a.Issue != 0:
+		return strings.TrimSuffix(fmt.Sprintf("%s on #%d: %s", c.Pusher, a.Issue, strings.Join(a.Subjects, ", ")), ": ")
+	}
+	return strings.Join(a.Subjects, ", ")
 }
 
 func buildWithWarnings(s *fsm.State, b *fsm.Build) Build {

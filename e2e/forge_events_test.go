@@ -84,8 +84,8 @@ steps: [{command: 'test ! -e feature -a $NARWHAL_ON_PULL_REQUEST'}]
 	s.WriteComment(t, r.path, reader, number, "/try this")
 	builds := r.awaitActivities("issue_comment created passed", "issue_comment created passed")
 	for i, want := range []fsm.TrustLevel{fsm.TrustFork, fsm.TrustProtected} {
-		if b := awaitEnd(t, r.c, builds[i].ID); b.Trust != want || b.SHA != head {
-			t.Errorf("build %d is of %s with the trust level %s, want %s and %s", b.ID, b.SHA, b.Trust, head, want)
+		if b := awaitEnd(t, r.c, builds[i].ID); b.Trust != want || b.SHA != head || !strings.HasSuffix(b.Subject, "#1: /try this") {
+			t.Errorf("build %d for %q is of %s with the level %s, want %s and %s", b.ID, b.Subject, b.SHA, b.Trust, head, want)
 		}
 	}
 }

@@ -199,6 +199,7 @@ func TestWorkflowRunHasAtMostTheLevelOfItsCause(t *testing.T) {
 	} {
 		env := newGrantEnv(t)
 		env.planAsking(pushOfCommit("", "m"), "workflow_run", skipsTests)
+		add.AddBuild.Commit.Pusher = "bob"
 		cause := env.planAsking(add, "workflow_run", workflowJob("ci/a"), workflowJob("ci/b"), workflowJob("slow/a"))
 		env.run(JobID{Build: cause.ID, Seq: 1}, Failed)
 		end := Command{FinishAttempt: &FinishAttempt{Ref: env.start(JobID{Build: cause.ID, Seq: 2}), Outcome: Outcome{Status: Passed}}}
@@ -206,6 +207,9 @@ func TestWorkflowRunHasAtMostTheLevelOfItsCause(t *testing.T) {
 		env.must(end) // a node repeats its report to a new leader
 		if a := env.newest().Commit.Activity; env.BuildCount() != 3 || a.Subject() != "CI" || a.Run.Conclusion != activity.Failure {
 			t.Fatalf("%d builds, the last for %+v", env.BuildCount(), a)
+		}
+		if actor := env.newest().Commit.Pusher; actor != "bob" {
+			t.Errorf("the actor is %q", actor)
 		}
 		env.finishPlan(3, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{runsTests}}})
 		if g := env.JobGrant(env.first(3)); g.Level != string(level) || level != TrustProtected && g.CacheScopes[0] == mainRef {

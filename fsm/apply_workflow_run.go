@@ -102,6 +102,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 	c := Commit{
 		Repo: r.Name, CloneURL: r.CloneURL, Forge: r.Forge, Event: activity.WorkflowRun, Action: activity.Completed,
 		Fork: level == TrustFork, Facts: RepoFacts{ID: r.ForgeID},
+		Pusher:   cmp.Or(from.Pusher, b.By, ByCluster), // otherwise github.actor would be the author of the default branch's head
 		Activity: &activity.Activity{ID: fmt.Sprintf("%d/%d/%s", b.ID, tx.index, j.pipeline()), Subjects: []string{name}, Run: run},
 	}
 	// Only the later links of a chain can multiply, so the queue limit applies to those.

@@ -17,7 +17,7 @@ func (s *State) BuildCacheScopes(b *Build) []string {
 	scopes := s.CacheScopes(b.Commit)
 	if s.version >= sinceOutcomes && s.Trust(b) == TrustFork {
 		scopes[0] = forkCachePrefix + b.Commit.Ref // builds of a higher level can have the same ref
-		if b.Commit.followsRef() { // the events of all users have this ref
+		if b.Commit.followsRef() {                 // the events of all users have this ref
 			scopes[0] = fmt.Sprintf("%s%d/%s", forkCachePrefix, b.ID, b.Commit.Ref)
 		}
 		return scopes

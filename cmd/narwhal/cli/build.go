@@ -110,13 +110,16 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	if b.Action != "" {
 		terminal.Row(w, "event", fmt.Sprintf("%s (%s)", b.Event, b.Action))
 	}
+	if b.Subject != "" {
+		terminal.Row(w, "about", b.Subject)
+	}
 	if b.WhenEvent != "" {
 		terminal.Row(w, "event", fmt.Sprintf("%s, with the conditions of %s", b.Event, b.WhenEvent))
 	}
 	if b.Workflow != "" {
 		terminal.Row(w, "workflow", b.Workflow)
 	}
-	if b.Fork {
+	if b.Fork && (b.Action == "" || b.PullRequest != 0) {
 		terminal.Row(w, "source", "a fork")
 	}
 	if b.Verification != "" {

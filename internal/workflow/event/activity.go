@@ -93,7 +93,7 @@ func runObject(w *link.Work, repo expr.Value) expr.Value {
 	}
 	return texts("name", a.Subject(), "path", run.Path, "status", activity.Completed, "conclusion", run.Conclusion,
 		"event", run.Event, "head_branch", run.Branch, "head_sha", run.SHA).
-		With("id", id).With("run_number", id).With("head_commit", texts("id", run.SHA)).
+		With("id", id).With("run_number", id).With("head_commit", texts("id", run.SHA)).With("actor", texts("login", w.Commit.Pusher)).
 		With("pull_requests", expr.List(pulls...)).With("repository", repo).With("head_repository", headRepository(w, repo))
 }
 

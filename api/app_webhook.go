@@ -121,7 +121,10 @@ func (h *appWebhookHandler) signers(s *fsm.State, signature string, body []byte)
 	return names
 }
 
-func (h *appWebhookHandler) retry(ctx context.Context, e *checkEvent, signers map[string]bool, key string) (ids []fsm.BuildID, _ error) {
+// retry starts the retries for an event. key identifies the event.
+func (h *appWebhookHandler) retry(
+	ctx context.Context, e *checkEvent, signers map[string]bool, key string,
+) (ids []fsm.BuildID, _ error) {
 	sha, s := e.Run.SHA+e.Suite.SHA, h.builds.state.State()
 	if sha == "" {
 		return nil, nil

@@ -24,7 +24,9 @@ const maxDescription = 140
 type sender func(ctx context.Context, client forge.Client, project string, n *fsm.Notification) (int, error)
 
 // postToForge sends a notification to the repository of its build, also if that has moved.
-func (nt *Notifier) postToForge(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, send sender) fsm.DeliveryResult {
+func (nt *Notifier) postToForge(
+	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, send sender,
+) fsm.DeliveryResult {
 	return nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
 		project, err := projectOf(target, n.Build.Commit)
 		if err != nil {

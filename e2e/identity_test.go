@@ -103,7 +103,7 @@ func TestIdentityInDocker(t *testing.T) {
 	s := identitySuite{newWorkflowSuite(t, tc), newIssuerSite(t, tc.Nodes[0])}
 	t.Run("while all nodes run", func(t *testing.T) {
 		for name, scenario := range map[string]func(*testing.T, workflowRepo){
-			"workflow": s.testWorkflow, "fork": s.testFork, "asserted": s.testAssertedRef,
+			"workflow": s.testWorkflow, "fork": s.testFork, "asserted": s.testAssertedRef, "expressions": s.testExpressions,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); scenario(t, s.addRepo(t)) })
 		}
@@ -143,6 +143,30 @@ jobs:
 	if claims.SHA != b.SHA || claims.Event != "push" || claims.Trust != "protected" || claims.Workflow != ".github/workflows/ci.yml" {
 		t.Errorf("got the claims %+v", claims)
 	}
+}
+
+// testExpressions uses tokens and Vault in the steps of narwhal.yml that run like those of a workflow.
+func (s identitySuite) testExpressions(t *testing.T, r workflowRepo) {
+	s.withVault(t, r)
+	must(t, s.c.SetSecret(t.Context(), r.path, "DB", "the stored one"))
+	sha := r.commit("narwhal.yml", fmt.Sprintf(`
+resources: {cpu: 100m, memory: 64Mi}
+image: %s
+permissions: {id-token: write}
+id_tokens: {TOKEN: {aud: cloud}}
+vault: {secrets: {DB: "secret/data/db#password"}}
+steps:
+  - if: startsWith(secrets.DB, 'sword')
+    run: |
+      echo $TOKEN | %s
+      %s | %[2]s
+`, busyboxImage, spell, requestToken))
+	r.push("HEAD:refs/heads/main")
+	b := r.finish(r.awaitCreated(fsm.EventPush, sha), fsm.Passed)
+	subject, tokens := "repo:"+r.path+":ref:refs/heads/main", spelledTokens(t, s.c, job(t, b, "build").ID, 2)
+	s.wantSubject(t, tokens[0], "cloud", subject)
+	s.wantSubject(t, tokens[1], "a/b", subject)
+	awaitLog(t, s.c, job(t, b, "build").ID, "the job's ID tokens have the subject "+subject)
 }
 
 const printsToken = smallJob + "image: " + busyboxImage + `

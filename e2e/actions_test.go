@@ -112,6 +112,10 @@ steps:
 			must(t, os.WriteFile(secrets, []byte("TOKEN=hunter22\n"), 0o600))
 			wantOutput(t, co.output(t, 0, "--secret-file", secrets), `(?s)\| miss\n.*\| tool 1.10, installed on `)
 			wantOutput(t, co.output(t, 0), `(?s)\| hit: files-1\n.*its condition is false`)
+
+			must(t, os.WriteFile(filepath.Join(co.dir, "narwhal.yml"),
+				[]byte("image: "+busyboxImage+"\nsteps: [{if: github.event_name == 'push', command: echo pushed}]"), 0o644))
+			wantOutput(t, co.output(t, 0), `\| pushed\n`)
 		})
 	}
 }

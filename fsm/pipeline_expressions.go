@@ -25,6 +25,9 @@ func (s *State) pipelineNeeds(j *Job) (state jobspec.States, results []jobspec.R
 	own := j.declared().Spec
 	for _, need := range needs {
 		name := need.declared().Spec.DeclaredName()
+		if generator, ok := s.Job(JobID{Build: j.ID.Build, Seq: need.Parent}); ok && plansGeneratedFile(need.declared().Spec) {
+			name = generator.Spec.DeclaredName()
+		}
 		if own.GeneratedBy != "" {
 			name = strings.TrimPrefix(name, own.GeneratedBy+"/")
 		}

@@ -53,6 +53,7 @@ func (r *reader) readIf(all []entry, when *yaml.Node, names *expr.Names) (c ifCo
 	case t.CallsStatus() && r.selectsStatus(when):
 		r.errorf(c.at, `if: "when" also selects a status; remove either that or the status function`)
 	default:
+		r.warnDroppedWebhook(c.at, t.References())
 		return c, true
 	}
 	return c, false
@@ -90,7 +91,7 @@ func (r *reader) planScope(c ifCondition) expr.Scope {
 			secrets[name] = "***"
 		}
 	}
-	return expr.Scope{Contexts: r.workflowNames().Describe(x.given().Contexts).Merge(contexts).With("secrets", expr.Strings(secrets))}
+	return expr.Scope{Contexts: r.workflowNames(refs...).Describe(x.given().Contexts).Merge(contexts).With("secrets", expr.Strings(secrets))}
 }
 
 // getsSecret reports whether the current job would get a secret. Its condition is read before its other keys.

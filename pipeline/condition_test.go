@@ -206,3 +206,31 @@ jobs:
 		t.Errorf("error = %v", err)
 	}
 }
+
+func TestEventInputsOfManualBuild(t *testing.T) {
+	facts := withContexts()
+	facts.Event, facts.Inputs = eventManual, map[string]string{"dry": "true"}
+	job := planWith(t, `
+inputs: {dry: {type: boolean}, level: {default: info}}
+steps: [{if: "github.event.inputs.dry == 'true' && inputs.dry == true", run: "echo ${{ github.event.inputs.level }}"}]`, facts).Jobs[0]
+	if job.Steps[0].Skip != "" || job.Runtime.EventInputs["level"] != "info" {
+		t.Errorf("skip = %q, inputs = %v", job.Steps[0].Skip, job.Runtime.EventInputs)
+	}
+}
+
+func TestBuildWarnsOfFieldsOfDroppedWebhook(t *testing.T) {
+	pull := expr.Map().With("number", expr.Num(7)).With("draft", expr.Boolean(false))
+	for field, warns := range map[string]bool{
+		"pull_request.draft": true, "pull_request.html_url": true, "pull_request.number": false, "release.name": false,
+	} {
+		for _, dropped := range []bool{true, false} {
+			facts := withContexts()
+			facts.Expressions.WebhookDropped = dropped
+			facts.Expressions.Contexts = expr.Map().With("github", expr.Map().With("event", expr.Map().With("pull_request", pull)))
+			p := planWith(t, "steps: [{if: github.event."+field+", command: a}]", facts)
+			if (len(p.Warnings) == 1) != (warns && dropped) {
+				t.Errorf("%s, dropped %t: warnings = %v", field, dropped, p.Warnings)
+			}
+		}
+	}
+}

@@ -3,6 +3,7 @@ package pipeline
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -57,7 +58,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if r.checkPlanSize(f, p, func(limit int) int { return limit }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}
-	p.Warnings, p.Subscriptions = firstWarnings(f.Warnings), f.subscriptions
+	p.Warnings, p.Subscriptions = firstWarnings(slices.Concat(r.buildWarnings, f.Warnings)), f.subscriptions
 	return p, nil
 }
 
@@ -220,6 +221,7 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	if decl.steps.value != nil {
 		job.Steps = r.steps(decl.steps.value, defaults, facts)
 		r.jobRuntime(job)
+		r.warnDroppedWebhook(decl.entry.at, r.scope.expressions.refs)
 	}
 	r.checkUploads(job, decl)
 	r.checkReuse(job, f, decl)

@@ -31,6 +31,8 @@ type reader struct {
 	errs     Errors
 	seenErrs map[Error]bool // the contents of errs, as a set
 	warnings Errors
+	// buildWarnings holds the warnings that depend on the commit. Plan ignores the others, because Read has found them.
+	buildWarnings Errors
 	// anchors holds the expanded size of every anchored node in the file.
 	anchors map[*yaml.Node]yamldoc.Size
 	// scope holds the names that ${…} can refer to at the current position. It is nil if references are not allowed

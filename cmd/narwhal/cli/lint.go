@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/lint"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -88,6 +89,9 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 			source.OpenRepo = localsource.Clones(clones).Opener(cmd.Context())
 			file, err = source.Read(pipeline.Options{}, variables)
 		}
+		if err == nil && source.Tree != nil {
+			err = checkActions(source.Tree, file)
+		}
 		if expand {
 			return printExpanded(cmd.OutOrStdout(), cmd.ErrOrStderr(), file, err)
 		}
@@ -98,6 +102,16 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		return nil
 	}
 	return cmd
+}
+
+// checkActions returns the errors in the actions that a pipeline uses, and adds their warnings to the file's.
+func checkActions(tree pipeline.Tree, file *pipeline.File) error {
+	errs, warnings, err := lint.CheckPipeline(tree, file)
+	file.Warnings = append(file.Warnings, warnings...)
+	if err == nil && len(errs) > 0 {
+		return errs
+	}
+	return err
 }
 
 // ReadLimited reads at most limit bytes of a file.

@@ -69,9 +69,6 @@ func WithWorkflow(contexts expr.Value, spec *jobspec.Spec) expr.Value {
 	if name := github.Get("event_name").String(); name == Dispatch || name == Schedule {
 		github = github.With("event", github.Get("event").With("workflow", expr.Str(spec.File)))
 	}
-	if len(spec.EventInputs) > 0 {
-		github = github.With("event", github.Get("event").With("inputs", expr.Strings(spec.EventInputs)))
-	}
 	return withGitHub(contexts, github)
 }
 

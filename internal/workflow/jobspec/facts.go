@@ -12,6 +12,8 @@ type Facts struct {
 	Unsupported bool
 	// Contexts is an object with the contexts github and vars.
 	Contexts expr.Value
+	// WebhookDropped is true if github.event would have more if the repository's workflows were turned on.
+	WebhookDropped bool
 	// IsSet reports whether a job with the given environment, which may be empty, would get a secret. It is nil
 	// if the build gets no secrets.
 	IsSet func(environment, secret string) bool
@@ -20,8 +22,8 @@ type Facts struct {
 	Needs []Result
 }
 
-// Describe returns contexts with the members of github that name the job and its file. It reads File, Workflow and Key.
-// github.job is null if Key is empty.
+// Describe returns contexts with the members of github that describe the job and its file. It reads File, Workflow, Key and
+// EventInputs. github.job is null if Key is empty.
 func (s *Spec) Describe(contexts expr.Value) expr.Value {
 	github := contexts.Get("github")
 	github = github.Merge(expr.Strings(map[string]string{
@@ -30,6 +32,9 @@ func (s *Spec) Describe(contexts expr.Value) expr.Value {
 	}))
 	if s.Key != "" {
 		github = github.With("job", expr.Str(path.Base(s.Key)))
+	}
+	if len(s.EventInputs) > 0 {
+		github = github.With("event", github.Get("event").With("inputs", expr.Strings(s.EventInputs)))
 	}
 	for _, name := range []string{"github", "gitea", "forge", "forgejo"} {
 		contexts = contexts.With(name, github)

@@ -23,7 +23,7 @@ import (
 // Check returns the errors and warnings of files of one kind, and of the local actions and workflows that they use.
 // An error is a mistake, or a feature that narwhal cannot run. err is an error of the tree.
 func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warnings pipeline.Errors, err error) {
-	c := &checker{tree: tree, seen: map[string]bool{}, dockerfiles: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
+	c := newChecker(tree)
 	for _, file := range files {
 		if kind == Action {
 			c.action(file, func() bool { return false })
@@ -43,6 +43,10 @@ type checker struct {
 	// planned holds the errors of the trial plans. They repeat those for runners, with a less exact position.
 	planned pipeline.Errors
 	err     error
+}
+
+func newChecker(tree pipeline.Tree) *checker {
+	return &checker{tree: tree, seen: map[string]bool{}, dockerfiles: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
 }
 
 // byFile keeps the messages of each file apart, so that a file with many does not hide those of the others.

@@ -28,6 +28,9 @@ func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
 	work, secrets := p.verifiedWork(), assignment.Secrets
 	work.Commit.Message, work.Commit.Author = facts.Message, facts.Author
 	result := &jobspec.Facts{Contexts: event.PipelineContexts(&work, p.build, ""), State: assignment.State, Needs: assignment.Needs}
+	if c := work.Commit; c.Event != fsm.EventManual && c.Event != fsm.EventSchedule && c.Bundle == "" {
+		result.WebhookDropped = assignment.Off && len(c.Payload) == 0
+	}
 	if p.plansFork() {
 		return result
 	}
@@ -43,12 +46,12 @@ func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
 	return result
 }
 
-// pinActions resolves the actions of the jobs of narwhal.yml that will run. A placeholder's wait for its follow-up plan.
-// merge is the build's merge result, or zero.
+// pinActions resolves the actions of the jobs of narwhal.yml that may run. A placeholder gets them too, because they
+// decide its capabilities. merge is the build's merge result, or zero.
 func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge fsm.Merge) error {
 	for i := range plan.Jobs {
 		job := &plan.Jobs[i]
-		if job.Runtime == nil || job.Skip != "" || job.Deferred != nil {
+		if job.Runtime == nil || job.Skip != "" {
 			continue
 		}
 		var all actions.Steps

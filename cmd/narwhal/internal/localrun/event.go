@@ -13,6 +13,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
 	workflowevent "github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -98,7 +100,11 @@ func (r *localRun) defaultEvent(c fsm.Commit, defaultBranch string) fsm.Event {
 		return fsm.EventManual
 	}
 	plan := func(event fsm.Event) (pipeline.Pipeline, error) {
+		c.Event = event
 		return r.file.Plan(pipeline.Facts{
+			Expressions: &jobspec.Facts{
+				Contexts: workflowevent.PipelineContexts(&link.Work{Commit: c, Variables: r.cfg.Variables}, 1, ""),
+			},
 			Repo: c.Repo, Commit: c.SHA, Ref: c.Ref, Branch: c.Branch(), SourceBranch: c.Branch(),
 			DefaultBranch: defaultBranch, Event: string(event), Build: "1", Inputs: r.cfg.Inputs,
 		})
@@ -116,7 +122,7 @@ func (r *localRun) defaultEvent(c fsm.Commit, defaultBranch string) fsm.Event {
 func usesCheckout(p pipeline.Pipeline) bool {
 	return slices.ContainsFunc(p.Jobs, func(j pipeline.Job) bool {
 		runs := j.Deferred != nil || slices.ContainsFunc(j.Steps, func(s pipeline.Step) bool { return s.Skip == "" })
-		return j.Skip == "" && !j.Clone.Skip && runs
+		return j.Skip == "" && (!j.Clone.Skip || j.RunsActions()) && runs
 	})
 }
 

@@ -13,6 +13,9 @@ func (m *model) restore(e *event) {
 			j.hold()
 		}
 	}
+	for _, b := range slices.Backward(m.builds) { // one that now awaits approval keeps its result if the schedule cancels it
+		b.update()
+	}
 	if e.Overdue {
 		m.fireSchedule(true)
 	}

@@ -191,7 +191,8 @@ func TestEachWorkflowKeepsItsEvents(t *testing.T) {
 // TestGitHubProblems checks that each key without an equivalent is reported in its line, which is line 4.
 func TestGitHubProblems(t *testing.T) {
 	const steps = "steps: [{run: make}]"
-	repo := files{calledWorkflow: reusable, ".github/workflows/loop.yml": "on: workflow_call\njobs:\n\n  j: {uses: ./.github/workflows/loop.yml}"}
+	const loop = ".github/workflows/loop.yml"
+	repo := files{calledWorkflow: reusable, loop: "on: workflow_call\njobs:\n\n  j: {uses: ./" + loop + "}"}
 	for _, text := range []string{
 		oneJob("push", "colour: red", steps),
 		oneJob("push", "runs-on: windows-latest", steps),
@@ -199,6 +200,7 @@ func TestGitHubProblems(t *testing.T) {
 		oneJob("push", "timeout-minutes: ${{ vars.LIMIT }}", steps),
 		oneJob("push", "if: cancelled()", steps),
 		oneJob("push", "env: ${{ fromJSON(vars.ENV) }}", steps),
+		oneJob("push", "env: {x-a: b}", steps),
 		oneJob("push", "environment: ${{ vars.TARGET }}", steps),
 		oneJob("push", "container: {image: a, options: --network=host}", steps),
 		oneJob("push", "steps: [{uses: github/codeql-action/init@v3}]"),

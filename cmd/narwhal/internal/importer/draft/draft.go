@@ -242,10 +242,10 @@ type Need struct {
 
 // Matrix lists the combinations of a job.
 type Matrix struct {
-	Axes             []Axis
-	Include, Exclude [][]Pair
-	Typed            []string // the keys in which true and false are booleans
-	From             Text     // a reference to an output, instead of the other fields
+	Axes    []Axis
+	Include [][]Pair
+	Typed   []string // the keys in which true and false are booleans
+	From    Text     // a reference to an output, instead of the other fields
 }
 
 // Axis is a key of a matrix.

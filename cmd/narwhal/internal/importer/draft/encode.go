@@ -303,8 +303,7 @@ func (e *encoder) matrix(m Matrix) node {
 	for _, axis := range m.Axes {
 		entries = append(entries, listOf(axis.Values, valueOf(axis.Name)).as(axis.Name), e.text(axis.From).as(axis.Name))
 	}
-	return mapOf(append(entries, listOf(m.Exclude, combination).inBlock().as("exclude"),
-		listOf(m.Include, combination).inBlock().as("include"))...).inBlock()
+	return mapOf(append(entries, listOf(m.Include, combination).inBlock().as("include"))...).inBlock()
 }
 
 func (e *encoder) retry(r Retry) node {

@@ -132,6 +132,9 @@ func (j *job) pairs(key string, v expr.Value) (all []draft.Pair) {
 			j.problem("a name in "+draft.Quote(key)+" is an expression", "write the name itself")
 			continue
 		}
+		if strings.HasPrefix(name, "x-") && key != "with" {
+			j.problem("narwhal ignores "+draft.Quote(name)+`, like every key that starts with "x-"`, "rename it")
+		}
 		all = append(all, draft.Pair{Name: name, Value: j.text(value)})
 	}
 	return all

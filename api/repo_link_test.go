@@ -26,6 +26,10 @@ func (f *replacedForge) Identify(context.Context, *fsm.ForgeCredentials, string)
 
 func (*replacedForge) LocalAddress(context.Context, string) string { return "" }
 
+func (*replacedForge) SetAppWebhook(context.Context, *fsm.ForgeCredentials, string, string) []string {
+	return nil
+}
+
 func (f *replacedForge) SetWebhook(context.Context, *fsm.ForgeCredentials, string, string, string) error {
 	if f.webhookErr == nil {
 		f.webhooks++

@@ -45,7 +45,7 @@ func newEmptyCluster(ctx context.Context, git *remote, now time.Time) *cluster {
 func (c *cluster) addNode(id fsm.NodeID, reservedFor ...string) {
 	c.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
 		ID: id, Name: string(id), Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 30, Memory: 1 << 50},
-		Labels: map[string]string{"node": string(id)}, Allow: pipeline.Allowlist{"docker"}, ReservedFor: reservedFor,
+		Labels: map[string]string{"node": string(id)}, Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: reservedFor,
 	}}})
 	c.fleet[id] = sched.Presence{Incarnation: 1, Connected: true}
 }

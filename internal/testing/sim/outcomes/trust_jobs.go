@@ -24,6 +24,7 @@ var jobCatalog = map[string]string{
 	"release":  `needs: [build, lint], secrets: [RELEASE_KEY]`,
 	"publish":  `needs: [build], secrets: [GROUP_KEY], when: {event: [push, schedule]}`,
 	"docker":   `needs: [build], docker: true`,
+	"image":    `needs: [build], steps: [{uses: ./image, with: {marks: "${needs.build.outputs.marks}"}}]`,
 	"sign":     `needs: [build], environment: signing`,
 	"manual":   `needs: [build], when: manual`,
 	"plugin":   `steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
@@ -67,7 +68,7 @@ var generatedFiles = map[string]string{
 
 var (
 	allJobs   = slices.Sorted(maps.Keys(jobCatalog))
-	ownerJobs = strings.Fields("deploy release publish docker sign manual plugin ship ship-any secret generate dmz if-secret if-result")
+	ownerJobs = strings.Fields("deploy release publish docker image sign manual plugin ship ship-any secret generate dmz if-secret if-result")
 )
 
 func triggerKey(repo string) string {
@@ -113,6 +114,7 @@ var assets = map[string]target{
 	"signing":       {repo: appRepo, level: levelProtected, restricted: true}, // for any ref, after an approval
 	"GROUP_KEY":     {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"docker":        {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	"image-build":   {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	readToken:       {repo: appRepo, level: levelRepository},
 	writeToken:      {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"app-node":      {repo: appRepo, level: levelRepository},

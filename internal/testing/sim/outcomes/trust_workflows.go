@@ -42,6 +42,10 @@ jobs:
 	"w-service": `jobs:
   test: {services: {db: {image: db, env: {A: "${{ secrets.RELEASE_KEY }}", B: "${{ secrets.PLUGIN_KEY }}"}}}, ` + runsMake + `}`,
 	"w-docker": `jobs: {test: {container: {image: debian, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}, ` + runsMake + `}}`,
+	"w-cli":    `jobs: {test: {runs-on: ubuntu-latest, steps: [{run: docker run app}]}}`,
+	"w-image": `jobs:
+  build: {` + runsMake + `}
+  image: {needs: build, if: "needs.build.result == 'success'", runs-on: ubuntu-latest, steps: [{uses: ./image}]}`,
 	"w-cancel": "concurrency: {group: Production, cancel-in-progress: true}\njobs: {test: {" + runsMake + "}}",
 	"w-queue":  `jobs: {test: {concurrency: PRODUCTION, ` + runsMake + `}}`,
 }
@@ -53,7 +57,7 @@ jobs:
 
 var (
 	allWorkflows   = slices.Sorted(maps.Keys(workflowCatalog))
-	ownerWorkflows = strings.Fields("w-deploy w-release w-review w-sign w-all w-inherit")
+	ownerWorkflows = strings.Fields("w-deploy w-release w-review w-sign w-all w-inherit w-cli w-image")
 )
 
 // trustFiles returns the files of a commit with the given jobs and workflows, by path.
@@ -71,6 +75,9 @@ func trustFiles(wants []string) map[string]string {
 	}
 	if slices.Contains(wants, "w-inherit") || slices.Contains(wants, "w-identity") {
 		files[".github/workflows/called.yml"] = calledWorkflow
+	}
+	if slices.Contains(wants, "w-image") || slices.Contains(wants, "image") {
+		files["image/Dockerfile"] = "FROM registry.example/private:1"
 	}
 	files["narwhal.yml"] = trustPipeline(jobs)
 	return files

@@ -153,7 +153,7 @@ func (w *world) addAssets() {
 	w.configure("PUT /environments/signing"+inApp, object{
 		"refs": anyRef, "approvers": []actor{owner, "team:home:acme/OPS"},
 	})
-	w.configure("PUT /settings/capabilities"+inApp, object{"value": "docker:protected"})
+	w.configure("PUT /settings/capabilities"+inApp, object{"value": "docker:protected,image-build:protected"})
 	if w.scenario.App {
 		w.configure("PUT /settings/token-permissions"+inApp, object{"value": "read,contents=write:protected"})
 	}

@@ -143,7 +143,7 @@ var mayImport = map[string]string{
 		internal/workflow/dockerinputs internal/workflow/expr`,
 
 	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
-	"internal/workflow/results/channel": `internal/lib/backoff internal/job/credential`,
+	"internal/workflow/results/channel": `archive internal/lib/display internal/lib/backoff internal/job/credential`,
 	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
 
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow

@@ -29,6 +29,9 @@ func (g *generator) addApp(s *trustScenario, cast []actor) {
 	for range 6 {
 		a := action{Name: pick(g, pusher, repoAdmin, pick(g, actors...)), Nth: g.IntN(6), Other: g.chance(0.3)}
 		a.Do = pick(g, rerunRoute, rerunRoute, doPush, doPullRequest, apiRoute("PUT /settings/{name}"))
+		if a.Name == owner && a.Do == apiRoute("PUT /settings/{name}") { // the owner may raise the ceiling
+			a.Name = repoAdmin
+		}
 		g.fillArguments(&a, cast)
 		a.Wants, a.Change = []string{"token"}, "token-permissions"
 		actions = append(actions, a)

@@ -38,15 +38,16 @@ func (m *model) changesFor(j, planner *job, jobs []*job) (changed dirSet) {
 // parallel copies, and those of a combination that no longer exists.
 func changesOf(j *job, jobs, earlier []*job) (changed dirSet) {
 	for _, other := range earlier {
-		if other.name == j.name || other.declared == j.declared && (j.def.Parallel > 0 || !hasName(jobs, other.name)) {
+		if other.isSame(j) || other.declared == j.declared && (j.def.Parallel > 0 || !slices.ContainsFunc(jobs, other.isSame)) {
 			changed |= other.changes
 		}
 	}
 	return changed
 }
 
-func hasName(jobs []*job, name string) bool {
-	return slices.ContainsFunc(jobs, func(j *job) bool { return j.name == name })
+// isSame reports whether two jobs are one combination of one job. Its "if" can make only one of them a placeholder.
+func (j *job) isSame(other *job) bool {
+	return j.declared == other.declared && j.suffix == other.suffix
 }
 
 // plannedBy returns the jobs that b's counterpart of planner has added.
@@ -71,7 +72,7 @@ func (b *build) pending(planner *job) (pending []*job, planned bool) {
 		} else if ok {
 			pending = slices.DeleteFunc(pending, func(j *job) bool {
 				return !slices.ContainsFunc(open, func(other *job) bool {
-					return other.name == j.name || other.declared == j.declared && !hasName(jobs, j.name)
+					return other.isSame(j) || other.declared == j.declared && !slices.ContainsFunc(jobs, j.isSame)
 				})
 			})
 		}

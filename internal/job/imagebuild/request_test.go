@@ -2,7 +2,13 @@ package imagebuild
 
 import (
 	"slices"
+	"strings"
 	"testing"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -37,6 +43,27 @@ func TestBuilderRejectsRequests(t *testing.T) {
 	for _, r := range []*Request{nil, {Build: build, Cache: "../c"}} {
 		if _, err := (&Builder{Config{OnRequest: true}}).For(r); err == nil {
 			t.Errorf("%+v is accepted", r)
+		}
+	}
+}
+
+func TestAnnotatedImagesGetAnOCIIndex(t *testing.T) {
+	var images []v1.Image
+	for _, arch := range []string{"amd64", "arm64"} {
+		image, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: arch})
+		if err != nil {
+			t.Fatal(err)
+		}
+		images = append(images, mutate.MediaType(image, types.OCIManifestSchema1))
+	}
+	list, err := join(images, []string{"linux/amd64", "linux/arm64"}, map[string]string{"title": "API"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw, err := list.RawManifest()
+	for _, want := range []string{string(types.OCIImageIndex), `"title":"API"`, `"architecture":"arm64"`} {
+		if !strings.Contains(string(raw), want) {
+			t.Errorf("the index lacks %s: %s (%v)", want, raw, err)
 		}
 	}
 }

@@ -42,7 +42,10 @@ func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, kn
 
 // comparisonBase returns the commit that c is compared with, or "" if there is none, and the store that has both.
 func (m *mirror) comparisonBase(ctx context.Context, c fsm.Commit) (base string, store *mirror, err error) {
-	isPull := c.Event == fsm.EventPullRequest && (c.Activity == nil || !c.Activity.Merged) // a merge is on the base branch
+	if c.Activity != nil && c.Activity.Merged {
+		return "", nil, nil // the base that the forge reports may already contain the changes
+	}
+	isPull := c.Event == fsm.EventPullRequest
 	// The base branch comes first: GitLab sends no base commit, and GitHub's can be out of date.
 	if isPull && checkRef("refs/heads/"+c.Base) == nil {
 		tip, err := m.baseBranchHead(ctx, c)

@@ -85,6 +85,7 @@ type hubEvent struct {
 	Label  *label    `json:"label"`
 	Pull   struct {
 		Labels   []label `json:"labels"`
+		State    string  `json:"state"`
 		Merged   bool    `json:"merged"`
 		MergeSHA string  `json:"merge_commit_sha"`
 	} `json:"pull_request"`
@@ -139,7 +140,7 @@ func (e *hubEvent) activity() forgeActivity {
 		comment: e.Comment.Body, tag: e.Release.Tag, draft: e.Release.Draft, mergeSHA: e.Pull.MergeSHA,
 	}
 	a.Merged, a.Issue, a.OnPullRequest = e.Pull.Merged, e.Issue.Number, e.Issue.Pull != nil
-	a.Author = e.Comment.User.displayName()
+	a.Author, a.Closed = e.Comment.User.displayName(), e.Pull.State == "closed"
 	if e.Issue.Number != 0 { // Gitea's comment on a pull request has both
 		a.labels = labelNames(e.Issue.Labels)
 	}

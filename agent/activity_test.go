@@ -19,6 +19,9 @@ func TestActivitiesOfEachForge(t *testing.T) {
 		{"github", "pull_request", `"action": "edited", "changes": {"title": {}}, ` + pull + `"merged": true}`, "pull_request edited head [] []"},
 		{"github", "pull_request", `"action": "closed", ` + pull + `"merge_commit_sha": "trial"}`, "pull_request closed head [] []"},
 		{"github", "pull_request", `"action": "closed", ` + pull + `"merged": true, "merge_commit_sha": "m"}`, "pull_request closed m [] [] merged"},
+		{"github", "pull_request", `"action": "labeled", ` + pull + `"state": "closed"}`, "pull_request labeled head [] [] not open"},
+		{"gitlab", "Merge Request Hook", merge + `"action": "update", "state": "merged"}, "changes": {"title": {}}`,
+			"pull_request edited head [] [] not open"},
 		{"github", "release", `"action": "published", "release": {"tag_name": "v1"}`, "release published refs/tags/v1 [] []"},
 		{"github", "release", `"action": "created", "release": {"tag_name": "v1", "draft": true}`, "ignored"},
 		{"github", "issue_comment", `"action": "created", "issue": {"number": 7, "pull_request": {}}, "comment": {"body": "\n/test it\r\nmore"}`,
@@ -59,6 +62,8 @@ func describeActivity(e parsedEvent) string {
 	switch {
 	case a.Merged:
 		text += " merged"
+	case a.Closed:
+		text += " not open"
 	case a.OnPullRequest:
 		text += fmt.Sprint(" pull ", a.Issue)
 	case a.Issue != 0:
@@ -111,18 +116,24 @@ func TestUnwantedActivityDoesNotBlockTheBroker(t *testing.T) {
 }
 
 // olderLeader responds as the releases do that know only commits and deletions.
-type olderLeader struct{}
+type olderLeader struct{ format string }
 
-func (olderLeader) SubmitCommit(_ context.Context, r LeaderRequest) (LeaderResponse, error) {
+func (l olderLeader) SubmitCommit(_ context.Context, r LeaderRequest) (LeaderResponse, error) {
 	if r.Version <= deletionVersion {
 		return LeaderResponse{Build: 1}, nil
 	}
-	return LeaderResponse{Bad: fmt.Sprintf("version %d is not supported (maximum 2); upgrade this node or the agent", r.Version)}, nil
+	return LeaderResponse{Bad: fmt.Sprintf(l.format, r.Version)}, nil
 }
 
 // A forge turns off a webhook that keeps failing, so the response must not be an error.
 func TestOlderLeaderIgnoresActivities(t *testing.T) {
-	if _, err := (LeaderQueue{Client: olderLeader{}}).Publish(t.Context(), commentCommit(), ""); !errors.Is(err, activity.ErrIgnored) {
-		t.Errorf("got %v", err)
+	for release, format := range map[string]string{
+		"9c40280":  "version %d, this node reads up to 2: upgrade this node or the agent",
+		"b1312b20": "version %d is not supported (maximum 2); upgrade this node or the agent",
+	} {
+		q := LeaderQueue{Client: olderLeader{format}}
+		if _, err := q.Publish(t.Context(), commentCommit(), ""); !errors.Is(err, activity.ErrIgnored) {
+			t.Errorf("%s: got %v", release, err)
+		}
 	}
 }

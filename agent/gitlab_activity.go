@@ -17,6 +17,7 @@ type gitlabActivity struct {
 	Object struct {
 		Note      string `json:"note"`
 		System    bool   `json:"system"` // GitLab has written the note
+		State     string `json:"state"`
 		MergeSHA  string `json:"merge_commit_sha"`
 		SquashSHA string `json:"squash_commit_sha"`
 	} `json:"object_attributes"`
@@ -66,6 +67,7 @@ func parseGitLabActivity(event fsm.Event, text []byte) (parsedEvent, error) {
 	switch on := cmp.Or(more.MergeRequest, more.Issue); {
 	case event == fsm.EventPullRequest:
 		c, a.Merged, a.mergeSHA = e.mergeRequest(), action == "merge", cmp.Or(more.Object.MergeSHA, more.Object.SquashSHA)
+		a.Closed = more.Object.State == "closed" || more.Object.State == "merged"
 	case event == activity.Issues:
 		a.Issue = e.Merge.ID
 	case event == activity.Release:

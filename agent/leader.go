@@ -111,7 +111,7 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 	if reply.Ignored {
 		return Receipt{}, fmt.Errorf("%w%s", activity.ErrIgnored, strings.TrimPrefix(reply.Bad, activity.ErrIgnored.Error()))
 	}
-	if strings.HasPrefix(reply.Bad, fmt.Sprintf("version %d is not supported", activityVersion)) { // an older leader
+	if strings.HasPrefix(reply.Bad, fmt.Sprint("version ", activityVersion)) { // each release words the rest differently
 		return Receipt{}, activity.ErrOldCluster
 	}
 	if reply.QueueFull {

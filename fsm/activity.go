@@ -40,7 +40,7 @@ func (c *Commit) followsRef() bool {
 // sendsStatus reports whether a build of c may set commit statuses. Only the activities of an open pull request are
 // about its commit.
 func (c *Commit) sendsStatus() bool {
-	return c.Activity == nil || c.Event == EventPullRequest && c.Action != activity.Closed
+	return c.Activity == nil || c.Event == EventPullRequest && c.Action != activity.Closed && !c.Activity.Closed
 }
 
 // yieldsTo reports whether b must not cancel jobs of other, because it runs only a part of what other may run.

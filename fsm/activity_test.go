@@ -250,3 +250,60 @@ func TestRetryRepeatsOnlyTheRunsThatItChanges(t *testing.T) {
 		t.Errorf("%d builds, the last for %+v", env.BuildCount(), a)
 	}
 }
+
+func TestWorkflowRunAfterAChosenCommitCountsAsManual(t *testing.T) {
+	for want, add := range map[Event]Command{
+		activity.WorkflowRun: pushOfCommit("m", "a"),
+		EventManual:          request(EventPush, mainRef, func(a *AddBuild) { a.Commit.Unverified, a.By = true, "bob" }),
+	} {
+		env := newGrantEnv(t)
+		env.planAsking(pushOfCommit("", "m"), "workflow_run", skipsTests)
+		id := env.must(add).Build
+		plan := &pipeline.Pipeline{Jobs: []pipeline.Job{runsTests}, Subscriptions: activity.Subscriptions{{Event: activity.WorkflowRun}}}
+		o := Outcome{Plan: plan}
+		if want == EventManual {
+			o.Verification = behindHead
+		}
+		env.finishPlan(id, o)
+		env.run(JobID{Build: id, Seq: 1}, Passed)
+		b := env.newest()
+		if b.Commit.Event != activity.WorkflowRun || b.TrustedEvent() != want || slices.Contains(b.StartedBy, "bob") != (want == EventManual) {
+			t.Errorf("the %s build counts as %s, want %s; it was started by %q", b.Commit.Event, b.TrustedEvent(), want, b.StartedBy)
+		}
+	}
+}
+
+// A replay builds today's head, which the comment's author has not seen.
+func TestReplayedCommentCountsAsManual(t *testing.T) {
+	env := newGrantEnv(t)
+	env.planAsking(pushOfCommit("", "a"), "issue_comment", runsTests)
+	replay := env.activityOf(activity.IssueComment, "created")
+	replay.AddBuild.Key, replay.AddBuild.By = "replay:1", "bob"
+	if got := env.planAsking(replay, "", runsTests).TrustedEvent(); got != EventManual {
+		t.Errorf("the build counts as %s", got)
+	}
+}
+
+func TestCommentKeepsThePusherOfItsCommit(t *testing.T) {
+	env := newGrantEnv(t)
+	push := pushOfCommit("", "a")
+	push.AddBuild.Commit.Pusher = "bob"
+	env.planAsking(push, "issue_comment", runsTests)
+	id := env.must(env.activityOf(activity.IssueComment, "created", func(c *Commit) { c.Pusher = "alice" })).Build
+	env.finishPlan(id, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{runsTests}}, History: new(CommitHistory)})
+	if b := env.newest(); b.Commit.Pusher != "alice" || !slices.Contains(b.StartedBy, "bob") {
+		t.Errorf("the sender is %q, and the other users are %q", b.Commit.Pusher, b.StartedBy)
+	}
+}
+
+func TestLabelOfAClosedPullRequestSendsNoStatus(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.planAsking(openPull(false), "pull_request", skipsTests)
+	b := env.planAsking(env.activityOf(EventPullRequest, activity.Labeled, func(c *Commit) { c.Activity.Closed = true }), "", runsTests)
+	env.run(JobID{Build: b.ID, Seq: 1}, Failed)
+	for n := range values(env.notifications) {
+		if n.Build.ID == b.ID {
+			t.Error("the label has sent a status")
+		}
+	}
+}

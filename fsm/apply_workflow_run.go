@@ -110,7 +110,20 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 	if errors.Is(result.Err, ErrQueueFull) {
 		tx.audit(AuditEvent{Did: auditRunSkipped, By: ByCluster, On: name, Repo: r.Name, Build: b.ID})
 	}
+	if result.Err == nil && !result.Known {
+		tx.inheritUsers(result.Build, b)
+	}
 	if b.Interrupted { // the lost entries may have started it too
 		tx.markInterrupted(result.Build)
 	}
+}
+
+// inheritUsers gives a workflow_run the users who started its cause. If one of them has chosen the cause's commit or
+// time, it counts as manual: its jobs may deploy that commit.
+func (tx *txn) inheritUsers(id BuildID, cause *Build) {
+	b, _ := tx.builds.Get(id.key())
+	next := *b
+	next.StartedBy = withUser(cause.StartedBy, cause.By)
+	next.CountsAsManual = cause.TrustedEvent() == EventManual || cause.RefState != RefCurrent
+	tx.putBuild(&next)
 }

@@ -207,7 +207,8 @@ type Build struct {
 	// Interrupted is true if the build was unfinished or due when the cluster was restored or recovered, or if it
 	// follows from such a build. Its deployments may have run already, so each needs a new approval.
 	Interrupted bool `json:"interrupted,omitempty"`
-	// StartedBy lists the users besides By who started or retried this build or one that it retries.
+	// StartedBy lists the users besides By who started or retried this build or one that it retries. For an activity,
+	// it also has the pusher of the commit, and the users of the build that it follows.
 	StartedBy []string `json:"started_by,omitempty"`
 
 	// RefState says how Commit relates to its ref.

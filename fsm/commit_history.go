@@ -94,7 +94,11 @@ func (tx *txn) recordHistory(b *Build, o *Outcome) {
 	pushID := tx.pushesOf(&b.Commit).lastPushOf(b.Commit.SHA)
 	next.History, next.HeadAt = o.History, max(b.HeadAt, pushID)
 	if push, ok := tx.builds.Get(pushID.key()); ok {
-		next.Commit.Pusher = cmp.Or(b.Commit.Pusher, push.Commit.Pusher, push.By)
+		pusher := cmp.Or(push.Commit.Pusher, push.By)
+		next.Commit.Pusher = cmp.Or(b.Commit.Pusher, pusher)
+		if b.Commit.Activity != nil { // its Pusher is the sender of the event
+			next.StartedBy = withUser(b.StartedBy, pusher)
+		}
 	}
 	confirmedHead := o.Verification != nil && o.Verification.Head == b.Commit.SHA
 	if next.HeadAt == 0 && confirmedHead && b.RetryOf == 0 {

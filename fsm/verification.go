@@ -127,7 +127,7 @@ func (tx *txn) classifyEvent(b, reused *Build) {
 	switch {
 	case b.Commit.Event == EventManual:
 	case b.RetryOf == 0:
-		b.CountsAsManual = b.Commit.Event == EventSchedule && b.By != ""
+		b.CountsAsManual = b.By != "" && (b.Commit.Event == EventSchedule || b.Commit.Activity != nil)
 	case !known:
 		b.CountsAsManual = true
 	default:

@@ -21,7 +21,7 @@ const (
 	ClassPush
 	// ClassVerdict marks a build whose result is passed, failed or errored. It may await approval.
 	ClassVerdict
-	// ClassCurrent marks a build whose commit was the head of its ref.
+	// ClassCurrent marks a build whose commit was the head of its ref, unless the build is for an activity.
 	ClassCurrent
 	// classRan marks a build unless its result is that nothing ran.
 	classRan
@@ -56,7 +56,7 @@ func storedClassOf(b *fsm.Build) (c Class) {
 	if isVerdict(b.Status) {
 		c |= ClassVerdict
 	}
-	if b.RefState == fsm.RefCurrent {
+	if b.RefState == fsm.RefCurrent && b.Commit.Activity == nil {
 		c |= ClassCurrent
 	}
 	return c

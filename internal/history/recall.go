@@ -108,8 +108,7 @@ func (v *View) lastSeenHead(c *fsm.Commit) (Entry, bool) {
 		if e.Has(ClassBadge) && !e.Has(ClassHead) { // from `narwhal push`
 			continue
 		}
-		if b, ok := v.Build(e); ok && b.RetryOf == 0 && b.Commit.Bundle == "" && b.Commit.CloneURL == c.CloneURL &&
-			b.Commit.Activity == nil {
+		if b, ok := v.Build(e); ok && b.RetryOf == 0 && b.Commit.Bundle == "" && b.Commit.CloneURL == c.CloneURL {
 			return e, true
 		}
 		candidates++

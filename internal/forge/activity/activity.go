@@ -112,6 +112,8 @@ type Activity struct {
 	Subjects []string `json:"subjects,omitempty"`
 	// Merged is true if the pull request was closed by a merge. The build is then of the resulting commit.
 	Merged bool `json:"merged,omitempty"`
+	// Closed is true if the pull request is not open, whichever the action is.
+	Closed bool `json:"closed,omitempty"`
 
 	Issue         int  `json:"issue,omitempty"`           // number of the issue, or of the pull request with the comment
 	OnPullRequest bool `json:"on_pull_request,omitempty"` // Issue is a pull request

@@ -165,7 +165,7 @@ func TestTokenHasTheLowestOfThreeLevels(t *testing.T) {
 	}
 }
 
-func TestRenewal(t *testing.T) {
+func TestTokenIsRenewed(t *testing.T) {
 	fx := newFixture(t, readsCode)
 	first := fx.issue()
 	if again := fx.issue(); again.Value != first.Value || again.RenewIn <= 9*time.Minute || first.RenewIn > 10*time.Minute {

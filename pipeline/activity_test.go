@@ -28,6 +28,9 @@ func TestJobsOfActivities(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if len(f.Warnings) > 0 {
+		t.Errorf("a comment is checked like a ref: %v", f.Warnings)
+	}
 	about := func(subjects ...string) *activity.Activity { return &activity.Activity{Subjects: subjects} }
 	after := func(branch, conclusion string) *activity.Activity {
 		return &activity.Activity{Subjects: []string{"CI"}, Run: &activity.Run{Branch: branch, Conclusion: conclusion}}

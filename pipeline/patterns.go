@@ -95,7 +95,8 @@ func refMistake(glob string) string {
 
 // warnGlobs checks the globs of when.branch, when.tag or when.path. complete is false if some are not known yet.
 func (r *reader) warnGlobs(keyPath string, globs []posString, complete bool) {
-	if !r.scope.static || strings.HasPrefix(keyPath, "when.env") {
+	isText := slices.Contains([]string{"when.comment", "when.label", "when.workflow"}, keyPath)
+	if !r.scope.static || isText || strings.HasPrefix(keyPath, "when.env") {
 		return
 	}
 	mistake := refMistake

@@ -15,7 +15,7 @@ func TestLintWorkflows(t *testing.T) {
 		job       = "jobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n"
 		valid     = "on: push\n" + job + "      - run: make\n"
 		useAction = "on: push\n" + job + "      - uses: ./tool\n"
-		docker    = "runs:\n  using: docker\n  image: Dockerfile\n"
+		unusable  = "runs:\n  using: composite\n  steps:\n    - uses: actions/deploy-pages@v4\n"
 		ci        = ".github/workflows/ci.yml"
 	)
 	type files map[string]string
@@ -37,12 +37,12 @@ func TestLintWorkflows(t *testing.T) {
 		{name: "invalid YAML", files: files{ci: "on: ["}, args: ci, stdout: "invalid YAML", code: exit.Failed},
 		{name: "unsupported", files: files{ci: strings.Replace(valid, "ubuntu", "windows", 1)}, stdout: ci + ":4:14: runs-on", code: exit.Failed},
 		{name: "warning", files: files{ci: useAction}, stdout: ci + ":6:9: warning", stderr: "is valid (1 warning)"},
-		{name: "local action", files: files{"r/" + ci: useAction, "r/tool/action.yml": docker}, args: "r/" + ci,
-			stdout: "r/tool/action.yml:2:10: using", code: exit.Failed},
-		{name: "action", files: files{"tool/action.yml": docker}, args: "tool", stdout: "tool/action.yml:2:10", code: exit.Failed},
+		{name: "local action", files: files{"r/" + ci: useAction, "r/tool/action.yml": unusable}, args: "r/" + ci,
+			stdout: "r/tool/action.yml:4:13: uses", code: exit.Failed},
+		{name: "action", files: files{"tool/action.yml": unusable}, args: "tool", stdout: "tool/action.yml:4:13", code: exit.Failed},
 		{name: "several", files: files{ci: valid, "x.yml": valid}, args: ci + " x.yml", stderr: "each of the 2 files is valid\n"},
-		{name: "several with one action", files: files{ci: useAction, "x.yml": useAction, "tool/action.yml": docker},
-			args: "x.yml " + ci + " tool", stdout: "tool/action.yml:2:10", code: exit.Failed},
+		{name: "several with one action", files: files{ci: useAction, "x.yml": useAction, "tool/action.yml": unusable},
+			args: "x.yml " + ci + " tool", stdout: "tool/action.yml:4:13", code: exit.Failed},
 		{name: "several with a mistake", files: files{ci: "on: [", "x.yml": valid}, args: "x.yml " + ci,
 			stdout: "invalid YAML", code: exit.Failed},
 		{name: "several with a pipeline", files: files{ci: valid, "narwhal.yml": "jobs: {a: {steps: [{command: x}]}}"},

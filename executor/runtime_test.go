@@ -155,3 +155,23 @@ steps:
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "canceled")
 	expectPrinted(t, task, "main slow", "up", "cancelled cancelled", "post slow ")
 }
+
+func TestScriptLeavesOtherImagesAndUsersTheirVariables(t *testing.T) {
+	t.Parallel()
+	h := newDocker(t)
+	text := `
+steps:
+  - run: echo "$USER $(command -v sudo | grep -c .)"
+  - {image: "` + deriveImage(t, "ENV PATH=/opt/x:/bin") + `", command: 'echo "[$USER] $PATH" | cut -d: -f1'}
+  - {user: "1000", command: 'echo "[$USER]"'}
+  - command: echo "$PATH" | grep -c ^/opt/y || true
+`
+	task := h.pipelineTask(t, text)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	expectPrinted(t, task, "root 1", "[] /opt/x", "[]", "0")
+
+	task = h.pipelineTask(t, text)
+	task.Work.Variables = map[string]string{"PATH": "/opt/y:/bin"}
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	expectPrinted(t, task, "root 1", "[] /opt/y", "[]", "1")
+}

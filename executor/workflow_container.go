@@ -3,12 +3,12 @@ package executor
 // This file makes a container resemble a GitHub runner.
 
 import (
-	"cmp"
 	_ "embed" // for sudoScript
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/executor/internal/nodejs"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
@@ -57,8 +57,11 @@ func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 		return nil
 	}
 	job.ToolCache = toolcache.StandardDir
-	path := cmp.Or(t.Work.Spec.Env["PATH"], image.path) + ":" + filepath.Join(containerJobDir, fallbackDir)
-	spec.Env = slices.Concat([]string{"USER=root"}, spec.Env, []string{"PATH=" + path})
+	fallback := ":" + filepath.Join(containerJobDir, fallbackDir)
+	job.ImageEnv = []string{"USER=root", "PATH=" + image.path + fallback}
+	if i := slices.IndexFunc(spec.Env, func(entry string) bool { return strings.HasPrefix(entry, "PATH=") }); i >= 0 {
+		spec.Env[i] += fallback
+	}
 	sudo := filepath.Join(t.Dir, fallbackDir, "sudo")
 	return errors.Join(t.mkdir(fallbackDir, 0o755), os.WriteFile(sudo, sudoScript, 0o755), os.Chmod(sudo, 0o755))
 }

@@ -36,6 +36,14 @@ func lookupEnv(env []string, key string) string {
 	return ""
 }
 
+// jobEnv returns the variables of a process in the job's own container, whose image has base.
+func (t *Task) jobEnv(base []string) []string {
+	if job := t.runtime(); job != nil {
+		return mergeEnv(base, job.ImageEnv, t.Env)
+	}
+	return mergeEnv(base, t.Env)
+}
+
 // mergeEnv merges lists of KEY=VALUE entries. The last value of each key wins.
 func mergeEnv(layers ...[]string) []string {
 	index := make(map[string]int)

@@ -34,7 +34,7 @@ func ShellMain(ctx context.Context, dir string, environ []string) int {
 			fmt.Fprintln(os.Stderr, "narwhal:", err)
 			return exitInternal
 		}
-		env, workDir = mergeEnv(environ, task.Env), task.Dir
+		env, workDir = task.jobEnv(environ), task.Dir
 	}
 	if err := serveExec(ctx, os.Stdin, os.Stdout, workDir, env); err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)

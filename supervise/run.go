@@ -95,7 +95,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 	r := newRun(&task, l, log, journal)
 	r.dir = filepath.Dir(journalPath)
 	r.credentials = &channel.CredentialClient{In: filepath.Join(r.dir, InDir), Out: filepath.Join(r.dir, OutDir)}
-	r.host.env = mergeEnv(baseEnv, task.Env)
+	r.host.env = task.jobEnv(baseEnv)
 	log.Mask(r.mask)
 	ctx, r.stopper = newStopper(ctx)
 	defer r.stopper.close()

@@ -2,6 +2,7 @@ package supervise
 
 import (
 	"os"
+	"slices"
 	"syscall"
 
 	passwd "github.com/moby/sys/user"
@@ -39,9 +40,13 @@ func (r *run) startUserAgent(name string, account *passwd.ExecUser) error {
 	for _, group := range append([]int{account.Gid}, account.Sgids...) {
 		credential.Groups = append(credential.Groups, uint32(group))
 	}
+	env := r.envOf(account)
+	if account.Uid != 0 { // if the job sets USER itself, each request restores it
+		env = slices.DeleteFunc(slices.Clone(env), func(entry string) bool { return entry == "USER=root" })
+	}
 	// The launcher reaps the agent, so nothing needs to wait for it.
 	_, _, err = r.host.launcher.start(append(self, "supervise", "--satellite", name, r.dir), &syscall.ProcAttr{
-		Env: r.envOf(account), Files: []uintptr{os.Stdin.Fd(), os.Stderr.Fd(), os.Stderr.Fd()},
+		Env: env, Files: []uintptr{os.Stdin.Fd(), os.Stderr.Fd(), os.Stderr.Fd()},
 		Sys: &syscall.SysProcAttr{Credential: credential, Setsid: true},
 	})
 	return err

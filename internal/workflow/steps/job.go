@@ -42,6 +42,8 @@ type Job struct {
 	Container expr.Value `json:"container,omitzero"`
 	Services  expr.Value `json:"services,omitzero"`
 	Docker    Docker     `json:"docker,omitzero"`
+	// ImageEnv overrides the variables of the job's image, in the job's container only. The job's variables override it.
+	ImageEnv []string `json:"image_env,omitempty"`
 
 	// Cgroups holds the directories of the cgroups that each process joins, if the job has no container.
 	Cgroups []string `json:"cgroups,omitempty"`

@@ -177,7 +177,26 @@ func (r *reader) stepIf(step *Step, n *yaml.Node, all []entry) (late string) {
 	}
 	x.refs = append(x.refs, c.References()...)
 	x.readsBuild = x.readsBuild || needsSupervisor(c.Template) && readsBuild(c.Template)
-	return c.text
+	return r.withSecretsTested(c)
+}
+
+// withSecretsTested returns the text of a condition, with the values of planScope in place of the secrets of which it only
+// tests whether they are set. The supervisor cannot test a secret that is restricted to plugins.
+func (r *reader) withSecretsTested(c ifCondition) string {
+	values := c.ValueReferences()
+	replace := func(ref expr.Reference) (string, int) {
+		switch {
+		case ref[0] != "secrets" || len(ref) != 2 || ref[1] == "*" || !r.isPlanned(ref) || values.Reads(ref...):
+			return "", 0
+		case slices.ContainsFunc(secretsIn(expr.References{ref}), r.getsSecret):
+			return "'***'", len(ref)
+		}
+		return "''", len(ref)
+	}
+	if parts := expr.Split(c.text); len(parts) > 1 { // it has one expression
+		return strings.Replace(c.text, parts[1], expr.Rewrite(parts[1], replace), 1)
+	}
+	return expr.Rewrite(c.text, replace)
 }
 
 func runOn(afterSuccess, afterFailure bool) RunOn {

@@ -234,3 +234,26 @@ func TestBuildWarnsOfFieldsOfDroppedWebhook(t *testing.T) {
 		}
 	}
 }
+
+// The supervisor does not get a secret that is restricted to plugins.
+func TestLateConditionKeepsWhetherSecretIsSet(t *testing.T) {
+	scope := expr.Scope{Contexts: expr.Map().With("env", expr.Strings(map[string]string{"A": "1"})).
+		With("secrets", expr.Strings(map[string]string{"OWN": "x"}))}
+	for condition, want := range map[string]expr.Truth{
+		"secrets.TOKEN != '' && env.A":        expr.True,
+		"${{ secrets['token'] && env.A }}":    expr.True,
+		"secrets.TOKEN && secrets.OWN == 'x'": expr.True,
+		"!secrets.TOKEN || env.B":             expr.False,
+		"secrets.MISSING || env.B":            expr.False,
+		"secrets.TOKEN == '***'":              expr.False,
+	} {
+		late := planWith(t, `steps: [{if: "`+condition+`", command: a}]`, withContexts()).Jobs[0].Steps[0].Runtime.If
+		parsed, err := expr.ParseCondition(late, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := scope.Decide(parsed, nil); got != want || err != nil {
+			t.Errorf("%s became %s: got %v, %v", condition, late, got, err)
+		}
+	}
+}

@@ -29,7 +29,9 @@ var (
 	// clientCommand matches the commands that need no engine.
 	clientCommand = regexp.MustCompile(`^docker +(login|logout|manifest|context|--version|buildx +imagetools)$`)
 	// ownEngine matches the JSON of the settings with which a job names an engine or a builder.
-	ownEngine = regexp.MustCompile(`DOCKER_HOST|BUILDKIT_HOST|"driver":"(remote|kubernetes|cloud)"`)
+	ownEngine = regexp.MustCompile(`(\W|\\[nt])(DOCKER|BUILDKIT)_HOST(":"[^"]|=[^ "])|"driver":"(remote|kubernetes|cloud)"`)
+	// setsNothing matches the JSON of a script's comment lines, and of the end of NAME=$NAME, which scripts print.
+	setsNothing = regexp.MustCompile(`(\\n|:") *#([^\\"]|\\[^n])*|_HOST=(\\")?\$((DOCKER|BUILDKIT)_HOST\b|\{(DOCKER|BUILDKIT)_HOST\})`)
 )
 
 // EngineCommand returns the first command of a script that needs a Docker engine, such as "docker run", or "".
@@ -54,7 +56,10 @@ func (s *Step) EngineUse() string {
 }
 
 // NamesEngine reports whether the JSON of a job's settings or steps names a Docker engine or a builder of its own.
-func NamesEngine(settings string) bool { return ownEngine.MatchString(settings) }
+// Reading or unsetting DOCKER_HOST does not count.
+func NamesEngine(settings string) bool {
+	return ownEngine.MatchString(setsNothing.ReplaceAllString(settings, " "))
+}
 
 // HasEngine reports whether a job of the workflow names an engine, or mounts the socket of one.
 func (w *Workflow) HasEngine(job *Job) bool {

@@ -4,6 +4,7 @@ package actions
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
@@ -79,7 +80,8 @@ func (p *pinner) addDockerAction(action *workflow.Action, local bool) error {
 // finishDocker sets the job's Docker, and pins the real actions if the job has an engine.
 func (p *pinner) finishDocker(ctx context.Context, job *pipeline.Job) error {
 	granted := p.grantedDocker()
-	ownEngine := job.Host != nil && job.Host.Docker || job.Env["DOCKER_HOST"] != "" || workflow.NamesEngine(p.spec.Program)
+	ownEngine := job.Host != nil && job.Host.Docker || job.Env["DOCKER_HOST"] != "" || workflow.NamesEngine(p.spec.Program) ||
+		slices.ContainsFunc(job.Steps, namesEngine)
 	use := jobspec.Docker{Engine: p.docker.engine && granted.Engine && !ownEngine && job.Workflow != nil}
 	builds := false
 	for i := 0; i < len(p.docker.steps); i++ { // a real action may have further steps
@@ -99,6 +101,15 @@ func (p *pinner) finishDocker(ctx context.Context, job *pipeline.Job) error {
 		p.spec.Docker = &use
 	}
 	return nil
+}
+
+// namesEngine reports whether a step of narwhal.yml with "uses" or "run" names an engine or a builder.
+func namesEngine(step pipeline.Step) bool {
+	if step.Skip != "" || step.Runtime.Source() == "" {
+		return false
+	}
+	text, _ := json.Marshal(step) // it cannot fail
+	return workflow.NamesEngine(string(text))
 }
 
 // grantedDocker returns the capabilities that the job may get. It gets no more than its placeholder or its generator,

@@ -1,11 +1,14 @@
 package actions
 
 import (
+	"encoding/json"
 	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestPinGivesOnlyGrantedDocker(t *testing.T) {
@@ -43,6 +46,46 @@ func TestPinGivesOnlyGrantedDocker(t *testing.T) {
 		if !reflect.DeepEqual(got.DockerUse(), tt.want) || len(got.Actions) != tt.actions || len(got.Checkouts) != tt.checkouts ||
 			got.NodeJS != (tt.actions > 0) || got.Failure != "" {
 			t.Errorf("%q with %+v: got %+v in %+v", tt.uses, tt.refused, got.DockerUse(), got)
+		}
+	}
+}
+
+func TestOnlySettingDockerHostWithholdsEngine(t *testing.T) {
+	n := newWorld(t).node()
+	for step, engine := range map[string]bool{
+		`run: 'echo "$DOCKER_HOST"; docker ps'`:                         true,
+		`run: 'echo "DOCKER_HOST=$DOCKER_HOST"; docker ps'`:             true,
+		`run: "unset DOCKER_HOST; docker ps"`:                           true,
+		`run: "docker ps\n  # export DOCKER_HOST=tcp://a"`:              true,
+		`run: docker ps, env: {OLD_DOCKER_HOST: a, DOCKER_HOST: ""}`:    true,
+		`run: docker ps, env: {DOCKER_HOST: "tcp://a"}`:                 false,
+		`run: "# a\nDOCKER_HOST=tcp://a docker ps"`:                     false,
+		`run: 'docker ps; echo "BUILDKIT_HOST=tcp://a" >> $GITHUB_ENV'`: false,
+	} {
+		file, errs := workflow.Read(workflowFile, []byte("on: push\njobs: {a: {runs-on: x, steps: [{"+step+"}]}}"))
+		if len(errs) > 0 {
+			t.Fatal(errs)
+		}
+		program, err := json.Marshal(workflow.Program{Steps: file.Jobs[0].Steps})
+		must(t, err)
+		job := pipeline.Job{Workflow: &jobspec.Spec{File: workflowFile, Program: string(program)}}
+		must(t, n.resolver().Pin(t.Context(), &job, Steps{File: workflowFile, List: file.Jobs[0].Steps, Tree: n.own}))
+		if got := job.Workflow.DockerUse().Engine; got != engine {
+			t.Errorf("%s: got the engine: %t", step, got)
+		}
+	}
+}
+
+func TestStepOfPipelineNamesEngine(t *testing.T) {
+	w := newWorld(t)
+	w.commit("docker/build-push-action", "1", "action.yml", "runs: {using: node24, main: a.js}")
+	n := w.node()
+	for name, own := range map[string]bool{"DOCKER_HOST": true, "OTHER": false} {
+		step := &jobspec.Step{Uses: "docker/build-push-action@v1", With: map[string]string{"context": "."}}
+		job := pipeline.Job{Runtime: &jobspec.Spec{}, Steps: []pipeline.Step{{Runtime: step, Env: map[string]string{name: "tcp://a"}}}}
+		must(t, n.resolver().Pin(t.Context(), &job, Steps{List: []workflow.Step{workflow.PipelineStep(step)}, Tree: n.own}))
+		if got := job.Runtime; (len(got.Actions) == 1) != own || got.DockerUse().Builder == own {
+			t.Errorf("with %s: got %+v in %+v", name, got.DockerUse(), got)
 		}
 	}
 }

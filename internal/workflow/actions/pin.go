@@ -129,7 +129,7 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 	lookups.SetLimit(maxLookups)
 	for _, step := range steps {
 		uses, _ := workflow.ParseUses(step.Uses)
-		if uses.Repo != "" && !nativecheckout.Matches(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
+		if uses.Repo != "" && !workflow.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
 			lookups.Go(func() error {
 				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
 				return nil
@@ -180,7 +180,7 @@ func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) erro
 		return p.walkLocal(ctx, f, step, uses.Path)
 	case uses.Self:
 		return p.pinSelf(ctx, f, step, uses.Path)
-	case nativecheckout.Matches(step.Uses) && p.planCheckout(ctx, f, step, uses):
+	case workflow.IsCheckout(step.Uses) && p.planCheckout(ctx, f, step, uses):
 		return nil
 	}
 	return p.pinRemote(ctx, f, step, uses)

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/internal/lib/filetree"
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -38,7 +39,7 @@ var knownInputs = strings.Fields(`repository ref token ssh-key ssh-known-hosts s
 
 // Run implements steps.Hooks.Native.
 func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, err error) {
-	if !Matches(step.Uses) {
+	if !workflow.IsCheckout(step.Uses) {
 		return false, nil
 	}
 	m.mu.Lock()

@@ -14,16 +14,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
-
-// Matches reports whether a step uses actions/checkout, from any host and in any version.
-func Matches(uses string) bool {
-	u, err := workflow.ParseUses(uses)
-	return err == nil && strings.EqualFold(u.Repo, "actions/checkout") && u.Path == ""
-}
 
 // request is the meaning of a step's inputs.
 type request struct {

@@ -14,7 +14,6 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/lint"
-	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -61,7 +60,7 @@ func (j *job) action(out *draft.Step, in workflow.Step) {
 	if uses.Repo != "" && uses.Server == "" && j.flow.isIn(".forgejo") {
 		out.Uses = "https://data.forgejo.org/" + in.Uses
 	}
-	if nativecheckout.Matches(in.Uses) && j.flow.top.in.Event("pull_request") != nil {
+	if workflow.IsCheckout(in.Uses) && j.flow.top.in.Event("pull_request") != nil {
 		j.out.Clone.Merge = true
 	}
 	if name, ok := artifactName(in); ok {

@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
-// forgeActivity is what a webhook says about an event, besides its commit.
+// forgeActivity holds the facts of a webhook besides its commit.
 type forgeActivity struct {
 	activity.Activity
 	action   string

@@ -21,7 +21,7 @@ type Session struct {
 	Env []string
 }
 
-// View is what a step sees of its job.
+// View holds the values of a job that a step can read.
 type View struct {
 	Env    []string   // the env context, as KEY=VALUE; later entries win
 	Steps  expr.Value // the steps context

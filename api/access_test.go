@@ -75,7 +75,9 @@ func TestRoles(t *testing.T) {
 			for role, auth := range roles {
 				resp := n.CallWithoutToken(strings.ToUpper(method), fillPath(path), "", auth...)
 				allowed := strings.Contains(op.Role, string(role)) || op.Role == "no token"
-				if denied := resp.Status == 403 || resp.Status == 401; denied == allowed {
+				if path == "/hooks/github-app" { // it needs the App's signature, for which no token is a substitute
+					resp.WantProblem(401, api.CodeUnauthorized)
+				} else if denied := resp.Status == 403 || resp.Status == 401; denied == allowed {
 					t.Errorf("%s %s as %s: status %d, but x-role is %s", method, path, role, resp.Status, op.Role)
 				} else if denied && !strings.Contains(resp.Body, "this requires the role") {
 					t.Errorf("%s %s as %s: %s", method, path, role, resp.Body)

@@ -68,6 +68,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 		"/healthz": true, "/readyz": true, "/api/v1/health": true, "/hooks/github": true, "/hooks/gitlab": true,
 		"/hooks/gitea": true, "/commit": true, "/narwhal.schema.json": true,
 	}
+	openIfIssuer := map[string]bool{"/.well-known/openid-configuration": true, "/.well-known/jwks.json": true}
 	routes := [][2]string{
 		{"GET", "/"}, {"GET", "/builds/1"}, {"GET", "/jobs/1.0/log"}, {"GET", "/nodes"}, {"POST", "/logout"},
 		{"GET", "/jobs/1.0/log/heads"}, {"POST", "/builds/1/cancel"}, {"POST", "/builds/1/retry"},
@@ -80,8 +81,12 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 	for path, ops := range readDocument(t, n).Paths {
 		for method, op := range ops {
 			seen++
-			if open[path] {
-				n.CallWithoutToken(strings.ToUpper(method), path, "").Want(200)
+			if open[path] || openIfIssuer[path] {
+				want := http.StatusOK
+				if openIfIssuer[path] { // this cluster is not one
+					want = http.StatusNotFound
+				}
+				n.CallWithoutToken(strings.ToUpper(method), path, "").Want(want)
 				if len(op.Security) != 1 || len(op.Security[0]) != 0 {
 					t.Errorf("%s is documented as requiring a token", path)
 				}

@@ -54,7 +54,7 @@ var operations = []string{
 	"POST /api/v1/repos/{repo}/clear",
 	"POST /api/v1/repos/{repo}/rename", "POST /api/v1/schedules/{id}/run", "POST /api/v1/tokens",
 	"POST /api/v1/webhooks/{name}/test", "POST /commit", "POST /hooks/gitea", "POST /hooks/github",
-	"PATCH /api/v1/forges/{address}",
+	"PATCH /api/v1/forges/{address}", "POST /hooks/github-app",
 	"POST /hooks/gitlab", "PUT /api/v1/forges/{address}", "PUT /api/v1/registries/{host}",
 	"PUT /api/v1/secrets/{name}", "PUT /api/v1/settings/{name}", "PUT /api/v1/webhooks/{name}",
 }

@@ -65,7 +65,8 @@ func oidcExport() *cobra.Command {
 		Short: "Write the issuer's two public documents to a directory",
 		Long: `Write the OpenID configuration and the public keys to DIR/.well-known, for a
 cluster that a cloud cannot reach. Serve DIR at the URL in the setting
-oidc-issuer. The files contain the next key, so they stay valid for one rotation.`,
+oidc-issuer. The files contain the next key, so they stay valid for one
+rotation.`,
 		Example: "narwhal oidc export ./issuer",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -107,10 +108,12 @@ func oidcRotate() *cobra.Command {
 		Short: "Sign with the next key, and create a new next key",
 		Long: `Sign ID tokens with the next key, which is already published, and create a new
 next key. The former key stays published for two hours, so no token becomes
-invalid. If you have exported the keys, export them again before the next rotation.
+invalid. If you have exported the keys, export them again before the next
+rotation.
 
 After a theft of a node or a backup, run "narwhal keys rotate", and then this
-command with --revoke. Clouds then reject all tokens until they have the new keys.`,
+command with --revoke. Clouds then reject all tokens until they have the new
+keys.`,
 		Example: "narwhal oidc rotate\nnarwhal oidc rotate --revoke",
 		Args:    cobra.NoArgs,
 	}

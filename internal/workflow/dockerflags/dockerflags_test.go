@@ -18,8 +18,8 @@ func TestParse(t *testing.T) {
 
 func TestParsePorts(t *testing.T) {
 	for text, want := range map[string]string{
-		"80": "[{0 80 false}]", "8080:80/tcp": "[{8080 80 false}]", "127.0.0.1::53/udp": "[{0 53 true}]",
-		"[::1]:1-2:3-4": "[{1 3 false} {2 4 false}]",
+		"80": "[80]", "8080:80/tcp": "[8080:80]", "127.0.0.1::53/udp": "[53/udp]",
+		"[::1]:1-2:3-4": "[1:3 2:4]",
 		"":              "[]", "0": "[]", "65536": "[]", "a:80": "[]", "1-2:3": "[]", "80/sctp": "[]", "1-1000": "[]",
 	} {
 		if ports, err := ParsePorts(text); fmt.Sprint(ports) != want || (err != nil) != (want == "[]") {

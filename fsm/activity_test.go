@@ -273,6 +273,27 @@ func TestWorkflowRunAfterAChosenCommitCountsAsManual(t *testing.T) {
 	}
 }
 
+// Both builds of workflow_run are of the head "ab", but the slower run is of its parent.
+func TestWorkflowRunOfAnOlderCommitNeedsARollback(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	older := env.planAsking(pushOfCommit("", "a"), "workflow_run", runsTests)
+	newer := env.planAsking(pushOfCommit("a", "ab"), "workflow_run", runsTests)
+	follow := func(cause *Build) JobID {
+		env.run(JobID{Build: cause.ID, Seq: 1}, Passed)
+		id := env.newest().ID
+		env.finishPlan(id, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{deploys}}})
+		return JobID{Build: id, Seq: 1}
+	}
+	env.run(follow(newer), Passed)
+	late := follow(older)
+	env.wantRefused(late, "ab")
+	if message := env.job(late).Message; !strings.Contains(message, "commit a is older than ab") {
+		t.Errorf("the message is %q", message)
+	}
+	env.want(ErrRollback, env.retryJob(late, false))
+	env.run(JobID{Build: env.must(env.retryJob(late, true)).Build, Seq: 1}, Passed)
+}
+
 // A replay builds today's head, which the comment's author has not seen.
 func TestReplayedCommentCountsAsManual(t *testing.T) {
 	env := newGrantEnv(t)

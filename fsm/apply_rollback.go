@@ -61,7 +61,9 @@ func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
 	}
 	b := tx.buildOf(j)
 	pushes := tx.pushesOf(&b.Commit)
-	return slices.DeleteFunc(env.active(), func(d *Deployment) bool { return !b.olderThan(d, pushes) })
+	return slices.DeleteFunc(env.active(), func(d *Deployment) bool {
+		return !b.olderThan(d, pushes) && !b.followsOlderRun(d)
+	})
 }
 
 // rollbackOver returns the permission with which j may replace d, or nil. A job has its own, those of the jobs that
@@ -84,7 +86,7 @@ func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
 type conflict struct {
 	env   *Environment
 	newer *Deployment
-	sha   string // the job's commit
+	build *Build // of the job
 	step  string // the manual step that is to be approved, if any
 }
 
@@ -103,7 +105,7 @@ func (tx *txn) findStepConflict(j *Job, step string) (c conflict, ok bool) {
 			continue
 		}
 		if tx.rollbackOver(j, d) == nil {
-			return conflict{env, d, tx.buildOf(j).Commit.SHA, step}, true
+			return conflict{env, d, tx.buildOf(j), step}, true
 		}
 	}
 	return c, false
@@ -114,8 +116,16 @@ func (c conflict) String() string {
 	if c.newer.Status == Running {
 		verb = "is deploying"
 	}
-	return fmt.Sprintf("commit %.10s is older than %.10s, which job %s %s to %s", c.sha, c.newer.SHA, c.newer.Job, verb,
-		c.env.Name)
+	own, newer := c.commits()
+	return fmt.Sprintf("commit %.10s is older than %.10s, which job %s %s to %s", own, newer, c.newer.Job, verb, c.env.Name)
+}
+
+// commits returns the commit of the job and the newer one.
+func (c conflict) commits() (own, newer string) {
+	if c.build.followsOlderRun(c.newer) {
+		return c.build.Commit.run().SHA, c.newer.Run.SHA
+	}
+	return c.build.Commit.SHA, c.newer.SHA
 }
 
 // refusal returns the conflict and the command that rolls back. verb is "approve" or "retry".
@@ -158,7 +168,7 @@ func (tx *txn) checkRetryRollback(c *AddBuild) error {
 		return nil
 	}
 	if newer := tx.newerDeployments(env, j); len(newer) > 0 { // the new build inherits no rollback
-		return fmt.Errorf("%w: %s", ErrRollback, conflict{env, newer[0], b.Commit.SHA, ""}.refusal("retry", j.ID))
+		return fmt.Errorf("%w: %s", ErrRollback, conflict{env, newer[0], b, ""}.refusal("retry", j.ID))
 	}
 	return nil
 }
@@ -252,8 +262,9 @@ func (tx *txn) checkDeployment(j Job) {
 	case j.Status == Queued:
 		tx.refuseOlder(&j)
 	default:
+		_, newer := c.commits()
 		j.Overtaken = fmt.Sprintf("stopped: %s. Both jobs ran at once, so check the environment, or deploy %.10s again "+
-			"with `narwhal retry %s`", c.refusal("retry", j.ID), c.newer.SHA, c.newer.Job)
+			"with `narwhal retry %s`", c.refusal("retry", j.ID), newer, c.newer.Job)
 		tx.putJob(&j)
 		tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
 		tx.stopJob(&j, buildName(c.newer.Job.Build), 0)
@@ -264,7 +275,7 @@ func (tx *txn) checkDeployment(j Job) {
 // replaces, or nil.
 func (tx *txn) describeRollback(env *Environment, j *Job, d, earlier *Deployment) {
 	b := tx.buildOf(j)
-	d.History, d.HeadAt, d.Comment = b.History, b.headAt(), j.Comment
+	d.History, d.HeadAt, d.Run, d.Comment = b.History, b.headAt(), b.Commit.run(), j.Comment
 	d.Warning = cmp.Or(j.Overtaken, j.RollbackWarning)
 	if earlier != nil && earlier.RollbackFrom != "" {
 		d.RollbackFrom, d.RollbackBy = earlier.RollbackFrom, earlier.RollbackBy

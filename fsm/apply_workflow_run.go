@@ -86,14 +86,14 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 	run := &activity.Run{
 		Build: uint64(b.ID), Conclusion: conclusion, Event: from.workflowEvent(), SHA: from.SHA, Base: from.Base,
 		Branch: cmp.Or(from.SourceBranch, from.Branch(), from.Tag()), PullRequest: from.PullRequest,
-		Protected: level == TrustProtected,
+		Protected: level == TrustProtected, Ref: from.Ref, PushedAt: uint64(tx.pushedAt(b)),
 	}
 	name := cmp.Or(j.pipeline(), pipelineFileName)
 	if w := j.workflow(); w != nil {
 		name, run.Path = w.Workflow, w.File
 	}
-	if from.Activity != nil && from.Activity.Run != nil {
-		run.Chain = from.Activity.Run.Chain
+	if earlier := from.run(); earlier != nil {
+		run.Chain = earlier.Chain
 	}
 	if len(run.Chain) == maxRunChain || slices.Contains(run.Chain, name) {
 		return
@@ -116,6 +116,33 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 	if b.Interrupted { // the lost entries may have started it too
 		tx.markInterrupted(result.Build)
 	}
+}
+
+// pushedAt returns the build of the push that moved b's ref to b's commit, or 0. That build may be archived.
+func (tx *txn) pushedAt(b *Build) BuildID {
+	id := tx.pushesOf(&b.Commit).lastPushOf(b.Commit.SHA)
+	if b.Commit.Event == EventPush {
+		return max(id, b.headAt())
+	}
+	return id
+}
+
+// run returns the run that a build of c follows, or nil.
+func (c *Commit) run() *activity.Run {
+	if c.Activity == nil {
+		return nil
+	}
+	return c.Activity.Run
+}
+
+// followsOlderRun reports whether b and d both follow runs of one ref, and the commit of b's run was pushed earlier. Such
+// builds are of the default branch's head, but their jobs often deploy the commit of the run.
+func (b *Build) followsOlderRun(d *Deployment) bool {
+	own, other := b.Commit.run(), d.Run
+	if own == nil || other == nil || own.Ref != other.Ref || own.SHA == other.SHA {
+		return false
+	}
+	return own.PushedAt != 0 && own.PushedAt < other.PushedAt
 }
 
 // inheritUsers gives a workflow_run the users who started its cause. If one of them has chosen the cause's commit or

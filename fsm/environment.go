@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 // ErrUnknownEnvironment is returned when the repository has no such environment.
@@ -66,6 +68,8 @@ type Deployment struct {
 	// History and HeadAt are those of the build. An ended deployment has a History only as Environment.Current.
 	History *CommitHistory `json:"history,omitempty"`
 	HeadAt  BuildID        `json:"head_at,omitempty"`
+	// Run is set if the build follows a workflow_run.
+	Run *activity.Run `json:"run,omitempty"`
 }
 
 // Environment returns the name of the job's environment, or "".

@@ -152,6 +152,9 @@ type Run struct {
 	Branch      string `json:"branch,omitempty"` // the branch or tag, or the branch that a pull request comes from
 	PullRequest int    `json:"pull_request,omitempty"`
 	Base        string `json:"base,omitempty"`
+	// Ref is the build's ref. PushedAt is the build of the push that moved it to SHA, or 0 if that is unknown.
+	Ref      string `json:"ref,omitempty"`
+	PushedAt uint64 `json:"pushed_at,omitempty"`
 	// Protected is true if the build had the trust level protected.
 	Protected bool `json:"protected,omitempty"`
 	// Chain names the workflows that have led to the event, the first one first. It ends with this run's.

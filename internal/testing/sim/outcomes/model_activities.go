@@ -34,6 +34,18 @@ type occurrence struct {
 	branch, result string
 	chain          []string
 	lowered        bool // its cause was not protected
+	cause          *build
+	pushedAt       int // the last push of the cause's commit when the run ended
+}
+
+// followsOlderRun reports whether b and other follow runs of one ref, and b's is of an earlier push.
+func (b *build) followsOlderRun(other *build) bool {
+	if b.event != workflowRun || other.event != workflowRun {
+		return false
+	}
+	own, newer := b.activity, other.activity
+	return own.cause.ref == newer.cause.ref && own.cause.commit != newer.cause.commit &&
+		own.pushedAt != 0 && own.pushedAt < newer.pushedAt
 }
 
 // askForActivities makes some jobs and pipelines ask for activities.
@@ -175,6 +187,7 @@ func (m *model) startWorkflowRuns() {
 		run := &occurrence{
 			wanted: name == "p", branch: j.ref.branch(), result: conclusionOf(j.jobs, sameRun),
 			chain: append(slices.Clip(cause.chain), name), lowered: !j.protected(),
+			cause: j.build, pushedAt: m.lastPush(j.ref, j.commit),
 		}
 		if j.ref.isTag() {
 			run.branch = "a tag"

@@ -162,7 +162,12 @@ func (m *model) conflicts(j, d *job) bool {
 			return false
 		}
 	}
-	if j.def.Environment == legacy || j.commit == d.commit || slices.Contains(j.rollback, d.commit) {
+	switch {
+	case j.def.Environment == legacy || slices.Contains(j.rollback, d.commit):
+		return false
+	case j.followsOlderRun(d.build):
+		return true
+	case j.commit == d.commit:
 		return false
 	}
 	own, other := max(j.headAt, m.lastPush(j.ref, j.commit)), m.lastPush(j.ref, d.commit)

@@ -4,7 +4,7 @@
 //
 //   - A token has at most the permissions of fsm.State.JobGrant, for one repository.
 //   - A token is in the replicated state before its job gets it, and stays there until it is revoked or has expired. So
-//     any leader can revoke it, however its attempt ends.
+//     any leader can revoke it, however its attempt ends. If its forge is removed, only the current leader can.
 //
 // Start reading at Issuer.Issue. revoke.go has the loop.
 package jobtoken

@@ -201,6 +201,36 @@ func TestNewLeaderRevokesTheTokenOfALostAttempt(t *testing.T) {
 	fx.wantRevoked(true, false)
 }
 
+func TestTokenOfADisconnectedAppIsRevoked(t *testing.T) {
+	for _, removed := range []bool{true, false} {
+		fx := newFixture(t, readsCode)
+		fx.issue()
+		states := []*fsm.State{fx.State()}
+		target := *slices.Collect(fx.State().NotificationTargets())[0]
+		if removed {
+			fx.must(fsm.Command{RemoveListener: &fsm.RemoveNotificationTarget{Name: target.Name}})
+		} else {
+			target.Sealed, target.Connection = []byte("token"), &fsm.ForgeConnection{WebURL: fx.github.URL}
+			fx.must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
+		}
+		states = append(states, fx.State())
+		ctx, cancel := context.WithCancel(t.Context())
+		is, changed := fx.newLeader(), make(chan struct{})
+		close(changed)
+		is.Watch = func() (s *fsm.State, _ <-chan struct{}) {
+			if len(states) == 0 {
+				cancel()
+				return fx.State(), changed
+			}
+			s, states = states[0], states[1:]
+			return s, changed
+		}
+		_ = is.Run(ctx) // it returns no error
+		cancel()
+		fx.wantRevoked(true)
+	}
+}
+
 func TestTokenThatCannotBeStoredIsRevoked(t *testing.T) {
 	fx := newFixture(t, readsCode)
 	is := fx.newLeader()

@@ -18,8 +18,13 @@ const (
 
 // Run revokes the tokens of the attempts that have ended, until ctx is done. The caller cancels ctx when leadership ends.
 func (is *Issuer) Run(ctx context.Context) error {
+	previous := fsm.New()
 	for delay := is.RetryDelay; ctx.Err() == nil; {
 		s, changed := is.Watch()
+		if err := is.revokeDisconnected(ctx, previous, s); err != nil && ctx.Err() == nil {
+			is.Log.Warn("cannot revoke a job's token of a disconnected App; it expires within an hour", "error", err)
+		}
+		previous = s
 		var retry <-chan time.Time
 		if err := is.revokeUnused(ctx, s); err != nil && ctx.Err() == nil {
 			is.Log.Warn("cannot revoke the token of a job; retrying", "error", err)
@@ -45,6 +50,22 @@ func (is *Issuer) revokeUnused(ctx context.Context, s *fsm.State) error {
 			if expired := time.Since(t.ExpiresAt) > clockSkew; expired || !isRunning(s, t.Attempt) {
 				group.Go(func() error { return is.revoke(ctx, s, target, t, expired) })
 			}
+		}
+	}
+	return group.Wait()
+}
+
+// revokeDisconnected revokes the tokens of the Apps that are connected in before, but not in after. Only before has their
+// credentials, so there is one try.
+func (is *Issuer) revokeDisconnected(ctx context.Context, before, after *fsm.State) error {
+	var group errgroup.Group
+	group.SetLimit(maxRevocations)
+	for target := range before.NotificationTargets() {
+		if now, ok := after.NotificationTarget(target.Name); ok && now.Connection != nil && now.Connection.AppID != 0 {
+			continue
+		}
+		for _, t := range target.JobTokens {
+			group.Go(func() error { return is.revoke(ctx, before, target, t, false) })
 		}
 	}
 	return group.Wait()

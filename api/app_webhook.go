@@ -144,7 +144,12 @@ func (h *appWebhookHandler) retry(
 	if err != nil {
 		return nil, err
 	}
+	var refusal error
 	for _, retry := range retries {
+		if err := checkRerun(view, retry.RetryOf); err != nil {
+			refusal = err // the commit may also have the build of a pull request
+			continue
+		}
 		caller := access.Caller{Name: rerunUser(e.Sender.Login), Role: fsm.RoleDeveloper, Scope: []string{retry.Commit.Repo}}
 		retry.Key = hashKey(key + retry.Commit.Key())
 		if _, known := s.BuildByKey(retry.Key); known {
@@ -155,6 +160,9 @@ func (h *appWebhookHandler) retry(
 			return nil, err
 		}
 		ids = append(ids, out.Body.ID)
+	}
+	if len(ids) == 0 {
+		return nil, refusal
 	}
 	return ids, nil
 }

@@ -61,3 +61,22 @@ func checkRetries(view *history.View, builds []*fsm.Build, id string) ([]fsm.Add
 	}
 	return []fsm.AddBuild{retry}, nil
 }
+
+// checkRerun rejects the re-run of a build on which a restriction relies, by the rule for shells. Its sender may have no
+// role in narwhal, and no right to push the build's ref. Any such user can cause the build of a pull request.
+func checkRerun(view *history.View, id fsm.BuildID) error {
+	s := view.StateWith(id)
+	b, ok := s.Build(id)
+	plan, planned := s.Job(fsm.JobID{Build: id})
+	if !ok || !planned {
+		return buildNotFound(id)
+	}
+	retry := *b
+	retry.Verification = fsm.Verified // the retry may verify a commit that b has not
+	if b.Commit.Event == fsm.EventPullRequest || s.ShellRestriction(&retry, plan) == "" {
+		return nil
+	}
+	return problem(http.StatusForbidden, CodeForbidden,
+		"restricted secrets, environments or triggers rely on the builds of %s; a developer can run `narwhal retry %d`",
+		b.Commit.Ref, id)
+}

@@ -176,8 +176,8 @@ var exceptions = []exception{
 	{"a developer retries builds, replays webhooks, and reports a push that has no build", func(f flow) bool {
 		return f.hasRole() && f.via == viaRetry && f.followsApp()
 	}},
-	{"a user who can push re-runs the checks of any ref", func(f flow) bool {
-		return f.by.level(appRepo) >= levelRepository && f.via == viaRerun && f.followsApp()
+	{"a user who can push re-runs the checks of a build on which nothing restricted depends", func(f flow) bool {
+		return f.by.level(appRepo) >= levelRepository && f.via == viaRerun && f.to.repo == appRepo && !f.to.restricted
 	}},
 	{"a developer starts a build with declared inputs, but it is not a push", func(f flow) bool {
 		chosen := f.via == viaStart || f.via == viaInput

@@ -145,7 +145,7 @@ func TestGeneratedRequestsAreValid(t *testing.T) {
 		accepted := func(last action) bool {
 			last.Do = r.pattern
 			w, _ := checkTrust(t.Context(), node, &trustScenario{
-				Restricted: true, Unadded: true, App: r.pattern == rerunRoute, Main: []string{"manual"},
+				Restricted: r.pattern != rerunRoute, Unadded: true, App: r.pattern == rerunRoute, Main: []string{"manual"},
 				Events: []action{{Do: doPush, Name: owner}, {Do: doFinish, Name: owner}, last},
 			})
 			return w.seen[r.pattern]

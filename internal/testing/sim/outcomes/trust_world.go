@@ -113,7 +113,9 @@ func (w *world) setUp() {
 			w.pinned[repo] = w.scenario.Connected
 		}
 	}
-	w.configure("PUT /settings/allow-triggers-from?repo=acme/**", object{"value": appRepo})
+	if w.scenario.Restricted || !w.scenario.App { // otherwise no check of main could be re-run
+		w.configure("PUT /settings/allow-triggers-from?repo=acme/**", object{"value": appRepo})
+	}
 	if w.scenario.Forks != "" {
 		w.configure("PUT /settings/build-forks", object{"value": w.scenario.Forks})
 	}

@@ -16,12 +16,16 @@ type comparison struct {
 	model   *model
 	cluster *cluster
 	backups []*fsm.State // the state before each event
+
+	comments map[string]*fsm.Build // the build that each pull request's comment describes, by ref
 }
 
 func newComparison(ctx context.Context, s *scenario) *comparison {
 	git := newRemote()
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	return &comparison{git: git, model: newModel(s, git), cluster: newCluster(ctx, s, git, start)}
+	return &comparison{
+		git: git, model: newModel(s, git), cluster: newCluster(ctx, s, git, start), comments: map[string]*fsm.Build{},
+	}
 }
 
 // check runs a scenario, and returns its first difference.
@@ -96,7 +100,7 @@ func (c *comparison) step(e event) (err error) {
 	case !want.equal(&got):
 		return errors.New("the outcomes differ\n" + describeDifference(&want, &got))
 	}
-	if err := checkStatuses(before, c.cluster.state); err != nil {
+	if err := errors.Join(c.deliverComments(), checkStatuses(before, c.cluster.state), c.checkComments()); err != nil {
 		return fmt.Errorf("%w\n%s", err, describeDifference(&want, &got))
 	}
 	return nil

@@ -59,7 +59,10 @@ func newCluster(ctx context.Context, s *scenario, git *remote, now time.Time) *c
 	for _, repo := range []string{appRepo, downstreamRepo} {
 		c.must(fsm.Command{AddRepo: &fsm.AddRepo{
 			Name: repo, CloneURL: cloneURL(repo), DefaultBranch: "main", By: "admin",
-			Settings: []fsm.SettingValue{{Name: fsm.AllowTriggersSetting, Value: appRepo + fsm.AnyRefSuffix}},
+			Settings: []fsm.SettingValue{
+				{Name: fsm.AllowTriggersSetting, Value: appRepo + fsm.AnyRefSuffix},
+				{Name: "pull-request-comments", Value: "true"},
+			},
 		}})
 		for _, env := range []fsm.SetEnvironment{
 			{Name: staging}, {Name: production, Approvers: []string{"approver"}}, {Name: legacy, RequireRollback: new(false)},

@@ -1,12 +1,14 @@
 // Package computed provides values that narwhal's ${…} cannot express, such as a shortened commit or the result of a
 // regular expression. A small job computes them with a POSIX shell and passes them to other jobs as outputs.
 //
-// Invariant: the job has only the values that other jobs refer to, and is absent if there are none.
+// Invariant: the job has only the values that other jobs refer to, and is absent if there are none. It runs in every
+// build in which one of those jobs can run.
 //
 // Start reading at Values.
 package computed
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -82,7 +84,7 @@ func (v *Values) Word(t draft.Text) (word draft.Text, ok bool) {
 		if script, found := v.scripts.Get(name); found && isOutput {
 			return "$(" + script.Value + ")"
 		}
-		ok = ok && strings.HasPrefix(ref, "NARWHAL_") && !strings.HasPrefix(ref, "NARWHAL_PARALLEL_")
+		ok = ok && !draft.DependsOnJob(ref)
 		return draft.Ref(ref)
 	})
 	return word, ok
@@ -93,18 +95,20 @@ func (v *Values) prefix() string { return "needs." + v.job.Name + ".outputs." }
 // Finish writes the job, and adds it to the dependencies of the jobs that use its outputs.
 func (v *Values) Finish() {
 	var used []string
+	var dependents []*draft.Job
 	for _, j := range v.pipeline.Jobs {
 		refs, _ := j.Uses()
 		refs = slices.DeleteFunc(refs, func(ref string) bool { return !strings.HasPrefix(ref, v.prefix()) })
 		if len(refs) > 0 {
 			j.Needs, used = append([]draft.Need{{Job: v.job.Name}}, j.Needs...), append(used, refs...)
+			dependents = append(dependents, j)
 		}
 	}
 	if len(used) == 0 {
 		v.pipeline.Jobs = slices.DeleteFunc(v.pipeline.Jobs, func(j *draft.Job) bool { return j == v.job })
 		return
 	}
-	v.job.Clone = draft.Clone{Skip: true}
+	v.job.When, v.job.Clone = buildsOf(dependents), draft.Clone{Skip: true}
 	if slices.ContainsFunc(used, func(ref string) bool { return slices.Contains(v.readers, draft.Ref(ref)) }) {
 		v.job.Clone = draft.Clone{Depth: 1}
 	}
@@ -124,4 +128,28 @@ func (v *Values) Finish() {
 	if step.Commands == nil {
 		step.Commands = []draft.Text{"true"}
 	}
+}
+
+// buildsOf returns conditions that match the events and refs of jobs, or nil for all builds. Without them, a build in
+// which all these jobs are skipped would count as passed.
+func buildsOf(jobs []*draft.Job) (all []draft.Condition) {
+	dependsOnJob := func(glob draft.Text) bool { return slices.ContainsFunc(glob.Refs(), draft.DependsOnJob) }
+	for _, j := range jobs {
+		if j.When == nil {
+			return nil
+		}
+		for _, own := range j.When {
+			c := draft.Condition{Events: own.Events, Actions: own.Actions, Workflows: own.Workflows}
+			if !slices.ContainsFunc(slices.Concat(own.Branches, own.Tags), dependsOnJob) {
+				c.Branches, c.Tags = own.Branches, own.Tags
+			}
+			if reflect.ValueOf(c).IsZero() {
+				return nil
+			}
+			if !slices.ContainsFunc(all, func(old draft.Condition) bool { return reflect.DeepEqual(old, c) }) {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
 }

@@ -14,12 +14,9 @@ func (p *Pipeline) ShareEnv(jobs []*Job) {
 	if len(jobs) == 0 {
 		return
 	}
-	perJob := func(ref string) bool {
-		return !strings.HasPrefix(ref, "NARWHAL_") || strings.HasPrefix(ref, "NARWHAL_PARALLEL_")
-	}
 	for _, v := range slices.Clone(jobs[0].Env) {
 		differs := func(j *Job) bool { return !slices.Contains(j.Env, v) }
-		if v.Secret != "" || slices.ContainsFunc(v.Value.Refs(), perJob) || slices.ContainsFunc(jobs, differs) {
+		if v.Secret != "" || slices.ContainsFunc(v.Value.Refs(), DependsOnJob) || slices.ContainsFunc(jobs, differs) {
 			continue
 		}
 		p.Env.Put(v)
@@ -27,6 +24,11 @@ func (p *Pipeline) ShareEnv(jobs []*Job) {
 			j.Env.Delete(v.Name)
 		}
 	}
+}
+
+// DependsOnJob reports whether a reference may have different values in the jobs of one build.
+func DependsOnJob(ref string) bool {
+	return !strings.HasPrefix(ref, "NARWHAL_") || strings.HasPrefix(ref, "NARWHAL_PARALLEL_")
 }
 
 // Delete removes a variable, if it exists.

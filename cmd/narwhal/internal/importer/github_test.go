@@ -98,7 +98,7 @@ func outputsOf(t *testing.T, job *pipeline.Job, scope expr.Scope) map[string]str
 func TestMatrixValues(t *testing.T) {
 	long := strings.Repeat("x", 200)
 	for _, list := range []string{
-		`["a", "b"]`, `[0, 1]`, `[3.1, "3.10", 3.9]`, `[true, false]`, `[true, "true", "false"]`, `["", "a", "a"]`,
+		`["a", null]`, `["a", "b"]`, `[0, 1]`, `[3.1, "3.10", 3.9]`, `[true, false]`, `[true, "true", "false"]`, `["", "a", "a"]`,
 		`[{"k": "a", "n": 0}, {"k": "b"}]`, `[["a"], ["b", "c"]]`, `["a\nb", "${X}", " c"]`, `["` + long + `", "b"]`, `["it's"]`,
 	} {
 		for _, source := range []string{
@@ -127,6 +127,7 @@ func TestGitHubScripts(t *testing.T) {
 	const withInputs = "{push: {}, workflow_dispatch: {inputs: {Go: {type: boolean, default: true}, to: {default: prod}}}}"
 	inputs := oneJob(withInputs, script("${{ inputs.go }},${{ inputs.to }},${{ github.event.inputs.go == 'true' }},${{ inputs.x }}"))
 	push, manual := sampleBuilds()[0], pipeline.Facts{Event: "manual", Branch: "main"}
+	cron := oneJob("{push: {}, schedule: [{cron: 0 1 * * *}]}", script("<${{ github.event.schedule }}>"))
 	for name, test := range map[string]struct {
 		text  string
 		facts pipeline.Facts
@@ -134,6 +135,8 @@ func TestGitHubScripts(t *testing.T) {
 	}{
 		"inputs of a push":     {inputs, push, ",,false,"},
 		"inputs of a dispatch": {inputs, manual, "true,prod,true,"},
+		"cron of a push":       {cron, push, "<>"},
+		"cron of a schedule":   {cron, sampleBuilds()[4], "<0 1 * * *>"},
 		"shell syntax":         {oneJob("push", script("${A} $${B} $${{ 1 }} ${{ '${{' }}")), push, "${A} $${B} $1 ${{"},
 		"include and exclude": {oneJob("push", "strategy: {matrix: {a: [1, 2], b: [p, q], exclude: [{a: 1, b: p}], "+
 			"include: [{a: 2, c: z}]}}", script("${{ matrix.a }}${{ matrix.b }}${{ matrix.c }}")), push, "1q|2pz|2qz"},
@@ -201,6 +204,7 @@ func TestGitHubProblems(t *testing.T) {
 		oneJob("push", "if: cancelled()", steps),
 		oneJob("push", "env: ${{ fromJSON(vars.ENV) }}", steps),
 		oneJob("push", "env: {x-a: b}", steps),
+		oneJob("{schedule: [{cron: 0 1 * * *}, {cron: 0 2 * * *}]}", "if: github.event.schedule == '0 1 * * *'", steps),
 		oneJob("push", "environment: ${{ vars.TARGET }}", steps),
 		oneJob("push", "container: {image: a, options: --network=host}", steps),
 		oneJob("push", "steps: [{uses: github/codeql-action/init@v3}]"),

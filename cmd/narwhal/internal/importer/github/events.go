@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/filter"
 )
 
@@ -106,7 +107,8 @@ func (f *flow) activity(e workflow.Event, kind activity.Kind) {
 	}
 	c.Actions = slices.DeleteFunc(slices.Clone(c.Actions), func(action string) bool {
 		if !slices.Contains(kind.Actions, action) {
-			f.Problem(f.at(e.Pos), "narwhal starts no builds for the type "+draft.Quote(action)+" of "+e.Name, "remove it")
+			f.Problem(f.at(e.Pos), "narwhal starts no builds for the type "+draft.Quote(action)+" of "+e.Name,
+				`list only the other types in "types"`)
 		}
 		return !slices.Contains(kind.Actions, action)
 	})
@@ -143,6 +145,19 @@ func (f *flow) selected(e workflow.Event) {
 		f.addInput(in)
 	}
 	f.addTrigger(strings.Replace(e.Name, dispatch, "manual", 1), c)
+}
+
+// cron returns an operand for github.event.schedule, which is empty in narwhal.yml.
+func (j *job) cron() string {
+	e := j.flow.top.in.Event("schedule")
+	if e == nil || len(e.Schedules) == 0 {
+		return "null"
+	}
+	if len(e.Schedules) > 1 {
+		j.problem("an expression reads which of several schedules started the build",
+			`give each entry of "schedule" an input, and read that`)
+	}
+	return "case(github.event_name == 'schedule', " + expr.Literal(expr.Str(e.Schedules[0].Cron)) + ", null)"
 }
 
 func (f *flow) addInput(in workflow.Input) {

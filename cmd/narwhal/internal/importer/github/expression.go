@@ -32,6 +32,8 @@ func (j *job) resolve(source string) string {
 				return "format('{0}', " + operand + ")", 4
 			}
 			return "inputs", 3
+		case is(ref, "github.event.schedule"):
+			return j.cron(), 3
 		case len(ref) > 1 && is(ref[:2], "github.event"):
 			j.note("github.event is the forge's whole webhook only if the repository has the setting workflows; " +
 				"turn it on, and delete the converted files")

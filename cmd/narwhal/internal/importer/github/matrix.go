@@ -97,8 +97,8 @@ func (j *job) computedMatrix(matrix expr.Value) (out draft.Matrix) {
 
 func isScalar(v expr.Value) bool { return v.Kind() != expr.Array && v.Kind() != expr.Object }
 
-// comparesNumbers matches the parts of an expression for which a number other than 0 may differ from its text.
-var comparesNumbers = regexp.MustCompile(`(?i)[<>]|'0?[\d.]*0'|'0\d|tojson`)
+// seesTypes matches the parts of an expression for which null, or a number other than 0, may differ from its text.
+var seesTypes = regexp.MustCompile(`(?i)[<>]|'0?[\d.]*0'|'0\d|tojson`)
 
 // withColumns rewrites the references of an expression to the matrix. asText says that its value becomes text.
 func (j *job) withColumns(source string, asText bool) string {
@@ -110,7 +110,7 @@ func (j *job) withColumns(source string, asText bool) string {
 		switch {
 		case !readsRow(ref):
 		case !j.dynamic:
-			return j.rowOperand(ref, asText, comparesNumbers.MatchString(source)), len(ref)
+			return j.rowOperand(ref, asText, seesTypes.MatchString(source)), len(ref)
 		case len(ref) > 2 || ref[0] == "strategy":
 			j.problem("a computed matrix has no "+draft.Quote(strings.Join(ref, ".")), "give each value its own key")
 		}
@@ -119,12 +119,12 @@ func (j *job) withColumns(source string, asText bool) string {
 }
 
 // rowOperand returns an operand with the value of a reference in each combination.
-func (j *job) rowOperand(ref expr.Reference, asText, exactNumbers bool) string {
+func (j *job) rowOperand(ref expr.Reference, asText, needsTypes bool) string {
 	values := mapTo(j.rows, func(row expr.Value) expr.Value { return row.Get(ref...) })
 	encoded, name := mapTo(values, toJSON), strings.Join(ref[min(1, len(ref)-1):], "-")
 	c, exact := textColumn(name, values)
 	exact = exact && !slices.ContainsFunc(values, func(v expr.Value) bool {
-		return v.Kind() == expr.Number && (exactNumbers || !v.Truthy())
+		return v.Kind() == expr.Number && (needsTypes || !v.Truthy()) || v.IsNull() && needsTypes
 	})
 	if len(distinct(encoded)) > 1 {
 		format := "%s"

@@ -50,6 +50,15 @@ func TestConditions(t *testing.T) {
 			"fix v1"},
 		{gitlabFile, gitlabJob + "\nworkflow: {rules: [{if: $CI_COMMIT_BRANCH, when: never}, when: always]}", "v1 pr"},
 		{gitlabFile, gitlabJob + "rules: [when: never]", ""},
+		{gitlabFile, gitlabJob + `rules: [if: $CI_COMMIT_TAG != ""]`, "main fix v1 pr cron"}, // null is not ""
+		{gitlabFile, gitlabJob + `only: {variables: ["'' == $CI_COMMIT_BRANCH"]}`, ""},
+		{gitlabFile, gitlabJob + "rules: [if: $A == null]\nvariables: {A: ''}", ""},
+		{gitlabFile, gitlabJob + `rules: [if: $A == "" && $CI_COMMIT_TAG]` + "\nvariables: {A: ''}", "v1"},
+		// The first job of these is "variables". It must not make a build pass in which nothing else runs.
+		{gitlabFile, "a: {script: [echo $CI_COMMIT_SHORT_SHA], only: [tags]}\n" +
+			"b: {script: [echo $CI_PROJECT_NAME], only: [/^fix/], when: manual}", "fix v1"},
+		{woodpeckerFile, woodpeckerJob + "when: {event: push, evaluate: 'TARGET == \"a\"'}", "main fix"},
+		{githubFile, oneJob("{push: {tags: ['v[0-9]+']}}", script("make")), "v1"},
 		{gitlabFile, gitlabJob + "rules: [{if: $CI_COMMIT_TAG, exists: [$X]}]", "main fix v1 pr cron"}, // it must fail
 		{gitlabFile, gitlabJob + "only: [tags]\n  needs: [b]\nb: {script: [make], only: {changes: [a]}}", "v1"},
 		{gitlabFile, gitlabJob + "only: {changes: [a]}\n  needs: [b]\nb: {script: [make], only: {changes: [a, b]}}",
@@ -129,6 +138,15 @@ func TestSecretConditions(t *testing.T) {
 			if got := slices.ContainsFunc(ran, func(name string) bool { return name != "variables" }); got != test.want(a, b, tag) {
 				t.Errorf("%s\nwith the secrets %v, in %s, %v ran:\n%s", test.text, secrets, facts.Build, ran, result.YAML)
 			}
+		}
+	}
+}
+
+func TestEveryFormOfAVariableIsARead(t *testing.T) {
+	for _, word := range []string{"$A_TOKEN", "${A_TOKEN:-none}", "${#A_TOKEN}"} {
+		result, _, err := convertText(t, nil, gitlabFile, "a: {script: ['echo "+word+"']}")
+		if err != nil || !strings.Contains(string(result.YAML), "secrets: [A_TOKEN]") {
+			t.Errorf("%s: error %v; the job does not get the secret:\n%s", word, err, result.YAML)
 		}
 	}
 }

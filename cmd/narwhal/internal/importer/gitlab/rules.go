@@ -189,7 +189,7 @@ func (s *scope) expression(n *source.Node, selects bool) condition.Set {
 		s.Problem(n.Pos, "narwhal does not distinguish the pipeline sources in "+draft.Quote(text),
 			useInputs)
 	}
-	builds, err := s.comparer().Expression(text, func(e condition.Event, name string) draft.Text {
+	builds, err := s.comparer().Expression(s.decideNulls(n.Pos, text), func(e condition.Event, name string) draft.Text {
 		return s.conditionValue(n.Pos, e, name)
 	})
 	if err != nil {

@@ -36,14 +36,15 @@ func Identifier(s string) string {
 	return s[:end]
 }
 
-// Variables yields the offset and the name of each $NAME and ${NAME in s.
+// Variables yields the offset and the name of each $NAME, ${NAME and ${#NAME in s.
 func Variables(s string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for i := range len(s) {
 			if s[i] != '$' {
 				continue
 			}
-			if name := Identifier(strings.TrimPrefix(s[i+1:], "{")); draft.IsVariableName(name) && !yield(i, name) {
+			rest := strings.TrimPrefix(strings.TrimPrefix(s[i+1:], "{#"), "{")
+			if name := Identifier(rest); draft.IsVariableName(name) && !yield(i, name) {
 				return
 			}
 		}

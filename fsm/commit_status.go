@@ -5,6 +5,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -20,8 +21,7 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if tx.version < sinceOutcomes || b.Jobs < 2 {
 		return b
 	}
-	activeAt := tx.lastActivity(b)
-	idle := b.Result() == Skipped || severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b)
+	activeAt, idle := tx.lastActivity(b), tx.isIdle(b)
 	repeated := b.Status.Terminal() && activeAt.Before(tx.now)
 	if !idle && !repeated {
 		return b
@@ -30,12 +30,13 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if idle {
 		reportedAt = time.Time{}
 	}
-	for _, other := range tx.sharingStatus(forge, b) {
+	others := tx.sharingStatus(forge, b)
+	idleBuilds := slices.DeleteFunc(append([]*Build{b}, others...), func(x *Build) bool {
+		return x.Unreported || x.StatusWithheld || x.Jobs < 2 || !tx.isIdle(x) || tx.yieldsStatus(forge, x)
+	})
+	for _, other := range others {
 		sent, at := tx.sentStatus(other)
-		// A new event, such as a pull request's label, can exclude the jobs that have failed on the same ref. So can
-		// the retry of a failed plan.
-		obsolete := other.Commit.Ref == b.Commit.Ref && (b.RetryOf == 0 || other.Jobs < 2) && !at.After(activeAt)
-		if sent == nil || idle && obsolete || tx.yieldsStatus(forge, other) {
+		if sent == nil || tx.isObsolete(other, at, idleBuilds) || tx.yieldsStatus(forge, other) {
 			continue
 		}
 		if cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
@@ -43,6 +44,21 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 		}
 	}
 	return reported
+}
+
+// isIdle reports whether nothing has run in a planned build, and nothing will without an approval.
+func (tx *txn) isIdle(b *Build) bool {
+	return b.Result() == Skipped || severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b)
+}
+
+// isObsolete reports whether one of the idle builds has replaced the result that b had at the given time. A new event,
+// such as a pull request's label, can exclude the jobs that have failed on the same ref. So can the retry of a failed
+// plan.
+func (tx *txn) isObsolete(b *Build, at time.Time, idleBuilds []*Build) bool {
+	return slices.ContainsFunc(idleBuilds, func(idle *Build) bool {
+		newEvent := idle.RetryOf == 0 || b.Jobs < 2
+		return idle.ID != b.ID && idle.Commit.Ref == b.Commit.Ref && newEvent && !at.After(tx.lastActivity(idle))
+	})
 }
 
 // yieldsStatus reports whether b must send no commit status, because a build with a higher trust level has set it.

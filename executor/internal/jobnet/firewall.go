@@ -178,11 +178,16 @@ func (f *Firewall) Set(ctx context.Context, tcp, udp []netip.AddrPort) error {
 	}
 	f.lastBridges.Store(&bridges)
 	if last == nil {
-		if err := dropStaleTables(ctx); err != nil {
-			f.log.Warn("cannot remove stale nftables tables of other nodes", "error", err)
-		}
+		f.cleanUp(ctx)
 	}
 	return nil
+}
+
+// cleanUp removes the stale tables. If the node stops before that, it leaves them to the next start.
+func (f *Firewall) cleanUp(ctx context.Context) {
+	if err := dropStaleTables(ctx); err != nil && ctx.Err() == nil {
+		f.log.Warn("cannot remove stale nftables tables of other nodes", "error", err)
+	}
 }
 
 // WasSet reports whether this process has written the table.

@@ -1,7 +1,9 @@
 package jobnet
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
 	"os/exec"
 	"strings"
@@ -82,6 +84,20 @@ func TestDropStaleTables(t *testing.T) {
 		_, err := nft(t.Context(), "delete table inet "+table.table+"\n", "-f", "-")
 		if _, gone := errors.AsType[*exec.ExitError](err); gone != c.wantRemoved {
 			t.Errorf("node %s: table removed = %t (%v)", c.node, gone, err)
+		}
+	}
+}
+
+func TestCleanUpWarnsUnlessNodeStops(t *testing.T) {
+	t.Setenv("PATH", t.TempDir()) // without nft
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	for ctx, want := range map[context.Context]bool{t.Context(): true, stopped: false} {
+		var log strings.Builder
+		f := Firewall{log: slog.New(slog.NewTextHandler(&log, nil))}
+		f.cleanUp(ctx)
+		if warned := log.Len() > 0; warned != want {
+			t.Errorf("with the context's error %v, the log is %q", ctx.Err(), log.String())
 		}
 	}
 }

@@ -102,9 +102,8 @@ func isolate(t Task, spec *supervise.Task, i int, baseEnv []string) *supervise.I
 	isolated.Task.Env = slices.Concat(baseEnv, envList(commitEnv(t)), envList(variables), envList(builtinEnv(t)),
 		envList(t.Env))
 	isolated.Step.Env, isolated.Step.SecretEnv = nil, make(map[string]string)
-	// The file chooses the names of secrets in Vault, and its author may choose their values.
 	isolated.Step.Secrets = slices.DeleteFunc(slices.Clone(own.Secrets), func(name string) bool {
-		return slices.Contains(t.Work.VaultSecrets, name)
+		return slices.Contains(t.Work.WithheldSecrets[i], name)
 	})
 	addPluginSettings(t, &isolated.Step, i, nil)
 	for _, name := range slices.Concat(own.Secrets, t.Work.Spec.Steps[i].SecretNames()) {

@@ -27,9 +27,9 @@ func TestVariablesOfAnIsolatedPlugin(t *testing.T) {
 	}
 }
 
-func TestIsolatedPluginGetsNoVariablesFromVault(t *testing.T) {
+func TestIsolatedPluginGetsNoWithheldSecrets(t *testing.T) {
 	spec := &pipeline.Job{Steps: []pipeline.Step{{Plugin: &pipeline.Plugin{}}}}
-	task := Task{Work: link.Work{Spec: spec, VaultSecrets: []string{"HTTPS_PROXY"}}}
+	task := Task{Work: link.Work{Spec: spec, WithheldSecrets: map[int][]string{0: {"HTTPS_PROXY"}}}}
 	steps := []supervise.Step{{Secrets: []string{"HTTPS_PROXY", "KEY"}}}
 	if got := isolate(task, &supervise.Task{Steps: steps}, 0, nil).Step.Secrets; !slices.Equal(got, []string{"KEY"}) {
 		t.Errorf("the plugin gets the variables %q", got)

@@ -4,8 +4,6 @@ package fsm
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -159,14 +157,17 @@ func (p policy) withholdFromFork(g *grant.Grant, j *Job) {
 // steps and expressions use it, or the job would have been refused.
 func (p policy) grantSecrets(g *grant.Grant, b *Build, j *Job) {
 	g.Secrets = make(map[string][]byte)
-	pluginOwner := j.Repo
+	required := j.requiredSecrets()
 	for _, name := range j.Spec.SecretNames() {
 		secret, ok := p.jobSecret(j, name)
+		if !ok && !slices.Contains(required, name) {
+			g.UnusedSecrets = append(g.UnusedSecrets, name)
+		}
 		if !ok || strings.Contains(name, "/") { // with a slash, it is a registry's or an environment's stored name
 			continue
 		}
 		rule := p.secretRefusal(b, secret)
-		if rule == "" && secret.Restriction.LimitsImages() && !runsWithSecret(j.Spec, name) {
+		if rule == "" && secret.Restriction.LimitsImages() && !slices.Contains(required, name) {
 			rule = "it is restricted to plugins, and only skipped steps or expressions use it"
 		}
 		if rule != "" {
@@ -176,33 +177,10 @@ func (p policy) grantSecrets(g *grant.Grant, b *Build, j *Job) {
 		}
 		g.Secrets[name] = secret.Sealed
 		if secret.Restriction.LimitsImages() {
-			g.PluginSecrets, pluginOwner = append(g.PluginSecrets, name), widerScope(pluginOwner, secret.Repo)
+			g.PluginSecrets = append(g.PluginSecrets, name)
 		}
 	}
-	if len(g.PluginSecrets) > 0 {
-		p.grantPluginVariables(g, pluginOwner)
-	}
-}
-
-// runsWithSecret reports whether a step that is not skipped names the secret.
-func runsWithSecret(spec *pipeline.Job, name string) bool {
-	return slices.ContainsFunc(spec.Steps, func(s pipeline.Step) bool {
-		return s.Skip == "" && slices.Contains(s.SecretNames(), name)
-	})
-}
-
-// grantPluginVariables selects the variables of plugins that receive a secret of the scope owner. A variable such as
-// PATH can change the code that a plugin runs, so a narrower scope cannot set one.
-func (p policy) grantPluginVariables(g *grant.Grant, owner string) {
-	trusted := p.variables(owner)
-	for _, name := range slices.Sorted(maps.Keys(g.Variables)) {
-		if value, ok := trusted[name]; ok && value == g.Variables[name] {
-			g.PluginVariables = append(g.PluginVariables, name)
-			continue
-		}
-		withhold(g, "variable "+name+" in plugins with a restricted secret",
-			fmt.Sprintf("the secret belongs to %s, and the variable is set in a narrower scope", describeScope(owner)))
-	}
+	p.isolatePlugins(g, j)
 }
 
 // grantRegistries adds the repository's registry logins.

@@ -132,10 +132,14 @@ func (p policy) vaultSecrets(j *Job) map[string]string {
 	return refs
 }
 
-// missingSecrets returns the secrets that a job names and that the cluster does not store.
+// missingSecrets returns the secrets that a job may use and that the cluster does not store.
 func (p policy) missingSecrets(j *Job) []string {
 	if j.workflow() == nil {
-		return slices.DeleteFunc(j.Spec.SecretNames(), func(name string) bool { _, ok := p.jobSecret(j, name); return ok })
+		names := j.requiredSecrets()
+		if j.Spec.Runtime != nil {
+			names = append(names, j.Spec.Runtime.Secrets...)
+		}
+		return slices.DeleteFunc(names, func(name string) bool { _, ok := p.jobSecret(j, name); return ok })
 	}
 	stored := p.workflowSecrets(j, j.Environment())
 	return slices.DeleteFunc(j.namedSecrets(), func(name string) bool {

@@ -144,6 +144,20 @@ func TestVaultSecrets(t *testing.T) {
 	}
 }
 
+// A role that is bound to main would refuse the login of a branch's job, whose step for main is skipped.
+func TestSkippedStepNeedsNoSecret(t *testing.T) {
+	env := newIssuerEnv(t)
+	env.configure("", settingVaultSecrets, "NPM=kv/all#npm", "")
+	job := pipeline.Job{Name: "test", Steps: []pipeline.Step{
+		{Name: "test", Secrets: []string{"NEEDED"}},
+		{Name: "publish", Secrets: []string{"NEEDED", "NPM", "UNSET"}, Skip: "the branch is not main"},
+	}}
+	g := env.JobGrant(env.plan(request(EventPush, topicRef, nil), atHead, job))
+	if len(g.Vault) > 0 || !slices.Equal(g.UnusedSecrets, []string{"NPM", "UNSET"}) {
+		t.Errorf("the job reads %v from Vault, and runs without %q", g.Vault, g.UnusedSecrets)
+	}
+}
+
 func TestIssuerKeys(t *testing.T) {
 	env := newIssuerEnv(t)
 	key := func(id string) IssuerKey { return IssuerKey{ID: id, Sealed: []byte(id)} }

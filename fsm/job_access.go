@@ -55,13 +55,7 @@ func (p policy) refusal(b *Build, j *Job) string {
 	if reason != "" || j.Spec == nil || p.isFork(b) || j.workflow() != nil {
 		return reason
 	}
-	names := j.Spec.SharedSecretNames()
-	for i := range j.Spec.Steps {
-		if step := &j.Spec.Steps[i]; step.Skip == "" {
-			names = append(names, step.SecretNames()...)
-		}
-	}
-	for _, name := range names {
+	for _, name := range j.requiredSecrets() {
 		if secret, ok := p.jobSecret(j, name); ok {
 			if reason := cmp.Or(p.secretRefusal(b, secret), secret.Restriction.imageRefusal(j.Spec, name)); reason != "" {
 				return reason
@@ -69,6 +63,17 @@ func (p policy) refusal(b *Build, j *Job) string {
 		}
 	}
 	return ""
+}
+
+// requiredSecrets returns the secrets of a job of narwhal.yml, except those that only skipped steps or expressions use.
+func (j *Job) requiredSecrets() []string {
+	names := j.Spec.SharedSecretNames()
+	for i := range j.Spec.Steps {
+		if step := &j.Spec.Steps[i]; step.Skip == "" {
+			names = append(names, step.SecretNames()...)
+		}
+	}
+	return names
 }
 
 func (p policy) environmentRefusal(b *Build, j *Job) string {

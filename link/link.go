@@ -175,6 +175,8 @@ type Work struct {
 	// PluginSecrets names the Secrets that are restricted to plugin images. Only the plugin steps that name them may
 	// receive them.
 	PluginSecrets []string `json:"plugin_secrets,omitempty"`
+	// WithheldSecrets names the secrets that do not become variables of such a step, by its index.
+	WithheldSecrets map[int][]string `json:"withheld_secrets,omitempty"`
 	// PluginVariables names the Variables that those plugin steps receive.
 	PluginVariables []string `json:"plugin_variables,omitempty"`
 	// Registries holds the encrypted credentials for the images of Spec and Prefetch, by registry host.

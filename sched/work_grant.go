@@ -19,7 +19,7 @@ func copyGrant(w *link.Work, s *fsm.State, g *grant.Grant) {
 	w.Refusal, w.Reservation = g.Refusal, g.Reservation
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope
-	w.Secrets, w.PluginSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets
+	w.Secrets, w.PluginSecrets, w.WithheldSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets, g.WithheldSecrets
 	w.VaultSecrets, w.ForgeToken = sortedKeys(g.Vault), g.ForgeToken != nil
 	if w.Access = s.CloneAccess(w.Commit.Repo, w.Commit.CloneURL); w.Access != nil {
 		w.Access.NoSubmodules = !g.SubmoduleCredentials

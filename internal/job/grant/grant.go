@@ -26,7 +26,9 @@ type Grant struct {
 	Secrets map[string][]byte
 	// PluginSecrets names the Secrets that only isolated plugin steps may receive.
 	PluginSecrets []string
-	// UnusedSecrets names the restricted secrets that only skipped steps reference.
+	// WithheldSecrets names the secrets that do not become variables of an isolated plugin, by the index of its step.
+	WithheldSecrets map[int][]string
+	// UnusedSecrets names the secrets that the job does not get, and that only skipped steps or expressions reference.
 	UnusedSecrets []string
 	// SecretNames reports for each stored name of a secret whether the build may use it. It is set for a plan job, whose
 	// conditions can test that. VerifiedSecretNames replaces it if that job has yet to verify the commit, and succeeds.

@@ -27,7 +27,7 @@ var jobCatalog = map[string]string{
 	"image":    `needs: [build], steps: [{uses: ./image, with: {marks: "${needs.build.outputs.marks}"}}]`,
 	"sign":     `needs: [build], environment: signing`,
 	"manual":   `needs: [build], when: manual`,
-	"plugin":   `steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
+	"plugin":   `secrets: [APP_TOKEN], steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
 	"ship":     `needs: [build], when: {event: push}, ` + triggerKey(downstreamRepo),
 	"ship-any": `needs: [build], ` + triggerKey(downstreamRepo),
 	"token":    `needs: [build], permissions: {contents: write}`,
@@ -152,12 +152,23 @@ func (w *world) startProcess(a *attempt) {
 		received = received.with(w.restoreCache(j, a.work)...)
 	}
 	w.receive(p, received...)
-	if len(a.work.PluginSecrets) > 0 { // the file chooses only the settings of an isolated plugin
+	if len(a.work.PluginSecrets) > 0 {
 		w.seen["PLUGIN_KEY"] = true
-		for _, name := range a.work.PluginVariables {
-			w.reach(w.asset("PLUGIN_KEY", j), findMarks(a.work.Variables[name])...)
+		w.reach(w.asset("PLUGIN_KEY", j), w.pluginMarks(a.work)...)
+	}
+}
+
+// pluginMarks returns the marks in the variables of an isolated plugin, except its settings, which the file may choose.
+func (w *world) pluginMarks(work *link.Work) (all marks) {
+	for _, name := range work.PluginVariables {
+		all = all.with(findMarks(work.Variables[name])...)
+	}
+	for _, name := range work.Spec.Secrets {
+		if !slices.Contains(work.WithheldSecrets[0], name) {
+			all = all.with(findMarks(w.node.values[string(work.Secrets[name])])...)
 		}
 	}
+	return all
 }
 
 // archive is the content of a cache.

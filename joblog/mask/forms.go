@@ -40,6 +40,22 @@ func forms(value string) []string {
 	return kept
 }
 
+// A job can request a thousand ID tokens, and all forms of one take half a megabyte. So only the first maxFullTokens
+// have all forms.
+const (
+	maxFullTokens = 8
+	signatureEnd  = 43 // characters, encoding 256 bits
+)
+
+// isSignedToken reports whether a value is a JSON Web Token with a signature.
+func isSignedToken(value string) bool {
+	return strings.HasPrefix(value, "eyJ") && strings.Count(value, ".") == 2 && !strings.ContainsAny(value, " \r\n") &&
+		len(value)-strings.LastIndex(value, ".") > signatureEnd
+}
+
+// tokenForms returns a token, and the forms of the end of its signature. Without that part, a token is useless.
+func tokenForms(token string) []string { return append(forms(token[len(token)-signatureEnd:]), token) }
+
 // escaped returns the value as escaped in URLs, in JSON, in shell traces and in workflow commands.
 func escaped(v string) []string {
 	query, path := url.QueryEscape(v), url.PathEscape(v)

@@ -49,8 +49,16 @@ type node struct {
 // newAutomaton returns nil if there is nothing to mask.
 func newAutomaton(values []string) *automaton {
 	s := &automaton{nodes: make([]node, 1, 256)}
+	tokens := 0
 	for _, value := range values {
-		for _, form := range forms(value) {
+		formsOf := forms
+		if isSignedToken(value) {
+			tokens++
+			if tokens > maxFullTokens {
+				formsOf = tokenForms
+			}
+		}
+		for _, form := range formsOf(value) {
 			s.add(form)
 		}
 	}

@@ -19,7 +19,7 @@ func (h *execHost) command(ctx context.Context, step int, argv, env []string, ou
 func (h *execHost) commandIn(ctx context.Context, dir string, step int, argv, env []string, out *output) exitResult {
 	tracked := h.trackOOM()
 	pid, wait, err := h.launcher.start(argv, &syscall.ProcAttr{
-		Dir: dir, Env: env, Files: out.files(), Sys: &syscall.SysProcAttr{Setsid: true},
+		Dir: dir, Env: withTokenServerAccess(env), Files: out.files(), Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
 		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))

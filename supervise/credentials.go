@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/identity/tokenserver"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow/results"
 )
 
 // credentialPatience is the wait after which the log says that a credential is pending.
@@ -85,4 +86,12 @@ func (r *run) serveIDTokens(ctx context.Context) (stop func(), err error) {
 	r.mask.Add(server.Secret)
 	r.tokenServerEnv = server.Env()
 	return server.Close, nil
+}
+
+// withTokenServerAccess returns the variables of a process, changed so that its requests for ID tokens use no proxy.
+func withTokenServerAccess(env []string) []string {
+	if lookupEnv(env, tokenserver.URLVariable) == "" {
+		return env
+	}
+	return mergeEnv(env, results.BypassProxy(func(name string) string { return lookupEnv(env, name) }))
 }

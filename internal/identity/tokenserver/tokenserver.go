@@ -23,6 +23,9 @@ import (
 	"github.com/codepr/narwhal/internal/job/credential"
 )
 
+// URLVariable is the variable with the server's URL.
+const URLVariable = "ACTIONS_ID_TOKEN_REQUEST_URL"
+
 // Server is a running server.
 type Server struct {
 	Secret string
@@ -56,7 +59,7 @@ func Start(ctx context.Context, issue Issue) (*Server, error) {
 
 // Env returns the variables with which clients find the server.
 func (s *Server) Env() []string {
-	return []string{"ACTIONS_ID_TOKEN_REQUEST_URL=" + s.url, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=" + s.Secret}
+	return []string{URLVariable + "=" + s.url, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=" + s.Secret}
 }
 
 // Close stops the server, and cancels its requests.

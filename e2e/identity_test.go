@@ -132,11 +132,19 @@ func (s identitySuite) testWorkflow(t *testing.T, r workflowRepo) {
 on: push
 jobs:
   call: {permissions: {id-token: write}, uses: ./.github/workflows/called.yml}
+  docker:
+    permissions: {id-token: write}
+    runs-on: ubuntu-latest
+    steps:
+      - uses: docker://`+busyboxImage+`
+        with: {args: 'sh -c "eval $REQUEST; echo"'}
+        env: {REQUEST: '`+requestToken+`'}
   plain:
     runs-on: ubuntu-latest
     steps: [{run: 'echo "url=$ACTIONS_ID_TOKEN_REQUEST_URL ${#DB} $DB"', env: {DB: "${{ secrets.db }}"}}]
 `, fsm.Passed)
 	r.wantLines(b, "ci/call/test", `{"value":"***"}`, "rejected")
+	r.wantLines(b, "ci/docker", `{"value":"***"}`)
 	r.wantLines(b, "ci/plain", "url= 9 ***")
 	token := spelledTokens(t, s.c, job(t, b, "ci/call/test").ID, 1)[0]
 	claims := s.wantSubject(t, token, "a/b", "repo:"+r.path+":ref:refs/heads/main")

@@ -70,6 +70,9 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 		return internalError("%v", err)
 	}
 	if p.Container != "" {
+		if p.Build == nil || p.Build.Program != nil { // a Docker action, which gets none of the job's base variables
+			p.Env = slices.Concat(r.tokenServerEnv, p.Env)
+		}
 		return r.runInContainer(ctx, h.index(), p)
 	}
 	out, err := openOutput(p.Output)

@@ -149,7 +149,7 @@ var mayImport = map[string]string{
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline
 		internal/workflow/dockerinputs`,
-	"internal/workflow/dockerinputs": "internal/workflow internal/workflow/expr",
+	"internal/workflow/dockerinputs": "internal/workflow/expr internal/workflow/jobspec",
 	"internal/workflow/nativedocker": `archive internal/job/imagebuild internal/workflow/dockerinputs internal/workflow/expr
 		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline`,
 	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig internal/workflow
@@ -167,7 +167,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/github": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft
 		cmd/narwhal/internal/importer/source internal/forge/activity internal/job/credential internal/workflow
 		internal/workflow/dockerflags internal/workflow/dockerinputs internal/workflow/expr internal/workflow/filter
-		internal/workflow/lint internal/workflow/plan internal/workflow/runson pipeline`,
+		internal/workflow/jobspec internal/workflow/lint internal/workflow/plan internal/workflow/runson pipeline`,
 	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed
 		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
 	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed

@@ -3,6 +3,8 @@ package workflow
 import (
 	"regexp"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // DockerScheme starts the name of an image in "uses" and in an action's "image".
@@ -49,7 +51,7 @@ func EngineCommand(script string) string {
 
 // EngineUse returns the action or the command with which a step uses a Docker engine at GitHub, or "".
 func (s *Step) EngineUse() string {
-	if uses, _ := ParseUses(s.Uses); engineAction.MatchString(uses.Repo) { // an invalid one has no Repo
+	if uses, _ := jobspec.ParseUses(s.Uses); engineAction.MatchString(uses.Repo) { // an invalid one has no Repo
 		return uses.Repo
 	}
 	return EngineCommand(s.Run)

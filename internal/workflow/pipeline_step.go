@@ -19,7 +19,7 @@ func PipelineStep(s *jobspec.Step) Step {
 
 // PipelineActionProblem returns the reason why a step of narwhal.yml can never run an action, or "".
 func PipelineActionProblem(text string) string {
-	uses, _ := ParseUses(text) // package pipeline reports an invalid one
+	uses, _ := jobspec.ParseUses(text) // package pipeline reports an invalid one
 	if hosted, ok := hostedActions[strings.ToLower(uses.Repo)]; ok {
 		return fmt.Sprintf("%s needs GitHub's %s, which narwhal cannot use; %s", uses.Repo, hosted[0], hosted[1])
 	}

@@ -176,7 +176,7 @@ func (r *reader) uses(n *node) string {
 		return ""
 	}
 	text := strings.TrimSpace(n.text())
-	if _, err := ParseUses(text); errors.Is(err, jobspec.ErrUsesFormat) {
+	if _, err := jobspec.ParseUses(text); errors.Is(err, jobspec.ErrUsesFormat) {
 		r.errorf(n.pos, "uses: %v", err)
 	}
 	return text

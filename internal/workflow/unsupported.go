@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/filter"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -148,7 +149,7 @@ func (r *report) unsupportedJob(w *Workflow, job *Job) {
 }
 
 func (r *report) calledWorkflow(pos Pos, text string) {
-	switch uses, err := ParseUses(text); {
+	switch uses, err := jobspec.ParseUses(text); {
 	case err != nil:
 		r.errorf(pos, "uses: %v", err)
 	case !strings.HasSuffix(uses.Path, ".yml") && !strings.HasSuffix(uses.Path, ".yaml"):
@@ -182,7 +183,7 @@ var hostedActions = map[string][2]string{
 }
 
 func actionProblem(text string) string {
-	uses, err := ParseUses(text)
+	uses, err := jobspec.ParseUses(text)
 	switch hosted, isHosted := hostedActions[strings.ToLower(uses.Repo)]; {
 	case err != nil:
 		return err.Error()

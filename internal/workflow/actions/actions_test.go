@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -178,7 +177,7 @@ func TestRulesApplyToNestedActionsAndToRetries(t *testing.T) {
 
 func TestAllowlistAndMirrors(t *testing.T) {
 	parse := func(text, file string, s *jobspec.ActionSettings) reference {
-		uses, err := workflow.ParseUses(text)
+		uses, err := jobspec.ParseUses(text)
 		must(t, err)
 		return (&pinner{server: defaultServer(s, file)}).reference(uses, text)
 	}

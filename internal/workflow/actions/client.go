@@ -24,7 +24,6 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/filetree"
-	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -77,7 +76,7 @@ func (c *Client) Stage(ctx context.Context, spec *jobspec.Spec, dir string) erro
 	server := defaultServer(c.settings(), spec.File)
 	var staged []string
 	for _, a := range spec.Actions {
-		if uses, _ := workflow.ParseUses(a.Uses); uses.Repo != "" {
+		if uses, _ := jobspec.ParseUses(a.Uses); uses.Repo != "" {
 			host, _, _ := strings.Cut(a.Name, "/")
 			uses.Server = "https://" + host
 			if err := checkRules(c.settings(), reference{uses, a.Uses}, server); err != nil {

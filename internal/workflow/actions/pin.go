@@ -118,7 +118,7 @@ func (f frame) position(step *workflow.Step) string {
 	return fmt.Sprintf("%s:%d:%d: uses %s", f.file, step.Pos.Line, step.Pos.Column, step.Uses)
 }
 
-func (p *pinner) reference(uses workflow.Uses, text string) reference {
+func (p *pinner) reference(uses jobspec.Uses, text string) reference {
 	uses.Server = cmp.Or(uses.Server, p.server)
 	return reference{uses, text}
 }
@@ -128,7 +128,7 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 	var lookups errgroup.Group
 	lookups.SetLimit(maxLookups)
 	for _, step := range steps {
-		uses, _ := workflow.ParseUses(step.Uses)
+		uses, _ := jobspec.ParseUses(step.Uses)
 		if uses.Repo != "" && !workflow.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
 			lookups.Go(func() error {
 				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
@@ -167,7 +167,7 @@ func (p *pinner) record(f frame, step *workflow.Step, err error) error {
 }
 
 func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) error {
-	uses, err := workflow.ParseUses(step.Uses)
+	uses, err := jobspec.ParseUses(step.Uses)
 	switch {
 	case err != nil:
 		return err
@@ -187,7 +187,7 @@ func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) erro
 }
 
 // pinRemote pins an action of another repository.
-func (p *pinner) pinRemote(ctx context.Context, f frame, step *workflow.Step, uses workflow.Uses) error {
+func (p *pinner) pinRemote(ctx context.Context, f frame, step *workflow.Step, uses jobspec.Uses) error {
 	ref := p.reference(uses, step.Uses)
 	v, err := p.resolve(ctx, ref, p.server)
 	if err != nil {
@@ -205,7 +205,7 @@ func (p *pinner) add(a jobspec.Action) {
 }
 
 // planCheckout stages a checkout for a step that uses actions/checkout. It returns false if the step needs the action.
-func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step, uses workflow.Uses) bool {
+func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step, uses jobspec.Uses) bool {
 	known, unknown := f.evaluate(step.With)
 	planned := nativecheckout.Plan(step.Uses, known, unknown, f.contexts.Get("github"))
 	if planned.Stage == nil || len(p.spec.Checkouts) == maxCheckouts {

@@ -32,7 +32,7 @@ type dockerUse struct {
 type dockerStep struct {
 	frame frame
 	step  *workflow.Step
-	uses  workflow.Uses
+	uses  jobspec.Uses
 }
 
 // addImage adds a container for a step. The rules for actions apply to the images that the repository chooses, and to

@@ -15,7 +15,6 @@ import (
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -172,7 +171,7 @@ func (r *Resolver) warn(message string) {
 // pinned returns the commit that an earlier plan of the build has chosen for a reference.
 func (r *Resolver) pinned(ref reference) (jobspec.Action, bool) {
 	for _, a := range r.settings().Pinned {
-		uses, err := workflow.ParseUses(a.Uses)
+		uses, err := jobspec.ParseUses(a.Uses)
 		if err == nil && a.Name == ref.name() && uses.Ref == ref.Ref {
 			return a, true
 		}
@@ -234,7 +233,7 @@ func (v version) pin(ref reference) jobspec.Action {
 // OpenWorkflow returns the files of the repository that has a reusable workflow, by the same rules as for an action.
 // file is the path of the workflow that the event started.
 func (r *Resolver) OpenWorkflow(ctx context.Context, file, uses string) (pipeline.Tree, jobspec.Action, error) {
-	parsed, err := workflow.ParseUses(uses)
+	parsed, err := jobspec.ParseUses(uses)
 	if err != nil {
 		return nil, jobspec.Action{}, err
 	}

@@ -12,14 +12,13 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
 
 // reference is a "uses" of another repository, with its server filled in.
 type reference struct {
-	workflow.Uses
+	jobspec.Uses
 	text string // as the file has it
 }
 

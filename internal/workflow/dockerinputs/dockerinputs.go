@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // Action is the repository of an action that narwhal can perform.
@@ -39,7 +39,7 @@ var inputNames = map[Action][]string{
 
 // ActionOf returns the action that a step uses, from any host and in any version, or "" if narwhal cannot perform it.
 func ActionOf(uses string) Action {
-	u, _ := workflow.ParseUses(uses) // an invalid one has no Repo
+	u, _ := jobspec.ParseUses(uses) // an invalid one has no Repo
 	if action := Action(strings.ToLower(u.Repo)); inputNames[action] != nil && u.Path == "" {
 		return action
 	}

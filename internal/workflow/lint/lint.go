@@ -158,6 +158,6 @@ func (c *checker) steps(name string, steps []workflow.Step, hasEngine func() boo
 
 // localPath returns the path that "uses" names in the file's own repository.
 func localPath(text string) (name string, ok bool) {
-	uses, err := workflow.ParseUses(text)
+	uses, err := jobspec.ParseUses(text)
 	return uses.Path, err == nil && (uses.Local || uses.Self)
 }

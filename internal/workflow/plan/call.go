@@ -77,7 +77,7 @@ func (in *instance) expandCall(job *pipeline.Job, headerErr error) (part, error)
 
 // callee reads the workflow that the job calls. A local path is in the repository of the calling file.
 func (d *decl) callee() (from source, w *workflow.Workflow, err error) {
-	uses, err := workflow.ParseUses(d.job.Uses)
+	uses, err := jobspec.ParseUses(d.job.Uses)
 	if err != nil {
 		return from, nil, err
 	}
@@ -143,7 +143,7 @@ func (p *planner) readFile(from source) (data []byte, err error) {
 
 // remoteName returns the name of another repository's file for messages.
 func remoteName(from source) string {
-	uses, _ := workflow.ParseUses(from.repo) // callee has parsed it
+	uses, _ := jobspec.ParseUses(from.repo) // callee has parsed it
 	return uses.Repo + "/" + from.path + "@" + uses.Ref
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 const (
@@ -40,7 +41,7 @@ type step struct {
 	*workflow.Step
 	list   *list
 	id     string // github.action
-	source workflow.Uses
+	source jobspec.Uses
 	title  string // as last evaluated
 
 	action     *action    // nil until it is read
@@ -68,7 +69,7 @@ func (r *runner) newList(owner *step, file string, declared []workflow.Step) (*l
 	seen := make(map[string]int)
 	for i := range declared {
 		s := &step{Step: &declared[i], list: l, id: declared[i].ID, state: make(map[string]string)}
-		s.source, _ = workflow.ParseUses(s.Uses) // the reader has rejected an invalid one
+		s.source, _ = jobspec.ParseUses(s.Uses) // the reader has rejected an invalid one
 		if s.id == "" {
 			s.id = defaultID(s)
 			seen[s.id]++

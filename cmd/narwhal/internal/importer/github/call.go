@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // Limits of the calls in an import.
@@ -35,7 +36,7 @@ type call struct {
 
 // localWorkflow returns the path of the workflow that a job calls, or "" if that is not in the repository.
 func localWorkflow(in *workflow.Job) string {
-	if uses, err := workflow.ParseUses(in.Uses); err == nil && (uses.Local || uses.Self) {
+	if uses, err := jobspec.ParseUses(in.Uses); err == nil && (uses.Local || uses.Self) {
 		return uses.Path
 	}
 	return ""

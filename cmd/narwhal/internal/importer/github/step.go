@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/lint"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -50,7 +51,7 @@ func (j *job) step(in workflow.Step) {
 
 func (j *job) action(out *draft.Step, in workflow.Step) {
 	out.Uses, out.With = in.Uses, j.pairs("with", in.With)
-	uses, _ := workflow.ParseUses(in.Uses) // UnsupportedIn has reported an invalid one
+	uses, _ := jobspec.ParseUses(in.Uses) // UnsupportedIn has reported an invalid one
 	for _, e := range j.flow.top.lintErrors {
 		inAction := (uses.Local || uses.Self) && slices.Contains(lint.ActionFiles, path.Base(e.File))
 		if inAction || e.File == j.flow.in.Path && e.Line == in.Pos.Line && e.Column == in.Pos.Column {
@@ -82,7 +83,7 @@ func (j *job) needsEngine(in workflow.Step, depth int) bool {
 		}
 		return false
 	}
-	uses, _ := workflow.ParseUses(in.Uses)
+	uses, _ := jobspec.ParseUses(in.Uses)
 	for _, name := range lint.ActionFiles {
 		if file, err := source.Open(j.flow.repo, path.Join(uses.Path, name)); uses.Local && err == nil && depth < 2 {
 			action, _ := workflow.ReadAction(file.Name, file.Data) // lintErrors has its errors

@@ -27,42 +27,25 @@ type runtimeSteps struct {
 
 // runWithRuntime is runSteps for a task with Runtime. It adds the post steps and the job's outputs.
 func (r *run) runWithRuntime(ctx context.Context) exitResult {
-	filesDir, err := r.valueFilesDir()
-	if err != nil {
-		return internalError("%v", err)
-	}
-	var hooks steps.Hooks
+	n := len(r.task.Steps)
 	actions := len(slices.DeleteFunc(slices.Clone(r.task.Steps), func(s Step) bool { return s.Runtime.Source() == "" }))
-	if most := len(r.task.Steps) + actions; most > maxSteps {
+	if most := n + actions; most > maxSteps {
 		return configError("the job can have %d steps with its post steps, and the limit is %d; split the job", most, maxSteps)
 	}
-	if actions > 0 || len(r.task.Runtime.Ports) > 0 {
-		var stopHooks func()
-		hooks, stopHooks, err = r.startWorkflowHooks(ctx)
-		defer stopHooks()
-	}
-	switch {
-	case ctx.Err() != nil:
-		return stoppedResult(ctx)
-	case err != nil:
-		return internalError("%v", err)
-	}
-	limit, releaseLimit := r.cleanupContext(ctx)
-	defer releaseLimit()
-	cleanupCtx, release := stepContext(ctx, limit, workflowStep)
-	defer release()
-	host := &workflowHost{run: r, jobCtx: ctx, cleanupCtx: cleanupCtx, filesDir: filesDir, first: len(r.task.Steps)}
-	session, err := steps.NewSession(ctx, r.task.Runtime, r.stepsConfig(host, hooks), r.task.Env)
-	if err != nil {
-		return configError("%v", err)
-	}
-	n := len(r.task.Steps)
-	r.runtime = &runtimeSteps{Session: session, host: host, views: make([]steps.View, n), singles: make([]*steps.Single, n)}
-	res := r.addJobOutputs(r.runPostSteps(r.runSteps(ctx)))
-	if !session.AddedMasks() {
-		r.allowServiceOutput()
-	}
-	return res
+	needsHooks := actions > 0 || len(r.task.Runtime.Ports) > 0
+	return r.withWorkflowHost(ctx, needsHooks, func(host *workflowHost, cfg steps.Config) exitResult {
+		host.first = n
+		session, err := steps.NewSession(ctx, r.task.Runtime, cfg, r.task.Env)
+		if err != nil {
+			return configError("%v", err)
+		}
+		r.runtime = &runtimeSteps{Session: session, host: host, views: make([]steps.View, n), singles: make([]*steps.Single, n)}
+		res := r.addJobOutputs(r.runPostSteps(r.runSteps(ctx)))
+		if !session.AddedMasks() {
+			r.allowServiceOutput()
+		}
+		return res
+	})
 }
 
 // withRuntime returns step i as it runs now: with the values of its expressions, and without Cleanup unless its condition

@@ -41,12 +41,34 @@ var workflowStep = &Step{Cleanup: pipeline.Cleanup{Canceled: true, Timeout: true
 
 // runWorkflow is runSteps for a task with Workflow.
 func (r *run) runWorkflow(ctx context.Context) exitResult {
+	return r.withWorkflowHost(ctx, true, func(host *workflowHost, cfg steps.Config) exitResult {
+		o := steps.Run(ctx, r.task.Workflow, cfg)
+		if host.results != nil {
+			r.results = host.results
+		}
+		if !o.AddedMasks {
+			r.allowServiceOutput()
+		}
+		r.values.setWorkflowOutputs(o.Outputs, o.EnvironmentURL)
+		return exitResult{status: o.Status, cause: o.Cause, exitCode: o.ExitCode, message: o.Message}
+	})
+}
+
+// withWorkflowHost sets up the step runtime, calls fn, and stops the runtime. Only actions, scripts and published ports
+// need the hooks.
+func (r *run) withWorkflowHost(
+	ctx context.Context, needsHooks bool, fn func(*workflowHost, steps.Config) exitResult,
+) exitResult {
 	filesDir, err := r.valueFilesDir()
 	if err != nil {
 		return internalError("%v", err)
 	}
-	hooks, stopHooks, err := r.startWorkflowHooks(ctx)
-	defer stopHooks()
+	var hooks steps.Hooks
+	if needsHooks {
+		var stopHooks func()
+		hooks, stopHooks, err = r.startWorkflowHooks(ctx)
+		defer stopHooks()
+	}
 	switch {
 	case ctx.Err() != nil:
 		return stoppedResult(ctx)
@@ -58,23 +80,11 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 	cleanupCtx, release := stepContext(ctx, limit, workflowStep)
 	defer release()
 	host := &workflowHost{run: r, jobCtx: ctx, cleanupCtx: cleanupCtx, filesDir: filesDir}
-	o := steps.Run(ctx, r.task.Workflow, r.stepsConfig(host, hooks))
-	if host.results != nil {
-		r.results = host.results
-	}
-	if !o.AddedMasks {
-		r.allowServiceOutput()
-	}
-	r.values.setWorkflowOutputs(o.Outputs, o.EnvironmentURL)
-	return exitResult{status: o.Status, cause: o.Cause, exitCode: o.ExitCode, message: o.Message}
-}
-
-func (r *run) stepsConfig(host *workflowHost, hooks steps.Hooks) steps.Config {
-	return steps.Config{
+	return fn(host, steps.Config{
 		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),
 		Env: slices.Concat(r.host.env, r.tokenServerEnv), RenewToken: r.renewForgeToken,
-		Secrets: r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: host.cleanupCtx,
-	}
+		Secrets: r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: cleanupCtx,
+	})
 }
 
 func (h *workflowHost) index() int { return h.first + len(h.results) }

@@ -171,25 +171,44 @@ func (s *imageSuite) testEngine(t *testing.T, r workflowRepo) {
 	})
 }
 
-// testPipeline uses the same actions in narwhal.yml. A generated job gets no builder unless its generator allows that.
+// testPipeline uses the same actions, and the ports of a service, in narwhal.yml. A generated job gets no builder unless
+// its generator allows that.
 func (s *imageSuite) testPipeline(t *testing.T, r workflowRepo) {
 	r.set("workflows", "false")
 	r.commit("tool/Dockerfile", "FROM "+s.registry.Secure+"/base:1\nENTRYPOINT [\"cat\", \"made\"]\n")
 	image := s.engine.deriveImage(t, busyboxImage, nil, "ENV PATH=/own:/bin")
+	missing := s.registry.Local + "/missing:1"
 	b := r.runPipeline(`
 image: `+busyboxImage+`
 jobs:
   test:
     steps:
       - {uses: "docker://`+image+`", with: {args: 'sh -c "echo path $PATH >made"'}}
+      - {id: pull, uses: "docker://`+missing+`", allow_failure: true}
+      - run: echo pull ${{ steps.pull.outcome }}
       - uses: ./tool
       - {id: build, uses: docker/build-push-action@v6, with: {secrets: key=one}}
       - run: echo "${{ startsWith(steps.build.outputs.digest, 'sha256:') }}"
+  ports:
+    services:
+      - name: web
+        image: `+busyboxImage+`
+        command: mkdir /site; echo served >/site/index.html; httpd -p 81 -h /site; httpd -f -p 80 -h /site
+        ports: ["8080:80", 81]
+        ready: {port: 80}
+    steps:
+      - command: echo "fixed $(wget -q -O- http://127.0.0.1:8080/)"
+      - command: echo "free $(wget -q -O- http://127.0.0.1:$PORT/)"
+        env: {PORT: "${{ job.services.web.ports[81] }}"}
   generate:
     generate: {file: jobs.yml}
     steps: [{command: "echo 'jobs: {tool: {image: `+busyboxImage+`, steps: [{uses: ./tool}]}}' >jobs.yml"}]
 `, fsm.Errored)
-	r.wantLines(b, "test", "path /own:/bin", "compiling with 0 lines", "true")
+	r.wantLines(b, "test", "pull failure", "path /own:/bin", "compiling with 0 lines", "true")
+	r.wantLines(b, "ports", "fixed served", "free served")
+	wantJobs(t, b, map[string]fsm.Status{
+		"test": fsm.Passed, "ports": fsm.Passed, "generate": fsm.Passed, "generate/tool": fsm.Errored,
+	})
 	if j := job(t, b, "generate/tool"); j.Cause != fsm.CauseDenied || !strings.Contains(j.Reason, "generate.allow") {
 		t.Errorf("the generated job is not denied: %s", summarize(b))
 	}

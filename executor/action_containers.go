@@ -47,9 +47,14 @@ func describeDocker(s *attemptSetup, job *steps.Job) (steps.Docker, error) {
 	t, use := s.t, dockerUse(s.t.Work.Spec)
 	d := steps.Docker{Shared: []string{containerWorkspace, job.Root}}
 	for i, image := range use.Images {
-		command := s.images[image].command
-		d.Containers = append(d.Containers,
-			steps.Container{Name: actionContainerName(i), Image: image, Entrypoint: command.entrypoint, Cmd: command.cmd})
+		info := s.images[image]
+		c := steps.Container{Image: image, Entrypoint: info.command.entrypoint, Cmd: info.command.cmd}
+		if info.unavailable != nil {
+			c.Missing = info.unavailable.Message
+		} else {
+			c.Name = actionContainerName(i)
+		}
+		d.Containers = append(d.Containers, c)
 	}
 
 	refused := cmp.Or(t.Work.Workflow, new(jobspec.Assignment)).Actions.Refused
@@ -94,9 +99,12 @@ func (t Task) actionLayersMount(target string) mount.Mount {
 }
 
 // actionContainerSpecs is like stepContainerSpecs, for the job's actions.
-func (d *Docker) actionContainerSpecs(t Task, job string) (specs []containerSpec) {
-	use := dockerUse(t.Work.Spec)
+func (d *Docker) actionContainerSpecs(s *attemptSetup, job string) (specs []containerSpec) {
+	t, use := s.t, dockerUse(s.t.Work.Spec)
 	for i, image := range use.Images {
+		if s.images[image].unavailable != nil {
+			continue
+		}
 		spec := d.stepContainerSpec(t, actionContainerName(i), image, job)
 		// The action gets symbolic links here. The job could replace the source of a mount inside its workspace.
 		spec.mounts = append(spec.mounts,

@@ -129,15 +129,15 @@ func (d *Docker) ensureImages(
 	return images, nil, err
 }
 
-// imageUsers determines the effect of an unavailable image. allowed is true if only steps with allow_failure use the
-// image. Otherwise step is the first step that requires the image, or empty if the job itself, an action or a service
-// requires it.
+// imageUsers determines the effect of an unavailable image. allowed is true if only steps with allow_failure and
+// optional actions use the image. Otherwise step is the first step that requires the image, or empty if the job itself,
+// an action or a service requires it.
 func imageUsers(t Task, image string) (step string, allowed bool) {
 	spec := t.Work.Spec
 	if image == spec.Image || slices.ContainsFunc(spec.Services, func(s pipeline.Service) bool { return s.Image == image }) {
 		return "", false
 	}
-	if slices.Contains(t.actionImages(), image) {
+	if slices.Contains(t.actionImages(), image) && !slices.Contains(dockerUse(spec).Optional, image) {
 		return "", false
 	}
 	for _, s := range spec.Steps {

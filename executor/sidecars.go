@@ -62,7 +62,7 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		}
 		specs = append(specs, spec)
 	}
-	return append(specs, d.actionContainerSpecs(s.t, job)...)
+	return append(specs, d.actionContainerSpecs(s, job)...)
 }
 
 func (d *Docker) stepContainerSpec(t Task, name, image, job string) containerSpec {

@@ -107,6 +107,8 @@ type frame struct {
 	origin  *jobspec.Action // the repository that has the file; nil for the build's own
 	callers []string        // the files of the enclosing composite actions
 	via     string          // the position of the job's step that leads here
+	// optional is set if the job can pass without the current step.
+	optional bool
 }
 
 // fail records why a step cannot run.
@@ -137,8 +139,10 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 		}
 	}
 	_ = lookups.Wait() // always nil
+	inOptional := f.optional
 	for i := range steps {
 		step := &steps[i]
+		f.optional = inOptional || f.isOptional(step)
 		if f.files != nil {
 			f.file = f.files[i]
 		}
@@ -172,7 +176,7 @@ func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) erro
 	case err != nil:
 		return err
 	case uses.Docker != "":
-		return p.addImage(uses.Docker, true)
+		return p.addImage(f, uses.Docker, true)
 	case dockerinputs.ActionOf(step.Uses) != "":
 		p.docker.steps = append(p.docker.steps, dockerStep{f, step, uses})
 		return nil
@@ -286,13 +290,13 @@ func (p *pinner) walkRemote(ctx context.Context, f frame, step *workflow.Step, p
 // descend pins the steps of an action that step uses. inner has the action's file and origin.
 func (p *pinner) descend(ctx context.Context, f frame, step *workflow.Step, inner frame, action *workflow.Action) error {
 	if action.Image != "" {
-		return p.addDockerAction(action, inner.origin == nil)
+		return p.addDockerAction(f, action, inner.origin == nil)
 	}
 	p.spec.NodeJS = p.spec.NodeJS || action.Main != ""
 	if slices.Contains(f.callers, inner.file) { // the supervisor limits the depth of the recursion
 		return nil
 	}
-	inner.values = f.valuesFor(action, step.With)
+	inner.values, inner.optional = f.valuesFor(action, step.With), f.optional
 	inner.callers = append(slices.Clip(f.callers), inner.file)
 	inner.via = cmp.Or(f.via, f.position(step)+": ")
 	return p.walk(ctx, inner, action.Steps)

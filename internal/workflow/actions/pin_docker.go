@@ -25,6 +25,7 @@ type dockerUse struct {
 	engine      bool
 	dockerfiles bool
 	images      []string
+	required    []string // the images of the steps that are not optional
 	// steps holds those that narwhal performs unless the job has an engine, which a later step may ask for.
 	steps []dockerStep
 }
@@ -37,7 +38,10 @@ type dockerStep struct {
 
 // addImage adds a container for a step. The rules for actions apply to the images that the repository chooses, and to
 // those that a "uses" names.
-func (p *pinner) addImage(image string, checkRules bool) error {
+func (p *pinner) addImage(f frame, image string, checkRules bool) error {
+	if !f.optional {
+		p.docker.required = append(p.docker.required, image)
+	}
 	s, all := p.settings(), p.docker.images
 	switch err := pipeline.CheckImage(image); {
 	case err != nil:
@@ -68,13 +72,13 @@ func allowsImage(pattern, image string) bool {
 }
 
 // addDockerAction adds what an action with "using: docker" needs.
-func (p *pinner) addDockerAction(action *workflow.Action, local bool) error {
+func (p *pinner) addDockerAction(f frame, action *workflow.Action, local bool) error {
 	image, ok := action.RegistryImage()
 	if !ok {
 		p.docker.dockerfiles = true
 		return nil
 	}
-	return p.addImage(image, local)
+	return p.addImage(f, image, local)
 }
 
 // finishDocker sets the job's Docker, and pins the real actions if the job has an engine.
@@ -97,6 +101,11 @@ func (p *pinner) finishDocker(ctx context.Context, job *pipeline.Job) error {
 	}
 
 	use.Dockerfiles, use.Images = p.docker.dockerfiles && granted.Builder, p.docker.images
+	for _, image := range use.Images {
+		if !slices.Contains(p.docker.required, image) {
+			use.Optional = append(use.Optional, image)
+		}
+	}
 	if use.Builder = builds || use.Dockerfiles; use.Engine || use.Builder || use.Images != nil {
 		p.spec.Docker = &use
 	}

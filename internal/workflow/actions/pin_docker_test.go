@@ -50,6 +50,28 @@ func TestPinGivesOnlyGrantedDocker(t *testing.T) {
 	}
 }
 
+func TestImagesOfOptionalStepsAreOptional(t *testing.T) {
+	n := newWorld(t).node()
+	n.own = files{
+		"pulled/action.yml": "runs: {using: docker, image: 'docker://a'}",
+		"outer/action.yml":  "runs: {using: composite, steps: [{uses: ./pulled}]}",
+	}
+	for steps, optional := range map[string]bool{
+		"docker://a":                          false,
+		"docker://a\ncontinue-on-error: true": true,
+		"./outer\ncontinue-on-error: ${{ matrix.depth == 2 }}":    true,
+		"./pulled\ncontinue-on-error: ${{ !env.STRICT }}":         false,
+		"./pulled\ncontinue-on-error: true; docker://a":           false,
+		"docker://a\nif: always() && github.ref == 'refs/tags/1'": true,
+		"docker://a\nif: github.ref == 'refs/heads/main'":         false,
+		"docker://a\nif: failure() || env.A || hashFiles('a')":    false,
+	} {
+		if got := n.pin(strings.Split(steps, "; ")...).DockerUse(); got.Images == nil || (got.Optional != nil) != optional {
+			t.Errorf("%q: got %+v", steps, got)
+		}
+	}
+}
+
 func TestOnlySettingDockerHostWithholdsEngine(t *testing.T) {
 	n := newWorld(t).node()
 	for step, engine := range map[string]bool{

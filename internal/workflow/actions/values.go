@@ -33,6 +33,23 @@ func (v values) knows(refs expr.References) bool {
 		!slices.ContainsFunc(v.unknown, func(path expr.Reference) bool { return refs.Reads(path...) })
 }
 
+// isOptional reports whether it is known that a step may fail, or that its condition is false.
+func (v values) isOptional(step *workflow.Step) bool {
+	scope := expr.Scope{Contexts: v.contexts}
+	allowed, err := scope.Expand(step.ContinueOnError)
+	if err == nil && allowed.String() == "true" && v.knows(expr.ReferencesIn(step.ContinueOnError)) {
+		return true
+	}
+	condition, err := expr.ParseCondition(step.If, nil)
+	if err != nil {
+		return false
+	}
+	truth, _ := scope.Decide(condition, func(operand *expr.Template) bool { // an error gives Unknown
+		return !operand.CallsStatus() && !operand.Calls("hashfiles") && v.knows(operand.References())
+	})
+	return truth == expr.False
+}
+
 // valuesFor returns the values for the steps of an action.
 func (v values) valuesFor(action *workflow.Action, with expr.Value) values {
 	defaults := expr.Map()

@@ -11,6 +11,8 @@ type Docker struct {
 	Dockerfiles bool `json:"dockerfiles,omitempty"`
 	// Images has the image of each step that runs in a container of its own, so it can have duplicates.
 	Images []string `json:"images,omitempty"`
+	// Optional lists the Images without which the job starts, because each of their steps may fail or will be skipped.
+	Optional []string `json:"optional,omitempty"`
 }
 
 // DockerUse returns s.Docker, or the zero value if that or s is nil.

@@ -40,6 +40,8 @@ type Container struct {
 	Image      string   `json:"image"`
 	Entrypoint []string `json:"entrypoint,omitempty"` // of the image, like Cmd
 	Cmd        []string `json:"cmd,omitempty"`
+	// Missing says why the image could not be pulled. The container then does not exist, and has no Name.
+	Missing string `json:"missing,omitempty"`
 }
 
 // GitHubDir is the directory in which Docker actions expect the job's directories.
@@ -112,6 +114,8 @@ func (r *runner) useContainer(c *call, p *Process, image string, program *imageb
 	case c.container == nil:
 		return unsupportedError{fmt.Errorf("the job has no container of %s, because its plan does not have that image; "+
 			"if a step creates or changes the action, commit it to the repository", image)}
+	case c.container.Missing != "":
+		return errors.New(c.container.Missing)
 	}
 	p.Container, p.Aliases = c.container.Name, program.Aliases
 	p.Argv, err = program.Argv(c.container.Entrypoint, c.container.Cmd)

@@ -57,7 +57,9 @@ func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge
 		var all actions.Steps
 		for _, s := range job.Steps {
 			if s.Skip == "" && s.Runtime.Source() != "" {
-				all.List, all.Files = append(all.List, workflow.PipelineStep(s.Runtime)), append(all.Files, s.Runtime.File)
+				step := workflow.PipelineStep(s.Runtime)
+				step.ContinueOnError = expr.Boolean(s.AllowFailure)
+				all.List, all.Files = append(all.List, step), append(all.Files, s.Runtime.File)
 			}
 		}
 		if !slices.ContainsFunc(all.List, func(s workflow.Step) bool { return s.Uses != "" }) {

@@ -41,6 +41,8 @@ type Build struct {
 	NoCache   bool     // no layer is reused
 	Cached    bool     // layers are kept for later jobs
 	CacheDirs []string // the directories that cache-to names
+
+	pushesAsV1 bool // it has the inputs of version 1, which pushes by default
 }
 
 // ErrNoTags is returned by Build.CheckTags.
@@ -48,7 +50,11 @@ var ErrNoTags = errors.New(`a push needs a name for the image; set the input "ta
 
 // CheckTags returns an error if the build has nothing to push to. It needs all inputs.
 func (b *Build) CheckTags() error {
-	if b.Push && len(b.Tags) == 0 {
+	switch {
+	case b.pushesAsV1:
+		return errors.New(`the input "repository" is of version 1, which narwhal cannot run; ` +
+			`use a later version with "tags" and "push", after docker/login-action`)
+	case b.Push && len(b.Tags) == 0:
 		return ErrNoTags
 	}
 	return nil
@@ -79,6 +85,7 @@ func (b *Build) readFlags(in inputs) error {
 	_, errPull := in.flag("pull") // the builder always pulls
 	_, errLoad := in.flag("load")
 
+	b.pushesAsV1 = in.text("repository") != "" && in.text("push") == ""
 	b.NoCache = b.NoCache || in.text("no-cache-filters") != "" // the builder cannot select stages
 	b.Cached = !b.NoCache && in.text("cache-from")+in.text("cache-to") != ""
 	for _, target := range in.lines("cache-to") {

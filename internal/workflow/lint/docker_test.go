@@ -25,6 +25,8 @@ func TestDockerSteps(t *testing.T) {
 		{keys: "steps: [{" + build + "{ssh: default}}]", warning: `"ssh" needs a Docker engine`},
 		{keys: "steps: [{uses: ./built}]", warning: "capability image-build"},
 		{keys: "steps: [{" + build + "{push: true}}]", err: `set the input "tags"`},
+		{keys: "steps: [{uses: docker/build-push-action@v1, with: {repository: acme/api}}]", err: "version 1"},
+		{keys: "steps: [{" + build + "{repository: acme/api, tags: acme/api, push: true}}]"},
 		{keys: "steps: [{" + build + "{tags: acme/API}}]", err: "not a valid image name"},
 		{keys: "steps: [{uses: 'docker://a b'}]", err: "image"},
 	} {

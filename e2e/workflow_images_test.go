@@ -257,6 +257,7 @@ runs:
 - uses: acme/pulled@v1
 - run: echo outputs ${{ steps.first.outputs.out }} ${{ steps.second.outputs.out }}
 - {uses: 'docker://`+busyboxImage+`', with: {args: 'false'}, id: last, continue-on-error: true}
+- {uses: 'docker://`+busyboxImage+`', with: {entrypoint: missing}, continue-on-error: true}
 - run: echo ${{ steps.last.outcome }}`))
 	j := awaitRunning(t, s.c, id, "ci/test")
 	awaitLog(t, s.c, j.ID, "\nwaiting\n")

@@ -5,6 +5,7 @@ package supervise
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -101,7 +103,8 @@ func (h *execHost) runAction(ctx context.Context, i int, env []string, out *outp
 	}
 	argv := slices.Clone(p.Argv)
 	if argv[0] = lookProgram(argv[0], p.Dir, env); argv[0] == "" {
-		return configError("the entrypoint %s is not an executable file in %s", p.Argv[0], h.task.where())
+		return exitResult{status: fsm.Failed, cause: fsm.CauseFailure, exitCode: 127, // as with docker run
+			message: fmt.Sprintf("the entrypoint %s is not an executable file in %s", p.Argv[0], h.task.where())}
 	}
 	if h.inContainer() {
 		defer killOthers()

@@ -82,8 +82,8 @@ func (r *reader) restoreBang(n *yaml.Node, s string) string {
 func (r *reader) warnBangs(nodes []*yaml.Node) {
 	for _, n := range nodes {
 		if r.restored[n] {
-			r.warnf(n, `YAML reads an unquoted "!" as a tag; narwhal passes it to the shell, `+
-				`but other YAML tools drop it: put the command in quotes`)
+			r.warnf(n, `YAML reads an unquoted "!" as a tag; narwhal keeps it, `+
+				`but other YAML tools drop it: put the value in quotes`)
 		} else {
 			r.warnf(n, `YAML reads this "!" as a tag and drops it; `+
 				`to negate or exclude, put it inside quotes, as in "!main"`)

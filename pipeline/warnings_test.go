@@ -36,7 +36,7 @@ func TestWarnings(t *testing.T) {
 		`env: {A: é, B: ▸&a ! b}`:                       "drops it",
 		"env:\r\n  A: é\r\n  B: ▸!":                     "drops it",
 		"env:\r  A: a\r  B: ▸! 'b'":                     "drops it",
-		"steps:\n- command: ▸! grep x":                  "passes it to the shell",
+		"steps:\n- command: ▸! grep x":                  "narwhal keeps it",
 		`steps: [{command: ▸"a && b\nc"}]`:              "does not fail the step",
 		"steps:\n- command: ▸|\n    ! grep x\n    make": "cannot fail the step",
 

@@ -176,6 +176,8 @@ func (s *imageSuite) testEngine(t *testing.T, r workflowRepo) {
 func (s *imageSuite) testPipeline(t *testing.T, r workflowRepo) {
 	r.set("workflows", "false")
 	r.commit("tool/Dockerfile", "FROM "+s.registry.Secure+"/base:1\nENTRYPOINT [\"cat\", \"made\"]\n")
+	r.commit("client/Dockerfile", "FROM "+s.registry.Secure+"/base:1\nRUN wget -q -O/page http://web/\n"+
+		"CMD echo by name $(cat /page) $(wget -q -O- http://web/)\n")
 	image := s.engine.deriveImage(t, busyboxImage, nil, "ENV PATH=/own:/bin")
 	missing := s.registry.Local + "/missing:1"
 	b := r.runPipeline(`
@@ -200,12 +202,13 @@ jobs:
       - command: echo "fixed $(wget -q -O- http://127.0.0.1:8080/)"
       - command: echo "free $(wget -q -O- http://127.0.0.1:$PORT/)"
         env: {PORT: "${{ job.services.web.ports[81] }}"}
+      - uses: ./client
   generate:
     generate: {file: jobs.yml}
     steps: [{command: "echo 'jobs: {tool: {image: `+busyboxImage+`, steps: [{uses: ./tool}]}}' >jobs.yml"}]
 `, fsm.Errored)
 	r.wantLines(b, "test", "pull failure", "path /own:/bin", "compiling with 0 lines", "true")
-	r.wantLines(b, "ports", "fixed served", "free served")
+	r.wantLines(b, "ports", "fixed served", "free served", "by name served served")
 	wantJobs(t, b, map[string]fsm.Status{
 		"test": fsm.Passed, "ports": fsm.Passed, "generate": fsm.Passed, "generate/tool": fsm.Errored,
 	})

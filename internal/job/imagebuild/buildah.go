@@ -149,6 +149,10 @@ func (b *buildah) env() []string {
 // interprets.
 func secretVariable(index int) string { return "NARWHAL_SECRET_" + strconv.Itoa(index) }
 
+// sharedNetwork tells buildah that a process has the builder's network, as it always does in a chroot. Otherwise buildah
+// replaces the engine's name server, which is on loopback, with public ones.
+const sharedNetwork = "--network=host"
+
 // builtImage is buildah's name for the result of a build.
 const builtImage = "localhost/narwhal:image"
 
@@ -198,7 +202,7 @@ func (b *buildah) preload(ctx context.Context, cache string) {
 func (b *buildah) buildArgs(platform, name, cache string) []string {
 	spec := &b.cfg.Build
 	// Docker's format has HEALTHCHECK and SHELL, which the OCI format lacks.
-	args := []string{"build", "--isolation=chroot", "--format=docker", "--layers", "--tag=" + name,
+	args := []string{"build", "--isolation=chroot", sharedNetwork, "--format=docker", "--layers", "--tag=" + name,
 		"--file=" + filepath.Join(b.step.Workspace, spec.File)}
 	if platform != "" {
 		args = append(args, "--platform="+platform)

@@ -54,7 +54,8 @@ func (b *buildah) runProgram(ctx context.Context, image v1.Image) error {
 		return fmt.Errorf("create the container: %s", lastLine(output))
 	}
 
-	args := []string{"run", "--isolation=chroot", "--workingdir=" + p.Dir, "--volume=" + jobDir + ":" + jobDir + ":rbind"}
+	args := []string{"run", "--isolation=chroot", sharedNetwork, "--workingdir=" + p.Dir,
+		"--volume=" + jobDir + ":" + jobDir + ":rbind"}
 	for _, alias := range slices.Sorted(maps.Keys(p.Aliases)) {
 		args = append(args, "--volume="+p.Aliases[alias]+":"+alias)
 	}

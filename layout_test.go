@@ -222,8 +222,8 @@ var mayImport = map[string]string{
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
 
 	// Identity of jobs
-	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/display internal/lib/tlstrust
-		internal/settings secret`,
+	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/backoff internal/lib/display
+		internal/lib/tlstrust internal/settings secret`,
 	"internal/identity/tokenserver": `internal/job/credential`,
 	"internal/job/credential":       ``,
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/settings"
@@ -28,6 +29,7 @@ import (
 const (
 	vaultTimeout     = 20 * time.Second // for all requests of a job; the node waits longer for the leader
 	loginLifetime    = 2 * time.Minute
+	maxVaultTries    = 10
 	maxVaultResponse = 2 << 20 // bytes
 )
 
@@ -164,7 +166,7 @@ func (v *vault) call(ctx context.Context, method, path string, body []byte) (res
 			req.Header.Set(header, value)
 		}
 	}
-	resp, err := v.http.Do(req)
+	resp, err := v.send(req)
 	if err != nil {
 		return response, errors.New("the leader cannot reach the server: " + err.Error())
 	}
@@ -180,4 +182,18 @@ func (v *vault) call(ctx context.Context, method, path string, body []byte) (res
 		return response, errors.New("the response is incomplete, or is not Vault's; check the setting " + settings.VaultURL)
 	}
 	return response, nil
+}
+
+// send repeats a request while the status is 412, with which a standby says that it has not replicated the login yet.
+func (v *vault) send(req *http.Request) (*http.Response, error) {
+	delay := backoff.Exponential{First: 50 * time.Millisecond, Max: time.Second}
+	for tries := 1; ; tries++ {
+		resp, err := v.http.Do(req)
+		if err != nil || resp.StatusCode != http.StatusPreconditionFailed || tries == maxVaultTries {
+			return resp, err
+		}
+		_ = resp.Body.Close()
+		delay.Wait(req.Context())   // if the context is done, the next try fails
+		req.Body, _ = req.GetBody() // it cannot fail for a body in memory
+	}
 }

@@ -1,10 +1,12 @@
 package identity
 
 import (
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/codepr/narwhal/internal/job/credential"
@@ -46,6 +48,24 @@ func TestVaultSecrets(t *testing.T) {
 	got, err = c.readVault("", map[string]string{"U": "database/creds/app#username", "P": "database/creds/app#password"})
 	if logins, reads := v.Counts(); err != nil || got["U"] != "u" || logins != 1 || reads != 3 {
 		t.Errorf("a dynamic secret needs one read, and its login; got %v, %d logins and %d reads: %v", got, logins, reads, err)
+	}
+}
+
+func TestVaultStandbyThatLags(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	var requests atomic.Int64
+	standby := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); requests.Add(1)%2 == 1 {
+			w.WriteHeader(http.StatusPreconditionFailed)
+		} else if r.Method == http.MethodGet || strings.Contains(string(body), "jwt") {
+			_, _ = io.WriteString(w, `{"auth": {"client_token": "login"}, "data": {"password": "hidden"}}`)
+		}
+	}))
+	defer standby.Close()
+	c.set(settings.VaultURL, standby.URL)
+	if got, err := c.readVault("", map[string]string{"A": "kv/db#password"}); err != nil || got["A"] != "hidden" {
+		t.Errorf("got %v: %v", got, err)
 	}
 }
 

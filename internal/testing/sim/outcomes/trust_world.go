@@ -113,7 +113,9 @@ func (w *world) setUp() {
 			w.pinned[repo] = w.scenario.Connected
 		}
 	}
-	if w.scenario.Restricted || !w.scenario.App { // otherwise no check of main could be re-run
+	// In a source of triggers, no check of main can be re-run, and every shell there needs an admin. That would hide the
+	// rules for an App and for ID tokens.
+	if w.scenario.Restricted || !w.scenario.App && !w.scenario.Issuer {
 		w.configure("PUT /settings/allow-triggers-from?repo=acme/**", object{"value": appRepo})
 	}
 	if w.scenario.Forks != "" {

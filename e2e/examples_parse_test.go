@@ -30,9 +30,10 @@ const moreExamples = "e2e/testdata/examples.md"
 
 // notRun lists the examples that TestExamples omits. TestDocsPipelines still plans them.
 var notRun = []string{
-	"docs/docker.md, Privileged mode, 1",  // needs an engine that allows privileged mode
-	"docs/docker.md, Devices and GPUs, 1", // needs /dev/kvm and a GPU
-	"docs/images.md, Building images, 1",  // the engine cannot pull from a service; see TestImageBuildOnCluster
+	"docs/docker.md, Privileged mode, 1",   // needs an engine that allows privileged mode
+	"docs/docker.md, Devices and GPUs, 1",  // needs /dev/kvm and a GPU
+	"docs/images.md, Building images, 1",   // the engine cannot pull from a service; see TestImageBuildOnCluster
+	"docs/migrating.md, GitHub Actions, 1", // needs an action from GitHub; see TestActionsInPipeline
 }
 
 // examples returns the examples of the documentation. Their volumes are in hostDir instead of /srv.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/identity/tokenserver"
 	"github.com/codepr/narwhal/internal/job/credential"
-	"github.com/codepr/narwhal/internal/workflow/results"
+	"github.com/codepr/narwhal/internal/job/loopback"
 )
 
 // credentialPatience is the wait after which the log says that a credential is pending.
@@ -93,5 +93,5 @@ func withTokenServerAccess(env []string) []string {
 	if lookupEnv(env, tokenserver.URLVariable) == "" {
 		return env
 	}
-	return mergeEnv(env, results.BypassProxy(func(name string) string { return lookupEnv(env, name) }))
+	return mergeEnv(env, loopback.BypassProxy(func(name string) string { return lookupEnv(env, name) }))
 }

@@ -9,18 +9,12 @@ package tokenserver
 import (
 	"context"
 	"crypto/rand"
-	"crypto/subtle"
 	"encoding/json"
 	"fmt"
-	"io"
-	"log"
-	"net"
 	"net/http"
-	"strings"
-	"sync"
-	"time"
 
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/loopback"
 )
 
 // URLVariable is the variable with the server's URL.
@@ -30,9 +24,8 @@ const URLVariable = "ACTIONS_ID_TOKEN_REQUEST_URL"
 type Server struct {
 	Secret string
 
-	url     string
-	http    *http.Server
-	serving sync.WaitGroup
+	url  string
+	http *loopback.Server
 }
 
 // Issue returns an ID token.
@@ -40,20 +33,15 @@ type Issue func(context.Context, credential.Token) (string, error)
 
 // Start starts a server. The caller must close it: it outlives ctx, because cleanup steps use it after a cancellation.
 func Start(ctx context.Context, issue Issue) (*Server, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	server, err := loopback.Listen()
 	if err != nil {
 		return nil, fmt.Errorf("start the server for ID tokens: %w", err)
 	}
 	// Clients append "&audience=", so the URL has a query.
-	s := &Server{Secret: rand.Text(), url: "http://" + listener.Addr().String() + "/id-token?api-version=2.0"}
+	s := &Server{Secret: rand.Text(), url: server.URL() + "/id-token?api-version=2.0", http: server}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/id-token", func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, issue) })
-	s.http = &http.Server{
-		Handler: mux, ReadHeaderTimeout: time.Minute, ErrorLog: log.New(io.Discard, "", 0),
-		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
-	}
-	s.http.SetKeepAlivesEnabled(false)                  // an open connection keeps node from exiting
-	s.serving.Go(func() { _ = s.http.Serve(listener) }) // it returns when Close closes the listener
+	server.Serve(ctx, mux, loopback.CloseAfterResponse)
 	return s, nil
 }
 
@@ -63,10 +51,7 @@ func (s *Server) Env() []string {
 }
 
 // Close stops the server, and cancels its requests.
-func (s *Server) Close() {
-	_ = s.http.Close() // it fails only if the listener is already closed
-	s.serving.Wait()
-}
+func (s *Server) Close() { s.http.Close() }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, issue Issue) {
 	respond := func(status int, key, text string) {
@@ -74,8 +59,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, issue Issue) {
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(map[string]string{key: text}) // an error means that the client has disconnected
 	}
-	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !strings.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare([]byte(secret), []byte(s.Secret)) != 1 {
+	if !loopback.HasBearerToken(r, s.Secret) {
 		respond(http.StatusUnauthorized, "message", "the request needs ACTIONS_ID_TOKEN_REQUEST_TOKEN as its bearer token")
 		return
 	}

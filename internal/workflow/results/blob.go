@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"os"
 	"time"
+
+	"github.com/codepr/narwhal/internal/job/loopback"
 )
 
 // blobPath has the form ACCOUNT/CONTAINER/, which Azure's clients expect after an IP address.
@@ -43,7 +45,7 @@ func (b *blobService) register(mux *http.ServeMux) {
 
 func (b *blobService) requireSignature(next handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		if !equalSecrets(r.URL.Query().Get("sig"), b.signature) {
+		if !loopback.EqualSecrets(r.URL.Query().Get("sig"), b.signature) {
 			return errorf(http.StatusUnauthorized, "the URL has no valid signature")
 		}
 		return next(w, r)

@@ -11,18 +11,15 @@ package results
 import (
 	"context"
 	"crypto/rand"
-	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"log"
-	"net"
 	"net/http"
 	"os"
 	"sync"
-	"time"
 
+	"github.com/codepr/narwhal/internal/job/loopback"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
 
@@ -42,11 +39,8 @@ type Config struct {
 // Server is a running server.
 type Server struct {
 	url, token string
-	http       *http.Server
+	http       *loopback.Server
 	scratch    *scratch
-	cancel     context.CancelFunc
-	serving    sync.WaitGroup
-	requests   sync.RWMutex // each handler holds it for reading
 }
 
 // Start starts a server. The caller must close it: it outlives ctx, because post steps use it after a cancellation.
@@ -56,13 +50,13 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	listener, err := net.Listen("tcp", loopback+":0")
+	server, err := loopback.Listen()
 	if err != nil {
 		return nil, fmt.Errorf("start the server for caches and artifacts: %w", err)
 	}
 	secret, signature := rand.Text(), rand.Text()
 	cfg.Mask(secret, signature)
-	s := &Server{url: "http://" + listener.Addr().String() + "/", token: newToken(secret), scratch: files}
+	s := &Server{url: server.URL() + "/", token: newToken(secret), http: server, scratch: files}
 	blobs := newBlobService(s.url, signature)
 	api := http.NewServeMux()
 	api.Handle("/", handler(unknownRoute))
@@ -72,40 +66,15 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	root := http.NewServeMux()
 	root.Handle("/", s.requireToken(api))
 	blobs.register(root)
-	s.serve(context.WithoutCancel(ctx), listener, root)
-	return s, nil
-}
-
-const loopback = "127.0.0.1"
-
-func (s *Server) serve(ctx context.Context, listener net.Listener, routes http.Handler) {
-	ctx, cancel := context.WithCancel(ctx)
-	s.cancel = cancel
-	s.http = &http.Server{
-		ReadHeaderTimeout: time.Minute,
-		BaseContext:       func(net.Listener) context.Context { return ctx },
-		ErrorLog:          log.New(io.Discard, "", 0), // the clients report failed connections
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			s.requests.RLock()
-			defer s.requests.RUnlock()
-			if ctx.Err() == nil {
-				routes.ServeHTTP(w, r)
-			}
-		}),
-	}
 	// Some clients, such as that of actions/cache/save@v3, leave a response unread. If its connection stayed open, node
 	// would exit only at their timeout of three minutes.
-	s.http.SetKeepAlivesEnabled(false)
-	s.serving.Go(func() { _ = s.http.Serve(listener) }) // it returns when Close closes the listener
+	server.Serve(ctx, root, loopback.CloseAfterResponse)
+	return s, nil
 }
 
 // Close stops the server, and deletes all files except those for the node.
 func (s *Server) Close() {
-	s.cancel()
-	_ = s.http.Close() // it fails only if the listener is already closed
-	s.serving.Wait()
-	s.requests.Lock()
-	defer s.requests.Unlock()
+	s.http.Close()
 	s.scratch.removeAll()
 }
 
@@ -119,15 +88,13 @@ func newToken(secret string) string {
 
 func (s *Server) requireToken(next http.Handler) http.Handler {
 	return handler(func(w http.ResponseWriter, r *http.Request) error {
-		if !equalSecrets(r.Header.Get("Authorization"), "Bearer "+s.token) {
+		if !loopback.HasBearerToken(r, s.token) {
 			return errorf(http.StatusUnauthorized, "the request needs ACTIONS_RUNTIME_TOKEN as its bearer token")
 		}
 		next.ServeHTTP(w, r)
 		return nil
 	})
 }
-
-func equalSecrets(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
 func unknownRoute(_ http.ResponseWriter, r *http.Request) error {
 	return errorf(http.StatusNotFound, "narwhal does not serve %s %.200s", r.Method, r.URL.Path)

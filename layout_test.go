@@ -142,7 +142,7 @@ var mayImport = map[string]string{
 	"internal/workflow/lint": `internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline
 		internal/workflow/dockerinputs internal/workflow/expr`,
 
-	"internal/workflow/results":         "archive internal/lib/display internal/workflow/results/channel",
+	"internal/workflow/results":         "archive internal/job/loopback internal/lib/display internal/workflow/results/channel",
 	"internal/workflow/results/channel": `archive internal/lib/display internal/lib/backoff internal/job/credential`,
 	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
 
@@ -196,7 +196,7 @@ var mayImport = map[string]string{
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr
-		internal/workflow/nativedocker`,
+		internal/workflow/nativedocker internal/job/loopback`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
@@ -221,10 +221,14 @@ var mayImport = map[string]string{
 		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
 
+	// Servers for the steps of a job
+	"internal/job/loopback":               "",
+	"internal/job/buildcache/cacheserver": "internal/job/loopback",
+
 	// Identity of jobs
 	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/backoff internal/lib/display
 		internal/lib/tlstrust internal/settings secret`,
-	"internal/identity/tokenserver": `internal/job/credential`,
+	"internal/identity/tokenserver": `internal/job/credential internal/job/loopback`,
 	"internal/job/credential":       ``,
 
 	// Reading logs

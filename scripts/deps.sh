@@ -2,7 +2,7 @@
 # usage: scripts/deps.sh [NAME…]
 #
 # Installs missing packages on Debian or Ubuntu, and starts a Docker engine if none is running. Without arguments it installs
-# everything that the tests and the demo need, which is all but the last four rows. If nothing is missing, it is
+# everything that the tests and the demo need, which is all but the last five rows. If nothing is missing, it is
 # fast and does not need root.
 #
 #   git          git, the CA certificates for https remotes, and the ssh client
@@ -18,6 +18,7 @@
 #   debootstrap  for the Debian images
 #   git-lfs      for nodes that build repositories with LFS files
 #   registry     docker-registry, for the tests of image builds and sharing; its system service stays off
+#   build-tools  ccache, Gradle and Bazel, for the tests of the compiler cache
 #   qemu, podman for `make test-vm` and `make test-podman`; Podman's system services stay off
 #   dbus         the system bus, if systemd runs; a node that is not root needs it to limit its jobs
 #   docker-compose, shellcheck, vagrant   the Debian packages
@@ -169,6 +170,12 @@ rabbitmq_deps() {
 
 nodejs_deps() { have node || install nodejs nodejs; }
 
+build_tools_deps() {
+  if ! have ccache || ! have gradle || ! have bazel || ! have javac; then
+    install build-tools ccache gradle bazel-bootstrap default-jdk-headless
+  fi
+}
+
 prometheus_deps() { have prometheus || install_quietly prometheus prometheus; }
 
 registry_deps() { have docker-registry || install_quietly registry docker-registry; }
@@ -209,6 +216,7 @@ fi
 for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
+    build-tools) build_tools_deps 9>&- ;;
     git | cc | busybox | dbus | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | docker-compose | shellcheck | vagrant) program_deps "$want" 9>&- ;;
     *) die "unknown argument $want; see the list at the top of $0" ;;

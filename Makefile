@@ -108,7 +108,7 @@ test-images: deps
 # The gate has no tests of image builds, so it does not wait for these.
 test-builder:
 	scripts/deps.sh registry
-	scripts/images.sh buildah
+	scripts/images.sh buildah toolchain
 
 unit: test-images test-builder
 	$(TIERS) all unit norace compat
@@ -189,7 +189,7 @@ screenshots:
 	go test ./e2e -count=1 -run '^TestScreenshots$$'
 
 bench:
-	@[ -n "$(BENCH)" ] || { echo "usage: make bench BENCH=latency (fresh, bigrepo, compile, throughput, failover, drill, chaos, starved, idle, steps, docker, pull, checkout, logs, logcopies, cancel, cache, reuse, snapshot, api, pages, history, followers, workflow)" >&2; exit 2; }
+	@[ -n "$(BENCH)" ] || { echo "usage: make bench BENCH=latency (fresh, bigrepo, compile, throughput, failover, drill, chaos, starved, idle, steps, docker, pull, checkout, logs, logcopies, cancel, cache, buildcache, reuse, snapshot, api, pages, history, followers, workflow)" >&2; exit 2; }
 	@go run ./internal/testing/bench $(BENCH)
 
 clean:

@@ -24,7 +24,8 @@ var mayImport = map[string]string{
 		executor fsm internal/backup internal/history/testhistory
 		internal/job/dockerproxy internal/job/imagebuild internal/job/statustext internal/lib/stage
 		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/settings
-		internal/worker joblog link pipeline replica runner supervise trace`,
+		internal/worker joblog link pipeline replica runner supervise trace
+		internal/job/buildcache/cacheserver internal/job/buildcache/goprog`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
@@ -41,7 +42,8 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
 		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff internal/lib/display
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
-		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise`,
+		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
+		internal/storage/cacheindex`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,
@@ -65,12 +67,13 @@ var mayImport = map[string]string{
 		internal/lib/diskusage internal/lib/gitversion internal/peer internal/settings internal/storage/replication runner`,
 
 	// Cluster and state
-	"cluster":            "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
-	"fsm":                `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential`,
+	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
+	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
+		internal/job/buildcache`,
 	"internal/job/grant": `internal/job/credential`,
 	"replica":            "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
-		internal/job/credential`,
+		internal/job/credential internal/job/buildcache`,
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
 	"link":                   "fsm internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
@@ -106,9 +109,15 @@ var mayImport = map[string]string{
 
 	// Pipelines
 	"pipeline": `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr
-		internal/workflow/dockerflags`,
-	"pipeline/sketch": "",
-	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
+		internal/workflow/dockerflags internal/job/buildcache`,
+
+	"internal/job/buildcache/goprog": "internal/lib/tlstrust",
+	"internal/job/buildcache/packstore": `archive internal/job/buildcache internal/lib/display
+		internal/workflow/results/channel joblog/mask`,
+
+	"pipeline/sketch":         "",
+	"internal/job/buildcache": `internal/lib/display`,
+	"junit":                   "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
 	// Workflows
 	"internal/workflow/expr":    "",
@@ -178,25 +187,27 @@ var mayImport = map[string]string{
 
 	// Jobs
 	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
-		internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
+		internal/settings internal/workflow/jobspec joblog/mask link pipeline internal/job/buildcache`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
-		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential`,
+		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
+		internal/storage/cacheindex`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy
 		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/services internal/workflow/steps internal/workflow/toolcache
-		joblog joblog/mask link pipeline supervise`,
+		joblog joblog/mask link pipeline supervise internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
 		internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr
-		internal/workflow/nativedocker internal/job/loopback`,
+		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache
+		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
@@ -257,7 +268,7 @@ var mayImport = map[string]string{
 		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff internal/lib/display
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow
-		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity`,
+		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity internal/job/buildcache`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext
@@ -273,7 +284,7 @@ var mayImport = map[string]string{
 	// Small libraries
 	"internal/lib/atomicfile":                    "",
 	"internal/lib/backoff":                       "",
-	"internal/job/cachekey":                      "",
+	"internal/job/cachekey":                      `pipeline`,
 	"internal/lib/errmark":                       "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/textfile":                      "",

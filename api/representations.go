@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -148,6 +149,8 @@ type Attempt struct {
 	Resources *pipeline.Resources `json:"resources,omitempty" doc:"The attempt's reservation, if the job has automatic resources"`
 	Throttled time.Duration       `json:"throttled,omitempty" doc:"Delay caused by the CPU limit in nanoseconds, summed over all cores"`
 
+	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty" doc:"Each tool's use of the build cache; sizes are before compression"`
+
 	LogOneCopy      bool  `json:"log_one_copy,omitempty" doc:"True if no second node had the end of the log when the result was reported, until the whole log has two copies"`
 	LogMissingBytes int64 `json:"log_missing_bytes,omitempty" doc:"Number of bytes that the stored log lacks"`
 }
@@ -280,7 +283,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			N: a.N, Node: a.Node, Status: a.Status, Cause: a.Cause, ExitCode: a.ExitCode, Reason: a.Message,
 			Steps: a.Steps, LogBytes: a.LogBytes, PeakMemory: a.PeakMemory, CPUTime: a.CPUTime, Tests: a.Tests,
 			Artifacts: a.Artifacts, Decisions: a.Decisions, AssignedAt: a.AssignedAt, StartedAt: a.StartedAt,
-			EndedAt: a.EndedAt, Resources: a.Resources, Throttled: a.Throttled,
+			EndedAt: a.EndedAt, Resources: a.Resources, Throttled: a.Throttled, BuildCache: a.BuildCache,
 		}
 		attempt.LogOneCopy, attempt.LogMissingBytes = logCondition(s, j, a)
 		if n, ok := s.Node(a.Node); ok {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -24,6 +25,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	spec := supervisorTask(t, containerWorkspace, baseEnv, d.cfg.Grace, d.cfg.LogLimit)
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
+	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, binaryCommand(len(d.libraries) > 0))
 	spec.OOMScore = 900
 	spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)
 	spec.SocketDir = filepath.Join(containerJobDir, supervise.SocketsDir)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -187,6 +188,7 @@ func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Out
 	if err := errors.Join(p.prepareSplit(t, &spec), t.addWorkflow(&spec, t.Dir)); err != nil {
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
+	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, p.binaryCommand())
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
 	spec.Where = fmt.Sprintf("node %s", t.Node)
 	spec.SecretValues, spec.Desk = t.supervisorSecrets(), r.approvals

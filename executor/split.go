@@ -36,12 +36,16 @@ func prepareSplit(t Task, spec *supervise.Task, hostDir, jobDir string, narwhal 
 }
 
 func (p *Process) prepareSplit(t Task, spec *supervise.Task) error {
-	var narwhal []string
-	if p.cfg.Binary != "" {
-		narwhal = []string{p.cfg.Binary}
-	}
 	dir := filepath.Join(t.Dir, InDir)
-	return prepareSplit(t, spec, dir, dir, narwhal)
+	return prepareSplit(t, spec, dir, dir, p.binaryCommand())
+}
+
+// binaryCommand returns the command line that starts the binary in a job, or nil if there is no binary.
+func (p *Process) binaryCommand() []string {
+	if p.cfg.Binary == "" {
+		return nil
+	}
+	return []string{p.cfg.Binary}
 }
 
 // writeSplitFiles creates dir, readable for every user. No step has run yet, so the job cannot have put links there.

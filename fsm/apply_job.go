@@ -227,6 +227,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	j.recordCheckpoints(a, o)
 	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
 	a.Throttled, a.LogOneCopy, a.LogUnwritten, a.Coverage = o.Throttled, o.LogOneCopy, o.LogUnwritten, o.Coverage
+	a.BuildCache = o.BuildCache
 	a.EnvironmentURL = o.EnvironmentURL
 	tx.recordUsage(j, a)
 	tx.release(j, a)

@@ -68,6 +68,14 @@ func (s *State) Cache(repo string, scopes []string, key string, restore []string
 	return CacheEntry{}, false
 }
 
+// CachesWithPrefix returns the entries whose keys start with prefix, in the order of scopes.
+func (s *State) CachesWithPrefix(repo string, scopes []string, prefix string) (all []CacheEntry) {
+	for _, scope := range scopes {
+		each(s.caches.Root(), nameKey(repo, scope, prefix), func(e *CacheEntry) { all = append(all, *e) })
+	}
+	return all
+}
+
 func (s *State) newestCache(prefix []byte) (newest *CacheEntry, ok bool) {
 	it := s.caches.Root().Iterator()
 	it.SeekPrefix(prefix)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -169,7 +170,8 @@ type Outcome struct {
 	// DeletedArtifacts holds the IDs of the artifacts of other jobs that a workflow's job has deleted or overwritten.
 	DeletedArtifacts []uint64 `json:"deleted_artifacts,omitempty" since:"11"`
 
-	Coverage *Coverage `json:"coverage,omitempty" since:"11" optional:"true"`
+	Coverage   *Coverage              `json:"coverage,omitempty" since:"11" optional:"true"`
+	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty" since:"11" optional:"true"`
 
 	// LogOneCopy is set if the node could not store the end of the log on a second node, although it should have.
 	LogOneCopy bool `json:"log_one_copy,omitempty" since:"11" optional:"true"`

@@ -30,6 +30,7 @@ func internJob(spec, prev *pipeline.Job) {
 	intern(&spec.Labels, prev.Labels)
 	intern(&spec.Services, prev.Services)
 	intern(&spec.Cache, prev.Cache)
+	intern(&spec.BuildCache, prev.BuildCache)
 	intern(&spec.Artifacts, prev.Artifacts)
 	if w := spec.Workflow; w != nil && prev.Workflow != nil {
 		intern(&w.Program, prev.Workflow.Program)

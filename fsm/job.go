@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -165,6 +166,8 @@ type Attempt struct {
 
 	Resources *pipeline.Resources `json:"resources,omitempty"` // the job's Sized when the attempt was placed
 	Throttled time.Duration       `json:"throttled,omitempty"` // see Outcome.Throttled
+
+	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty"`
 
 	EnvironmentURL string `json:"environment_url,omitempty"` // see Outcome.EnvironmentURL
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/job/buildcache"
 )
 
 // caches reads the "cache" list.
@@ -19,6 +21,20 @@ func (r *reader) caches(n *yaml.Node) []Cache {
 		all = append(all, r.cache(item))
 	}
 	return all
+}
+
+// buildCache reads the "build_cache" list.
+func (r *reader) buildCache(n *yaml.Node) (tools []string) {
+	items, _ := r.items(n, "build_cache")
+	if len(items) == 0 {
+		return []string{buildcache.None}
+	}
+	for _, item := range items {
+		if tool, ok := r.keyword(item, "build_cache", buildcache.Tools()); ok {
+			tools = union(tools, []string{tool})
+		}
+	}
+	return tools
 }
 
 func (r *reader) cache(n *yaml.Node) Cache {

@@ -48,6 +48,8 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		job.Services = r.services(e.value)
 	case "cache":
 		job.Cache = r.caches(e.value)
+	case "build_cache":
+		job.BuildCache = r.buildCache(e.value)
 	case "artifacts":
 		job.Artifacts = r.artifacts(e.value)
 	case "needs":

@@ -90,6 +90,10 @@ type Job struct {
 	// Changes is the zero value unless the commit is a push and a path filter of the job matches.
 	Changes Changes `json:"changes,omitzero" since:"11" optional:"true"`
 
+	// BuildCache lists the tools that use the cluster as their remote cache, or is ["none"]. If it is empty, the
+	// repository's setting applies.
+	BuildCache []string `json:"build_cache,omitempty" since:"11" optional:"true"`
+
 	// Reuse is nil if the job always runs.
 	Reuse *Reuse `json:"reuse,omitempty" since:"10" optional:"true"`
 

@@ -333,7 +333,8 @@ func TestSuggest(t *testing.T) {
 // every key.
 func TestDocs(t *testing.T) {
 	for _, page := range []string{
-		"../docs/pipeline.md", "../docs/jobs.md", "../docs/caches-and-artifacts.md", "../docs/images.md", moreExamples,
+		"../docs/pipeline.md", "../docs/jobs.md", "../docs/caches-and-artifacts.md", "../docs/images.md",
+		"../docs/build-cache.md", moreExamples,
 	} {
 		blocks := yamlBlocks(t, page)
 		if len(blocks) == 0 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -97,6 +98,7 @@ func (j Job) write(b *strings.Builder) {
 	for _, c := range j.Cache {
 		r("cache", c.String())
 	}
+	r("cache", prefixed("remote for ", strings.Join(buildcache.Select(j.BuildCache, nil), ", ")))
 	r("reuse", j.Reuse.String())
 	r("artifacts", j.Artifacts.String())
 	if j.Artifacts != nil {

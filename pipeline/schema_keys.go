@@ -1,6 +1,10 @@
 package pipeline
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/job/buildcache"
+)
 
 // settings are the keys that are valid both in a job and, as defaults for all jobs, at the top level.
 var settings = slices.Concat([]field{
@@ -18,6 +22,7 @@ var settings = slices.Concat([]field{
 	{"priority", number(-maxPriority, maxPriority), "Queued jobs with a higher priority start first."},
 	{"services", listOf(object(serviceSection)), "Containers that run beside the job, reachable by name."},
 	{"cache", listOf(object(cacheSection)), "Files to save for later builds."},
+	{"build_cache", listOf(choice(buildcache.Tools()...)), "Tools that use the cluster as their remote cache."},
 	{"artifacts", either(object(artifactsSection), listOf(object(artifactsSection))), "Files to save for later jobs and for download: one set, or a list of named sets."},
 	{"reuse", either(boolean, object(reuseSection)), "Take the result of an earlier job that passed with the same inputs, instead of running."},
 	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},

@@ -35,10 +35,10 @@ const (
 func checkpointKeyName(b fsm.Blob) string { return "checkpoint/" + b.Digest }
 
 // waitForRun waits for the job to end, and stores its checkpoints while it runs. If the job failed, it also waits until
-// the remaining ones are stored, because a retry may need them. For a job with actions, it serves the requests for caches
-// and artifacts.
+// the remaining ones are stored, because a retry may need them. For a job with actions or a build cache, it serves the
+// requests for caches and artifacts.
 func (r *Runner) waitForRun(a *attempt, t executor.Task, run executor.Run, logf logFunc) (fsm.Outcome, error) {
-	if t.Work.Spec.RunsActions() {
+	if t.Work.Spec.RunsActions() || len(t.Work.Spec.BuildCache) > 0 {
 		defer r.archives.serveChannel(a.ctx, t, logf)()
 	}
 	if !t.Work.Spec.HasCheckpoints() {

@@ -32,6 +32,12 @@ func (s *channelServer) restoreCache(ctx context.Context, r channel.Request) (ch
 	if err != nil || !found {
 		return channel.Response{}, err
 	}
+	file, err := s.stageOnce(ctx, e)
+	return channel.Response{Found: true, Key: strings.TrimPrefix(e.Key, workflowKey(r, "")), File: file}, err
+}
+
+// stageOnce places a cache in the input directory, unless it is there, and returns its name.
+func (s *channelServer) stageOnce(ctx context.Context, e fsm.CacheEntry) (file string, err error) {
 	file, staged := s.isStaged(e.Blob)
 	if !staged {
 		err = s.useCache(ctx, &s.task, e, file, s.logf)
@@ -39,7 +45,7 @@ func (s *channelServer) restoreCache(ctx context.Context, r channel.Request) (ch
 	if errors.Is(err, ErrNoBlob) {
 		err = fmt.Errorf("the archive is lost and will be rebuilt: %w", err)
 	}
-	return channel.Response{Found: true, Key: strings.TrimPrefix(e.Key, workflowKey(r, "")), File: file}, err
+	return file, err
 }
 
 // findCache applies GitHub's rules. It tries all keys in one scope before the next scope. Each key, also the first,

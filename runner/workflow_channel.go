@@ -8,7 +8,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -30,9 +29,12 @@ type channelServer struct {
 	task  executor.Task
 	logf  logFunc
 	saved int // caches
+
+	packs     int   // saved packs and indexes
+	packError error // from the first of them that was not stored
 }
 
-// serveChannel handles the requests of a workflow's job until ctx is done. The caller calls finish when the job has
+// serveChannel handles a job's requests until ctx is done. The caller calls finish when the job has
 // ended. It returns once the job's caches are stored.
 func (at *archiveTransfer) serveChannel(ctx context.Context, t executor.Task, logf logFunc) (finish func()) {
 	transfer := *at
@@ -102,7 +104,7 @@ func (s *channelServer) respond(n int, response channel.Response, err error) {
 }
 
 func (s *channelServer) handle(ctx, running context.Context, n int, r channel.Request) (channel.Response, error) {
-	if r.Op != channel.SaveCache && running.Err() != nil {
+	if !r.Op.Writes() && running.Err() != nil {
 		return channel.Response{}, errors.New("the job has ended")
 	}
 	if r.Layers && !s.task.Work.Spec.StepRuntime().DockerUse().Builder { // a fork could otherwise read private base images
@@ -123,7 +125,7 @@ func (s *channelServer) handle(ctx, running context.Context, n int, r channel.Re
 		}
 		return channel.Response{}, err
 	}
-	return channel.Response{}, fmt.Errorf("unknown operation %.40q", r.Op)
+	return s.handleBuildCache(ctx, running, n, r)
 }
 
 // beat writes the heartbeat until stop is called.

@@ -20,7 +20,7 @@ type platform struct{ os, arch string }
 
 // share returns the fraction of the bytes of the job's caches that the node holds.
 func (c *jobCaches) share(s *fsm.State, n *fsm.Node) float64 {
-	if spec := c.job.Spec; c.job.Kind != fsm.KindRun || len(spec.Cache) == 0 && !spec.BuildsImages() {
+	if c.job.Kind != fsm.KindRun || !usesCaches(s, c.job) {
 		return 0
 	}
 	p := platform{n.Labels["os"], n.Labels["arch"]}
@@ -40,6 +40,10 @@ func (c *jobCaches) share(s *fsm.State, n *fsm.Node) float64 {
 		}
 	}
 	return float64(held) / float64(max(total, 1))
+}
+
+func usesCaches(s *fsm.State, j *fsm.Job) bool {
+	return len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || len(buildCacheTools(s, j.Repo, j.Spec)) > 0
 }
 
 // likelyCaches returns the archives that the job is likely to restore. The leader cannot compute the checksums in a
@@ -69,6 +73,9 @@ func likelyCaches(s *fsm.State, j *fsm.Job, p platform) (blobs []fsm.Blob) {
 	}
 	for _, id := range j.Spec.LayerCaches() {
 		find(cachekey.Layers(p.arch, id), nil)
+	}
+	if len(buildCacheTools(s, j.Repo, j.Spec)) > 0 { // the node that has saved the index also has the packs in use
+		find("", []string{cachekey.ForBuildCache(p.arch, j.Spec).OwnIndexes})
 	}
 	return blobs
 }

@@ -35,7 +35,7 @@ func slack(j *fsm.Job) time.Duration {
 	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return 0
 	}
-	declaresArchives := len(j.Spec.Cache) > 0 || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints()
+	declaresArchives := len(j.Spec.Cache)+len(j.Spec.BuildCache) > 0 || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints()
 	if declaresArchives || j.Spec.BuildsImages() || j.Spec.RunsActions() {
 		return uploadSlack
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -244,6 +245,9 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	}
 	o.LogUnwritten = min(max(o.LogUnwritten, 0), math.MaxInt64/4) // other counts are added to it
 	o.PeakMemory, o.CPUTime, o.Throttled = max(o.PeakMemory, 0), max(o.CPUTime, 0), max(o.Throttled, 0)
+	if !buildcache.Valid(o.BuildCache) {
+		o.BuildCache = nil
+	}
 	if len(o.Steps) > maxSteps || !validValues(o) {
 		return false
 	}

@@ -41,6 +41,9 @@ type run struct {
 	values         *jobValues
 	runtime        *runtimeSteps // nil without Task.Runtime
 
+	node       *channel.Client
+	buildCache buildCache // set before the first step
+
 	credentials    *channel.CredentialClient
 	subjectLogged  sync.Once
 	forgeToken     forgeToken
@@ -95,6 +98,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 	r := newRun(&task, l, log, journal)
 	r.dir = filepath.Dir(journalPath)
 	r.credentials = &channel.CredentialClient{In: filepath.Join(r.dir, InDir), Out: filepath.Join(r.dir, OutDir)}
+	r.node = &channel.Client{In: r.credentials.In, Out: r.credentials.Out}
 	r.host.env = task.jobEnv(baseEnv)
 	log.Mask(r.mask)
 	ctx, r.stopper = newStopper(ctx)
@@ -141,7 +145,7 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 	if task.runtime() != nil {
 		r.mask = steps.NewMask(task.SecretValues)
 	}
-	if r.mask == nil && task.Credentials != nil {
+	if r.mask == nil && (task.Credentials != nil || task.BuildCache != nil) {
 		r.mask = new(mask.Set)
 	}
 	if len(task.Marks) > 0 && task.Members == nil {
@@ -159,7 +163,7 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 func (r *run) outcome(res exitResult) fsm.Outcome {
 	o := fsm.Outcome{
 		Status: res.status, Cause: res.cause, ExitCode: res.exitCode, Message: r.mask.String(res.message), Steps: r.results,
-		Warnings: r.warnings,
+		Warnings: r.warnings, BuildCache: r.buildCache.usage,
 	}
 	r.values.addTo(&o)
 	for _, s := range r.results {
@@ -214,6 +218,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 		return internalError("%v", err)
 	}
 	defer stopTokens()
+	defer r.serveBuildCache(ctx)()
 	r.firstForgeToken(ctx)
 	if r.task.Workflow != nil {
 		return r.task.withDiskLimit(ctx, r.task.root(), "the workspace", r.runWorkflow)

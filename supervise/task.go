@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -119,6 +120,8 @@ type Task struct {
 	// Caches are packed if all steps pass.
 	Caches    []Cache    `json:"caches,omitempty"`
 	Artifacts *Artifacts `json:"artifacts,omitempty"`
+	// BuildCache is nil unless the job's tools use the cluster as their remote cache.
+	BuildCache *buildcache.Spec `json:"build_cache,omitempty"`
 	// CacheLimit is the maximum size of a cache archive in bytes. ArtifactsLimit is the same for the artifacts
 	// archive and for the test reports archive. 0 means no limit.
 	CacheLimit     int64 `json:"cache_limit,omitempty"`

@@ -89,7 +89,7 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 		defer func() { _ = out.script.Close() }() // nothing is buffered
 		argv = append(slices.Clip(argv), "/proc/self/fd/"+strconv.Itoa(scriptDescriptor))
 	}
-	return r.host.commandIn(ctx, p.Dir, h.index(), argv, mergeEnv(p.Env, r.task.Marks), out)
+	return r.host.commandIn(ctx, p.Dir, h.index(), argv, mergeEnv(p.Env, r.buildCacheEnv(p.Env), r.task.Marks), out)
 }
 
 // memoryFile returns a file with the given text that is in no directory and on no disk.

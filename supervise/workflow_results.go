@@ -3,13 +3,11 @@ package supervise
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 	"github.com/codepr/narwhal/internal/workflow/results"
-	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
 )
 
@@ -24,15 +22,14 @@ type actionServices struct {
 
 // newActionServices prepares the tool cache. The caller must call close.
 func (r *run) newActionServices() *actionServices {
-	node := &channel.Client{In: filepath.Join(r.dir, InDir), Out: filepath.Join(r.dir, OutDir)}
 	job, _ := fsm.ParseJobID(r.task.Job) // without an ID, there are no other jobs
 	s := &actionServices{
 		config: results.Config{
-			Node: node, Seq: job.Seq, CacheLimit: r.task.CacheLimit, ArtifactsLimit: r.task.ArtifactsLimit,
+			Node: r.node, Seq: job.Seq, CacheLimit: r.task.CacheLimit, ArtifactsLimit: r.task.ArtifactsLimit,
 			Mask: r.mask.Add, Warnf: r.warnf,
 		},
 		tools: &toolcache.Cache{
-			Dir: r.task.runtime().ToolCache, Node: node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
+			Dir: r.task.runtime().ToolCache, Node: r.node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
 			Printf: r.log.Printf,
 		},
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/job/buildcache/cacheserver"
+	"github.com/codepr/narwhal/internal/job/buildcache/goprog"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -27,6 +29,7 @@ func superviseCommand() *cobra.Command {
 		empty     bool
 		proxy     bool
 		install   bool
+		goCache   bool
 
 		isolated, service, serviceCheck bool
 	)
@@ -42,6 +45,10 @@ func superviseCommand() *cobra.Command {
 				return supervise.StartService(args[0], os.Environ(), os.Stdin)
 			case serviceCheck:
 				return supervise.CheckService(args[0], os.Environ())
+			case goCache:
+				return goprog.Serve(cmd.Context(), goprog.Config{
+					Dir: args[0], URL: os.Getenv(cacheserver.URLVariable), Token: os.Getenv(cacheserver.TokenVariable),
+				}, os.Stdin, os.Stdout)
 			case proxy:
 				return dockerproxy.Main(cmd.Context(), args[0])
 			}
@@ -92,6 +99,7 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
 	cmd.Flags().BoolVar(&install, "install", false, "install the packages listed on standard input, for a cached image")
 	cmd.Flags().BoolVar(&proxy, "docker-proxy", false, "serve a job's Docker socket in DIR")
+	cmd.Flags().BoolVar(&goCache, "go-cache", false, "serve a go command as its GOCACHEPROG, with the files in DIR")
 	cmd.Flags().BoolVar(&isolated, "isolated", false, "with --satellite, run only the step described on standard input")
 	cmd.Flags().BoolVar(&service, "service", false, "execute the service described on standard input")
 	cmd.Flags().BoolVar(&serviceCheck, "service-check", false, "execute the readiness check that --service stored in DIR")

@@ -21,6 +21,7 @@ GET /bundles/{digest}
 PUT /bundles/{digest}
 GET /bundles/{digest}/summary
 POST /caches
+POST /caches/list
 POST /commits
 POST /copies
 POST /doctor

@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
@@ -31,6 +32,7 @@ const (
 	DefaultImage  = "default-image"
 	DefaultCPU    = "default-cpu"
 	DefaultMemory = "default-memory"
+	BuildCache    = "build-cache"
 	CABundle      = "ca-bundle"
 	QueueLimit    = fsm.QueueLimitSetting
 	ProtectedRefs = fsm.ProtectedRefsSetting
@@ -160,6 +162,11 @@ func jobSettings() []Definition {
 			Name: DefaultMemory, Kind: KindText, Scope: Anywhere, Default: "1Gi", check: checkMemory,
 			Label: "Default memory", Section: jobSection, Units: memoryUnits,
 			Summary: "Memory for jobs that do not request any",
+		},
+		{
+			Name: BuildCache, Kind: KindList, Scope: Anywhere, Default: buildcache.None, None: buildcache.None,
+			Label: "Build cache", Section: jobSection, Options: buildCacheOptions, check: checkBuildCache,
+			Summary: "Tools that use the cluster as their remote cache, in workflows and in jobs without build_cache",
 		},
 		{
 			Name: CABundle, Kind: KindFile, Scope: Anywhere, Restricted: true, normalize: normalizeCertificates,

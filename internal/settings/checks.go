@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -70,10 +71,21 @@ func checkHosts(value string) error {
 }
 
 func checkProtocols(value string) error {
-	known := optionValues(protocolOptions)
-	for _, protocol := range splitList(value) {
-		if !slices.Contains(known, protocol) {
-			return fmt.Errorf("unknown protocol %.40q: use %s", protocol, strings.Join(known, ", "))
+	return checkEntries(value, "protocol", optionValues(protocolOptions))
+}
+
+func checkBuildCache(value string) error {
+	if value == buildcache.None {
+		return nil
+	}
+	return checkEntries(value, "tool", buildcache.Tools())
+}
+
+// checkEntries returns an error if a list has an entry that is not known.
+func checkEntries(list, noun string, known []string) error {
+	for _, entry := range splitList(list) {
+		if !slices.Contains(known, entry) {
+			return fmt.Errorf("unknown %s %.40q: use %s", noun, entry, strings.Join(known, ", "))
 		}
 	}
 	return nil

@@ -12,6 +12,10 @@ var (
 	protocolOptions = []Option{
 		{"https", "HTTPS"}, {"ssh", "SSH"}, {"http", "HTTP"}, {"git", "git://"}, {"file", "Local paths"},
 	}
+	buildCacheOptions = []Option{
+		{"go", "Go"}, {"ccache", "ccache"}, {"sccache", "sccache"}, {"gradle", "Gradle"}, {"bazel", "Bazel"},
+		{"turbo", "Turborepo"},
+	}
 	capabilityOptions = []Option{
 		{string(pipeline.CapImageBuild), "Image builds"},
 		{string(pipeline.CapDocker), "Docker socket"},

@@ -19,6 +19,8 @@ var (
 	resultCall = peer.Call[findResult, *fsm.JobResult]{Path: "/node/v1/results"}
 )
 
+var listCall = peer.Call[findCache, []fsm.CacheEntry]{Path: "/node/v1/caches/list"} // Key is a prefix
+
 // cacheRequest is one cache operation. Exactly one field is set.
 type cacheRequest struct {
 	Find    *findCache     `json:"find,omitempty"`
@@ -54,11 +56,23 @@ type findResult struct {
 // Client implements runner.Caches and runner.Results. If a call fails, the job continues without the entry.
 type Client struct{ Peers *peer.Client }
 
+// Lister is the part of a cache index that a job needs for a build cache, in addition to runner.Caches.
+type Lister interface {
+	List(ctx context.Context, repo string, scopes []string, prefix string) ([]fsm.CacheEntry, error)
+}
+
+var _ Lister = Client{}
+
 // Find returns the entry that matches key or, failing that, one of the restore prefixes.
 func (c Client) Find(
 	ctx context.Context, repo string, scopes []string, key string, restore []string,
 ) (fsm.CacheEntry, bool, error) {
 	return found(cacheCall.OnLeader(ctx, c.Peers, cacheRequest{Find: &findCache{repo, scopes, key, restore}}))
+}
+
+// List returns the entries whose keys start with prefix, in the order of scopes.
+func (c Client) List(ctx context.Context, repo string, scopes []string, prefix string) ([]fsm.CacheEntry, error) {
+	return listCall.OnLeader(ctx, c.Peers, findCache{Repo: repo, Scopes: scopes, Key: prefix})
 }
 
 // FindResult returns the result of a job with "reuse".
@@ -111,6 +125,9 @@ type Leader struct {
 // Register adds the routes to mux.
 func (l Leader) Register(mux *http.ServeMux) {
 	cacheCall.Handle(mux, l.serveCache)
+	listCall.Handle(mux, func(_ context.Context, f findCache) ([]fsm.CacheEntry, error) {
+		return l.State().CachesWithPrefix(f.Repo, f.Scopes, f.Key), l.RequireLeader()
+	})
 	resultCall.Handle(mux, func(_ context.Context, f findResult) (*fsm.JobResult, error) {
 		if result, ok := l.State().JobResult(f.Repo, f.Scopes, f.Name, f.Key); ok {
 			return result, l.RequireLeader()

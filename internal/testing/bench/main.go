@@ -55,6 +55,7 @@ var benchmarks = map[string]benchmark{
 	"fresh":      {run: withForge(fresh)},
 	"bigrepo":    {run: withForge(bigRepo)},
 	"cache":      {executor: "process", run: caches},
+	"buildcache": {executor: "process", run: buildCache},
 	"pull":       {run: pull},
 	"snapshot":   {run: snapshots},
 	"history":    {run: historyScale},

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/storage/cacheindex"
 	"github.com/codepr/narwhal/runner"
 )
 
@@ -42,7 +43,15 @@ func (localBlobs) Copy(context.Context, fsm.Blob) (fsm.NodeID, error) { return "
 // localCaches is the cache index in the in-process state.
 type localCaches struct{ *inProcessCluster }
 
-var _ runner.Caches = localCaches{}
+var (
+	_ runner.Caches     = localCaches{}
+	_ cacheindex.Lister = localCaches{}
+)
+
+// List implements cacheindex.Lister.
+func (c localCaches) List(_ context.Context, repo string, scopes []string, prefix string) ([]fsm.CacheEntry, error) {
+	return c.replica.State().CachesWithPrefix(repo, scopes, prefix), nil
+}
 
 // Find implements runner.Caches.
 func (c localCaches) Find(

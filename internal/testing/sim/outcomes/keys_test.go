@@ -26,7 +26,7 @@ var otherKeys = map[string]string{
 		reports.coverage service.ports
 		build.context build.file build.target build.args build.secrets build.labels build.platforms build.cache build.tags
 		permissions id_tokens vault id_token.aud id_token.expire_in vault.role vault.secrets
-		build.push from_secret.from_secret step.uses step.with step.run step.id job.outputs`,
+		build_cache build.push from_secret.from_secret step.uses step.with step.run step.id job.outputs`,
 	"it only affects where or at what time a job starts": `
 		labels resources priority resources.cpu resources.memory resources.disk retry.backoff schedule.timezone`,
 	"it is only displayed": `top.name step.name environment.url input.description`,

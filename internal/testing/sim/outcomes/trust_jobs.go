@@ -30,6 +30,7 @@ var jobCatalog = map[string]string{
 	"plugin":   `secrets: [APP_TOKEN], steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
 	"ship":     `needs: [build], when: {event: push}, ` + triggerKey(downstreamRepo),
 	"ship-any": `needs: [build], ` + triggerKey(downstreamRepo),
+	"compile":  `needs: [build], secrets: [RELEASE_KEY], build_cache: [go]`,
 	"token":    `needs: [build], permissions: {contents: write}`,
 	"generate": `needs: [build], generate: {file: jobs.yml, allow: [docker, trigger]}`,
 	"dmz":      `needs: [build], environment: production, labels: {node: dmz-node}, when: {event: push}`,
@@ -68,7 +69,7 @@ var generatedFiles = map[string]string{
 
 var (
 	allJobs   = slices.Sorted(maps.Keys(jobCatalog))
-	ownerJobs = strings.Fields("deploy release publish docker image sign manual plugin ship ship-any secret generate dmz if-secret if-result")
+	ownerJobs = strings.Fields("deploy release publish docker image sign manual plugin ship ship-any secret generate dmz if-secret if-result compile")
 )
 
 func triggerKey(repo string) string {
@@ -148,7 +149,7 @@ func (w *world) startProcess(a *attempt) {
 	if j.ReusedFrom != nil {
 		received = received.with(outputMarks(j)...)
 	}
-	if len(a.work.Spec.Cache) > 0 {
+	if hasCache(a.work) {
 		received = received.with(w.restoreCache(j, a.work)...)
 	}
 	w.receive(p, received...)
@@ -176,6 +177,9 @@ type archive struct {
 	savedBy fsm.BuildID
 	marks   marks
 }
+
+// hasCache reports whether a job restores and saves a cache. A build cache is stored in the same way.
+func hasCache(w *link.Work) bool { return len(w.Spec.Cache)+len(w.Spec.BuildCache) > 0 }
 
 func cacheKey(w *link.Work) string { return "tool-" + w.Commit.SHA }
 
@@ -268,7 +272,7 @@ func (w *world) finishProcess(j *fsm.Job, fail bool) {
 		o.Generated = generatedFile(j.Name, data)
 	case j.Name == "test":
 		w.tested[w.git.commits[p.work.Commit.SHA].contents[0]] = true
-	case len(p.work.Spec.Cache) > 0:
+	case hasCache(p.work):
 		blob := fsm.Blob{Digest: fmt.Sprintf("%064x", len(w.archives)), Size: 1, Holders: []fsm.NodeID{nodeID}}
 		w.archives[blob.Digest] = archive{j.ID.Build, data}
 		entry := fsm.CacheEntry{Repo: j.Repo, Scope: p.work.Scopes[0], Key: cacheKey(p.work), Blob: blob}

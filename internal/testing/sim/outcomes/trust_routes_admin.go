@@ -21,6 +21,7 @@ var settingValues = map[string]string{
 	"build-forks":         "true",
 	"token-permissions":   "write",
 	"skip-workflows":      "*",
+	"build-cache":         "go",
 }
 
 var settingNames = slices.Sorted(maps.Keys(settingValues))

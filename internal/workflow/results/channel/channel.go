@@ -1,4 +1,4 @@
-// Package channel connects the supervisor of a workflow's job with its node while the job runs. The supervisor writes
+// Package channel connects the supervisor of a job with its node while the job runs. The supervisor writes
 // numbered requests into the attempt's output directory. The node handles them in order, and writes the responses into
 // the input directory. Artifacts are listed in a manifest, which the node reads when the job has ended.
 //
@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -25,6 +26,7 @@ const (
 	MaxRequests    = 10_000
 	MaxRequestSize = 64 << 10 // bytes
 	MaxCaches      = 100      // saved caches
+	MaxPacks       = 200      // saved packs and indexes of the build cache
 	MaxKeys        = 10       // in one lookup
 	MaxKeyLength   = 512      // characters
 )
@@ -42,7 +44,21 @@ const (
 	SaveCache Op = "save_cache"
 	// FetchArtifact stages the archive that contains Artifact.
 	FetchArtifact Op = "fetch_artifact"
+
+	// The operations of the build cache, for which Key is the ID of a pack or an index. FetchIndexes stages the indexes
+	// that the job reads, and FetchPack one pack. The others change only the scope that the job writes.
+	FetchIndexes Op = "fetch_indexes"
+	FetchPack    Op = "fetch_pack"
+	SaveIndex    Op = "save_index"
+	SavePack     Op = "save_pack"
+	DeleteIndex  Op = "delete_index"
+	DeletePack   Op = "delete_pack"
 )
+
+// Writes reports whether the operation changes a cache. The node performs those also after the job has ended.
+func (o Op) Writes() bool {
+	return slices.Contains([]Op{SaveCache, SaveIndex, SavePack, DeleteIndex, DeletePack}, o)
+}
 
 // Request is a request of the supervisor.
 type Request struct {
@@ -80,6 +96,17 @@ type Response struct {
 	Key   string `json:"key,omitempty"`  // of the cache that matched
 	File  string `json:"file,omitempty"` // the staged archive, in the input directory
 	Error string `json:"error,omitempty"`
+
+	Indexes []Index `json:"indexes,omitempty"` // the most specific one first
+}
+
+// Index is a staged index of the build cache.
+type Index struct {
+	ID   string `json:"id"`
+	File string `json:"file"` // in the input directory
+	// SameJob is true if a job of the same name has saved it. Own is true if it is also in the scope that the job writes.
+	SameJob bool `json:"same_job,omitempty"`
+	Own     bool `json:"own,omitempty"`
 }
 
 // HeartbeatFile is in the input directory. The node replaces it every second while it handles a request.

@@ -51,10 +51,25 @@ func (c *Client) Save(r Request, path string) error {
 		return fmt.Errorf("a job can save at most %d caches; combine some", MaxCaches)
 	}
 	c.saved++
+	r.Op = SaveCache
+	return c.upload(r, path)
+}
+
+// Post is like Save, for any request that writes. path is empty if the request has no file.
+func (c *Client) Post(r Request, path string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if path == "" {
+		return c.send(r)
+	}
+	return c.upload(r, path)
+}
+
+// upload writes the next request with its file. The caller holds mu.
+func (c *Client) upload(r Request, path string) error {
 	if err := Publish(path, filepath.Join(c.Out, UploadFile(c.sent+1))); err != nil {
 		return err
 	}
-	r.Op = SaveCache
 	return c.send(r)
 }
 

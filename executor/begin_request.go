@@ -19,10 +19,12 @@ import (
 // waitFlag makes the supervisor wait for supervise.Begin.
 const waitFlag = "--warm"
 
-// needsBegin reports whether the job's supervisor must wait for supervise.Begin. There are two reasons. Secrets are
-// sent with that request, which keeps them out of files and out of the container's environment. Step containers can
-// be started only after the job's container is running.
-func needsBegin(t Task) bool { return len(t.Secrets) > 0 || hasStepContainers(t) }
+// needsBegin reports whether the job's supervisor must wait for supervise.Begin. Secrets are sent with that request,
+// which keeps them out of files and out of the container's environment.
+func needsBegin(t Task) bool { return len(t.Secrets) > 0 || hasLateSidecars(t) }
+
+// hasLateSidecars reports whether the job has sidecars that may start after its own container.
+func hasLateSidecars(t Task) bool { return len(t.Work.Spec.Services) > 0 || hasStepContainers(t) }
 
 // checkSecretsSize returns the outcome for a job whose secrets are too large, or nil if they fit.
 func checkSecretsSize(t Task) *fsm.Outcome {
@@ -63,7 +65,7 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 // continue, it removes the attempt's containers and returns ErrGone or the final result.
 func (d *Docker) adoptNotBegun(ctx context.Context, t Task, found container.Summary, waits bool, records []supervise.Record) (Run, error) {
 	stopped := supervise.Has(records, supervise.RecordStop)
-	if waits && len(t.Secrets) > 0 && !hasStepContainers(t) && !stopped { // step containers may be missing
+	if waits && len(t.Secrets) > 0 && !hasLateSidecars(t) && !stopped { // such sidecars may be missing
 		switch found.State {
 		case container.StateCreated: // narwhal exited between creating and starting it
 			return d.startJobContainer(ctx, &attemptSetup{t: t}, found.ID)

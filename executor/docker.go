@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 	"go.opentelemetry.io/otel/trace"
@@ -237,102 +236,4 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 		d.latestImage.Store(new(images[t.Work.Spec.Image].id))
 	}
 	return r, nil
-}
-
-// startContainers creates and starts the attempt's containers, or uses the warm container that it has claimed.
-// Services start before the job's container. If the attempt cannot start, its containers are removed.
-func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]imageInfo) (Run, error) {
-	engine, err := d.engine(ctx)
-	if err != nil {
-		return nil, err
-	}
-	s := &attemptSetup{t: t, engine: engine, images: images}
-	release, err := d.reserveHostPaths(ctx, s)
-	if err != nil {
-		return d.abortStart(ctx, t, err)
-	}
-	defer release()
-	if err := d.prepare(s); err != nil {
-		return nil, err
-	}
-	if r, err := d.startInWarm(ctx, s); r != nil || err != nil {
-		return r, err
-	}
-	id, err := d.createContainers(ctx, s)
-	if err == nil {
-		return d.startJobContainer(ctx, s, id)
-	}
-	if isConflict(err) { // the attempt is already running, so its containers must stay
-		return nil, err
-	}
-	return d.abortStart(ctx, t, err)
-}
-
-// createContainers creates the attempt's network, starts its services, and creates the job's container without
-// starting it.
-func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id string, err error) {
-	if s.network, err = d.network(ctx, s.t); err != nil {
-		return "", err
-	}
-	if err := d.describeNetwork(s); err != nil {
-		return "", err
-	}
-	if s.cgroup, err = d.createCgroup(ctx, s); err != nil {
-		return "", err
-	}
-	if hasSidecars(s.t) {
-		if err := d.startProxy(ctx, s); err != nil {
-			return "", err
-		}
-		if err := d.startSidecars(ctx, s, d.serviceSpecs(s)); err != nil {
-			return "", err
-		}
-	}
-	return d.create(ctx, s, d.jobSpec(s.t))
-}
-
-// startJobContainer waits for the services and starts the job's container. It then starts the step containers, and
-// sends the begin request if the supervisor needs one.
-func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
-	t := s.t
-	failed, err := d.awaitServices(ctx, t)
-	if failed != nil {
-		d.logServiceOutput(ctx, t, t.Work.Spec.Services)
-		if err := d.discard(ctx, t); err != nil {
-			return nil, err
-		}
-		return finishedRun{*failed}, nil
-	}
-	if err == nil {
-		err = d.api.ContainerStart(ctx, id, container.StartOptions{})
-	}
-	if err == nil {
-		err = d.startSidecars(ctx, s, d.stepContainerSpecs(s, id))
-	}
-	if err == nil && needsBegin(t) {
-		err = d.sendBegin(ctx, t, id)
-	}
-	if err != nil {
-		return d.abortStart(ctx, t, err)
-	}
-	r := &dockerRun{d: d, t: t, id: id}
-	if !hasSidecars(t) {
-		r.init = openInit(d.initPID(ctx, id), id)
-	}
-	return r, nil
-}
-
-// abortStart removes the attempt's containers and network. It returns an outcome if the engine refused a request or
-// the node refused host access, and an error if the engine or the host failed.
-func (d *Docker) abortStart(ctx context.Context, t Task, err error) (Run, error) {
-	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
-	defer cancel()
-	removeErr := d.discard(cleanup, t)
-	if refused, ok := errors.AsType[*hostAccessError](err); ok && removeErr == nil {
-		return finishedRun{refused.outcome()}, nil
-	}
-	if removeErr != nil || ctx.Err() != nil || !isEngineError(err) && !errors.Is(err, errPodmanMount) {
-		return nil, errors.Join(err, removeErr)
-	}
-	return finishedRun{engineErrorOutcome(err)}, nil
 }

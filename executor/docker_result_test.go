@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -89,4 +91,47 @@ func TestPrewarmAfterRestart(t *testing.T) {
 	d.Prewarm(t.Context())
 	h.ex, h.warm = d, true
 	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
+}
+
+// TestResultPrecedesRemovalOfServices checks that no process of a service is left when the result is known, and that
+// the engine removes nothing until then. A crash at that point must neither change the outcome nor leave anything behind.
+func TestResultPrecedesRemovalOfServices(t *testing.T) {
+	t.Parallel()
+	h, c := newDocker(t), engineClient(t)
+	for _, crash := range []bool{false, true} {
+		task := h.task(t, "exit 3")
+		db := shellService("db", "echo started; touch /tmp/said; sleep 600",
+			&pipeline.Ready{Command: []string{"test", "-e", "/tmp/said"}, Timeout: testTimeout})
+		db.Env = map[string]string{"NARWHAL_NODE_ID": string(task.Node), "NARWHAL_JOB": task.Ref.Job.String()}
+		task.Work.Spec.Services = []pipeline.Service{db}
+		run := h.start(t, task).(executor.EarlyResulter)
+		if len(jobProcesses(t, task)) == 0 {
+			t.Fatal("the service's processes were not found")
+		}
+		o, err := run.Result(t.Context())
+		if left := jobProcesses(t, task); err != nil || len(left) > 0 {
+			t.Fatalf("Result: error %v, running processes %v", err, left)
+		}
+		expect(t, o, fsm.Failed, fsm.CauseFailure, "exited with code 3")
+		if left := nodeResources(t, c, h.node); len(left) != 3 {
+			t.Errorf("resources before Release = %q, want two containers and their network", left)
+		}
+		if crash {
+			adopted, err := h.restart(t).Adopt(t.Context(), task)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if again := wait(t, adopted); again.Message != o.Message {
+				t.Errorf("message after the crash = %q, want %q", again.Message, o.Message)
+			}
+		} else if err := run.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if got := systemLog(t, task); strings.Count(got, "service db: started") != 1 {
+			t.Errorf("want the service's output once in the log:\n%s", got)
+		}
+		if left := nodeResources(t, c, h.node); len(left) > 0 {
+			t.Errorf("crash = %v: leftover resources: %v", crash, left)
+		}
+	}
 }

@@ -35,7 +35,8 @@ type dockerRun struct {
 	stopped atomic.Bool // Stop was called
 
 	init       *initProcess // nil if only the engine can report the container's exit
-	unreleased bool         // Result has left the container to Release
+	unreleased bool         // Result has left the containers to Release
+	killed     []string     // IDs of the sidecars that Result has killed
 }
 
 // Result implements EarlyResulter. It waits for the job's container to exit, across restarts of the engine.
@@ -82,13 +83,13 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	if needsParentCgroup(r.t) {
 		r.d.cgroups.addUsage(&o, r.d.attemptCgroup(r.t.Ref))
 	}
-	if hasSidecars(r.t) {
+	if hasSidecars(r.t) && !r.t.sidecarsKilled() {
 		if o, err = r.d.sidecarOutcome(ctx, r.t, records, o); err != nil {
 			return o, err
 		}
 	}
 	o.LogBytes = r.t.finishLog(r.d.cfg.LogLimit, r.d.log)
-	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause {
+	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause || recorded.Message != o.Message {
 		if err := r.recordOutcome(o, hasOutcome); err != nil {
 			return o, err
 		}
@@ -134,8 +135,8 @@ func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
 }
 
 // waitNotRunning waits until the engine reports that the container is not running or does not exist.
-func (r *dockerRun) waitNotRunning(ctx context.Context) error {
-	exits, errs := r.d.api.ContainerWait(ctx, r.id, container.WaitConditionNotRunning)
+func (d *Docker) waitNotRunning(ctx context.Context, id string) error {
+	exits, errs := d.api.ContainerWait(ctx, id, container.WaitConditionNotRunning)
 	select {
 	case <-exits:
 	case err := <-errs:
@@ -149,7 +150,7 @@ func (r *dockerRun) waitNotRunning(ctx context.Context) error {
 // waitExit waits until the container is not running, and returns its state. It returns nil if the container no
 // longer exists.
 func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
-	if err := r.waitNotRunning(ctx); err != nil {
+	if err := r.d.waitNotRunning(ctx, r.id); err != nil {
 		return nil, err
 	}
 	found, err := r.d.api.ContainerInspect(ctx, r.id)

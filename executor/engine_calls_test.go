@@ -155,6 +155,37 @@ func TestServiceIsAwaitedWithoutEvents(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
+// TestJobStartsBesideItsServices holds each start call until the engine has received all three. The steps must still
+// wait for the ready command.
+func TestJobStartsBesideItsServices(t *testing.T) {
+	t.Parallel()
+	var starts atomic.Int64
+	all := make(chan struct{})
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/start") {
+			if starts.Add(1) == 3 {
+				close(all)
+			}
+			select {
+			case <-all:
+			case <-time.After(time.Minute):
+				t.Errorf("only %d containers were starting at once", starts.Load())
+			}
+		}
+		engine.ServeHTTP(w, r)
+	})
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	task := h.task(t, "echo not reached")
+	task.Work.Spec.Services = []pipeline.Service{
+		shellService("db", "sleep 600", &pipeline.Ready{Command: []string{"false"}, Timeout: 2 * time.Second}),
+		shellService("cache", "sleep 600", nil),
+	}
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, "service db was not ready")
+	if began, err := task.Began(); began || err != nil {
+		t.Errorf("Began = %v, %v; want false", began, err)
+	}
+}
+
 // engineProxy starts a proxy for the engine that passes each request to serve, and returns its address.
 func engineProxy(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
 	path := filepath.Join(t.TempDir(), "sock")

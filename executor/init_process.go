@@ -60,6 +60,19 @@ func (p *initProcess) wait(ctx context.Context) (exited bool) {
 	return err == nil && exited
 }
 
+// kill sends SIGKILL, and reports whether it was sent. That needs root, or the user of the process.
+func (p *initProcess) kill() (sent bool) {
+	if p == nil {
+		return false
+	}
+	conn, err := p.pidfd.SyscallConn()
+	if err != nil {
+		return false
+	}
+	err = conn.Control(func(fd uintptr) { sent = unix.PidfdSendSignal(int(fd), unix.SIGKILL, nil, 0) == nil })
+	return err == nil && sent
+}
+
 func (p *initProcess) close() {
 	if p != nil {
 		_ = p.pidfd.Close()

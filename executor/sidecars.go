@@ -74,7 +74,7 @@ func (d *Docker) stepContainerSpec(t Task, name, image, job string) containerSpe
 		}}
 }
 
-// serviceSpecs returns the service containers. They must be started before the job's container.
+// serviceSpecs returns the service containers.
 func (d *Docker) serviceSpecs(s *attemptSetup) []containerSpec {
 	var specs []containerSpec
 	for _, service := range s.t.Work.Spec.Services {

@@ -74,8 +74,7 @@ func steps(ctx context.Context, b *bench) error {
 // Docker API. It measures two clusters: one pre-warms containers, which is the default, and the other does not. The
 // runs alternate. Each run waits until narwhal is idle, because pre-warming would slow down the next run.
 //
-// Without a pre-warmed container, most of a short job is the engine's start call. Docker 20.10 takes longer for it on
-// the node's own network, which isolates jobs, than on the baseline's default bridge.
+// It then measures jobs with services, and bursts, on the cluster with the default settings.
 func containers(ctx context.Context, warm *bench) (err error) {
 	n := envInt("N", 40)
 	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
@@ -94,7 +93,7 @@ func containers(ctx context.Context, warm *bench) (err error) {
 	var bare []float64
 	logf("running %d jobs on each cluster and %d bare containers, alternating", n, n)
 	for i := range n + 2 { // the first two rounds create mirrors, connections and networks
-		elapsed, err := bareContainer(ctx, docker)
+		elapsed, err := bareContainer(ctx, docker, nil)
 		if err != nil {
 			return err
 		}
@@ -117,7 +116,10 @@ func containers(ctx context.Context, warm *bench) (err error) {
 	printMetric("ratio_p50", percentile(took[warm][2:], 50)/base)
 	printMetric("made_then_p50_ms", percentile(took[cold][2:], 50))
 	printMetric("made_then_ratio_p50", percentile(took[cold][2:], 50)/base)
-	return nil
+	if err := warm.serviceJobs(ctx, docker); err != nil {
+		return err
+	}
+	return warm.bursts(ctx, docker)
 }
 
 // onFirstNode is containerHeader for jobs that run on the first node.
@@ -141,26 +143,35 @@ func (b *bench) timeCommit(ctx context.Context, key string, files map[string]str
 	return time.Since(accepted), err
 }
 
-// waitIdle waits until the first node has exactly the given number of pre-warmed containers, and no others.
+// waitIdle waits until the first node has exactly the given number of pre-warmed containers, and none of a job.
 func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) error {
-	nodeFilter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.cluster.Nodes[0].ID)))
 	return testcluster.Await(ctx, "narwhal to be idle", func(ctx context.Context) (bool, error) {
-		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: nodeFilter})
-		for _, c := range found {
-			// Just after a job's result, the engine may still list the job's container as running.
-			if c.State != container.StateRunning || !strings.Contains(fmt.Sprint(c.Names), "-warm-") {
-				return false, fmt.Errorf("container %s is %s", c.Names, c.State)
-			}
-		}
-		return err == nil && len(found) == ready, err
+		names, err := idleContainers(ctx, docker, b.cluster.Nodes[0].ID)
+		return err == nil && strings.Count(strings.Join(names, " "), "-warm-") == ready, err
 	})
 }
 
-// bareContainer returns the time to create, run and remove a container with a trivial command.
-func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, error) {
+// idleContainers returns the names of a node's pre-warmed containers and namespace holders. It returns an error if one
+// of them is not running, or if the node has another container.
+func idleContainers(ctx context.Context, docker *client.Client, node fsm.NodeID) (names []string, err error) {
+	nodeFilter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(node)))
+	found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: nodeFilter})
+	for _, c := range found {
+		// Just after a job's result, the engine may still list the job's container as running.
+		name := fmt.Sprint(c.Names)
+		if c.State != container.StateRunning || !strings.Contains(name, "-warm-") && !strings.Contains(name, "-netns-") {
+			return nil, fmt.Errorf("container %s is %s", name, c.State)
+		}
+		names = append(names, name)
+	}
+	return names, err
+}
+
+// bareContainer returns the time to create, run and remove a container with a trivial command. host may be nil.
+func bareContainer(ctx context.Context, docker *client.Client, host *container.HostConfig) (time.Duration, error) {
 	start := time.Now()
 	config := &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}
-	created, err := docker.ContainerCreate(ctx, config, nil, nil, nil, "")
+	created, err := docker.ContainerCreate(ctx, config, host, nil, nil, "")
 	if err != nil {
 		return 0, err
 	}

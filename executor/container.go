@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -56,6 +57,9 @@ type attemptSetup struct {
 	images  map[string]imageInfo
 	network string
 	cgroup  string // parent cgroup; empty for the engine's default
+	// namespace is the reused network namespace that all containers join, if any. They must also mount networkFiles.
+	namespace    *netns.Namespace
+	networkFiles []mount.Mount
 	// hostPaths maps the host paths of volumes and devices to their checked forms without symbolic links.
 	hostPaths map[string]string
 	// isolated holds the plugin steps that have restricted secrets, by the name of their container.
@@ -88,7 +92,9 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 		// The size of /dev/shm cannot be changed later, so it must be large enough for any job.
 		host.ShmSize = max(host.ShmSize, s.engine.Memory)
 	}
-	if spec.networkOf != "" {
+	if s.namespace != nil {
+		host.NetworkMode, host.Mounts = s.namespace.Mode(), slices.Concat(host.Mounts, s.networkFiles)
+	} else if spec.networkOf != "" {
 		host.NetworkMode = container.NetworkMode("container:" + spec.networkOf)
 	}
 	for _, path := range s.images[spec.image].volumes {

@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/executor/internal/jobnet"
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/executor/internal/nodejs"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
@@ -67,6 +68,7 @@ type DockerConfig struct {
 	// Warm is the number of warm (pre-started) containers for each recently used image. 0 disables them. Their
 	// directories are in WarmDir, which must be on the same file system as the attempts. None is created while
 	// running jobs have reserved all memory in Offer, the node's capacity. A zero field in Offer means no limit.
+	// If WarmDir is set and the node is not Standalone, jobs also reuse network namespaces, whatever Warm is.
 	// All jobs together are limited to Offer.CPU.
 	Warm    int
 	WarmDir string
@@ -93,6 +95,7 @@ type Docker struct {
 	engine func(context.Context) (Engine, error)
 
 	nets       *jobnet.Networks
+	namespaces *netns.Pool
 	firewall   *jobnet.Firewall
 	store      *imagestore.Store
 	packages   *imagestore.Packages
@@ -110,6 +113,7 @@ type Docker struct {
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 	releases    atomic.Int32           // number of Release calls in progress
+	cannotLink  atomic.Bool            // warm containers must mount a repository's objects; see linkObjects
 
 	shutdownOnce     sync.Once
 	shutdownDeadline chan struct{} // closed when the timeout of BeginShutdown expires
@@ -176,6 +180,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		}
 	}
 	d.nets = jobnet.New(jobnet.Config{API: api, Scope: d.scope, Pool: cfg.ServicePool, Detach: d.cleanupContext})
+	d.namespaces = d.newNamespacePool()
 	d.firewall = jobnet.NewFirewall(api, d.scope, func(ctx context.Context) (bool, error) {
 		engine, err := d.engine(ctx)
 		return engine.Rootless, err
@@ -191,9 +196,9 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 // Name returns "docker".
 func (d *Docker) Name() string { return "docker" }
 
-// Close removes the warm containers and closes the connections to the engine. Job containers keep running.
+// Close removes the idle containers and closes the connections to the engine. Job containers keep running.
 func (d *Docker) Close() error {
-	d.warm.CloseAndWait()
+	d.closePools()
 	return errors.Join(d.lease.Close(), d.api.Close(), d.puller.Close())
 }
 

@@ -80,12 +80,13 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 }
 
 // neverRan reports whether the job's container has not run and should not be started. Either it is being removed, or
-// it depends on services, which a restart of the engine or the host may have stopped, or on host paths that may have
-// changed since their check.
+// it depends on services or a namespace holder, which a restart of the engine or the host may have stopped, or on host
+// paths that may have changed since their check.
 func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.Record) bool {
 	switch found.State {
 	case container.StateCreated:
-		return t.Work.Spec != nil && (len(t.Work.Spec.Services) > 0 || t.Work.Spec.HasHostAccess())
+		return container.NetworkMode(found.HostConfig.NetworkMode).IsContainer() ||
+			t.Work.Spec != nil && (len(t.Work.Spec.Services) > 0 || t.Work.Spec.HasHostAccess())
 	case container.StateRemoving, container.StateDead:
 		return len(records) == 0
 	}
@@ -107,13 +108,13 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 	if d.nets.Shared() != "" { // otherwise the shared network has not been chosen yet
 		errBridges = d.nets.SweepShared(ctx, found)
 	}
-	found = slices.DeleteFunc(found, func(c container.Summary) bool {
+	orphans := slices.DeleteFunc(slices.Clone(found), func(c container.Summary) bool {
 		if c.Labels[label.Role] == label.RoleWarm {
 			return d.keepWarm(c, keep)
 		}
-		return kept(c.Labels) || d.packages.Owns(c)
+		return kept(c.Labels) || d.packages.Owns(c) || c.Labels[label.Role] == label.RoleNetns
 	})
-	for _, c := range found {
+	for _, c := range orphans {
 		d.log.Info("removing orphaned container", "container", c.ID[:12],
 			"attempt", c.Labels[label.Job]+"#"+c.Labels[label.Attempt], "names", c.Names)
 	}
@@ -121,7 +122,8 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 	return errors.Join(
 		err,
 		errBridges,
-		d.removeAll(ctx, found),
+		d.removeAll(ctx, orphans),
+		d.namespaces.Sweep(ctx, found),
 		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
 		d.nets.Sweep(ctx, d.scope.Filter(), kept),
 		d.sweepVolumes(ctx, kept),
@@ -177,6 +179,7 @@ func (d *Docker) removeAll(ctx context.Context, list []container.Summary) error 
 
 // remove kills and removes a container and its anonymous volumes.
 func (d *Docker) remove(ctx context.Context, id string) error {
+	defer d.namespaces.Wake()
 	err := d.api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 	if err == nil || errdefs.IsNotFound(err) || errdefs.IsConflict(err) && ctx.Err() == nil {
 		return nil // a conflict means that removal is already in progress
@@ -187,6 +190,7 @@ func (d *Docker) remove(ctx context.Context, id string) error {
 // removeAndWait is like remove, but returns only when the container is gone. Until then it holds its name and its
 // mounts of the attempt's directory.
 func (d *Docker) removeAndWait(ctx context.Context, name string) error {
+	defer d.namespaces.Wake()
 	for {
 		err := d.api.ContainerRemove(ctx, name, container.RemoveOptions{Force: true, RemoveVolumes: true})
 		switch {

@@ -24,6 +24,9 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	if err != nil {
 		return nil, err
 	}
+	if engine.SELinux { // the engine labels only the files that exist when a container starts
+		d.cannotLink.Store(true)
+	}
 	s := &attemptSetup{t: t, engine: engine, images: images}
 	release, err := d.reserveHostPaths(ctx, s)
 	if err != nil {
@@ -36,6 +39,11 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	if r, err := d.startInWarm(ctx, s); r != nil || err != nil {
 		return r, err
 	}
+	created, err := d.chooseNetwork(ctx, s, namespaceScope(t))
+	defer created()
+	if err != nil {
+		return d.abortStart(ctx, t, err)
+	}
 	id, err := d.createContainers(ctx, s)
 	if err == nil {
 		return d.startJobContainer(ctx, s, id)
@@ -46,12 +54,9 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	return d.abortStart(ctx, t, err)
 }
 
-// createContainers creates the attempt's network and cgroup, starts its Docker proxy, and creates the job's container
+// createContainers creates the attempt's cgroup, starts its Docker proxy, and creates the job's container
 // without starting it.
 func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id string, err error) {
-	if s.network, err = d.network(ctx, s.t); err != nil {
-		return "", err
-	}
 	if err := d.describeNetwork(s); err != nil {
 		return "", err
 	}
@@ -67,7 +72,7 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 // startJobContainer starts the job's container and its step containers while the services start. When the services
 // are ready, it sends the begin request if the supervisor needs one.
 func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
-	r := &dockerRun{d: d, t: s.t, id: id}
+	r := &dockerRun{d: d, t: s.t, id: id, namespace: s.namespace}
 	startJob := func() error {
 		if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
 			return err

@@ -5,9 +5,15 @@ import "time"
 // Crash simulates a crash: it stops d's background work without removing any container.
 func (d *Docker) Crash() {
 	close(d.shutdownDeadline) // leaves the pool no time to remove its containers
-	d.warm.CloseAndWait()
+	d.closePools()
 	d.shutdownDeadline = make(chan struct{}) // for the test's own cleanup
 }
 
 // ExpirePackageImages makes all package images expire.
 func (d *Docker) ExpirePackageImages() { d.packages.Expiry = time.Nanosecond }
+
+// LimitNamespaces sets the maximum number of namespace holders.
+func (d *Docker) LimitNamespaces(n int) { d.namespaces.Limit = n }
+
+// FreeNamespaces returns the IDs of the holders that no job uses.
+func (d *Docker) FreeNamespaces() []string { return d.namespaces.Free() }

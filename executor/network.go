@@ -36,12 +36,12 @@ func (d *Docker) Networks(ctx context.Context) ([]netip.Prefix, error) { return 
 // Networks. Jobs must not use narwhal's own ports, but can reach them through their network's gateway.
 func (d *Docker) IsJobAddress(addr netip.Addr) bool { return d.nets.IsJobAddress(addr) }
 
-// RemoveNetwork is called when the process exits. It removes the warm containers. If the node then has no
+// RemoveNetwork is called when the process exits. It removes the idle containers. If the node then has no
 // containers, not even unstarted ones that a later process could adopt, it also removes the node's shared network,
 // its firewall rules, and any leftovers of an interrupted Sweep. Nothing else would remove them, and the next Start
 // recreates what it needs. RemoveNetwork continues after ctx ends, until the timeout of BeginShutdown.
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
-	d.warm.CloseAndWait()
+	d.closePools()
 	ctx = d.cleanupContext(ctx)
 	remaining, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.Filter()})
 	if err != nil {

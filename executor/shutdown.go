@@ -11,7 +11,14 @@ func (d *Docker) BeginShutdown(timeout time.Duration) {
 	d.shutdownOnce.Do(func() {
 		time.AfterFunc(timeout, func() { close(d.shutdownDeadline) })
 		d.warm.Close()
+		d.namespaces.SetEnabled(false)
 	})
+}
+
+// closePools removes the warm containers, and then the namespaces that no job uses.
+func (d *Docker) closePools() {
+	d.warm.CloseAndWait()
+	d.namespaces.CloseAndWait()
 }
 
 // cleanupContext returns a context for work that must continue after ctx ends, such as removing partly created

@@ -28,7 +28,7 @@ const slotSource = "src"
 
 // slotNames lists the entries of a slot's directory that are mounted.
 var slotNames = []string{slotSource, supervise.SpecFile, supervise.LogFile, supervise.JournalFile,
-	supervise.InDir, supervise.OutDir, supervise.SocketsDir}
+	supervise.InDir, supervise.OutDir, supervise.SocketsDir, slotMirrors}
 
 // warmKeyOf returns the job's key. ok is false if the job cannot use a warm container: for example, sidecars need a
 // network and a cgroup that belong to the attempt.
@@ -50,6 +50,15 @@ func warmKeyOf(t Task) (key warmpool.Key, ok bool) {
 	return key, true
 }
 
+// forAnyRepository returns the key of the warm containers that serve the job and those of other repositories. It returns
+// key itself if the job needs a mount of its own objects.
+func (d *Docker) forAnyRepository(key warmpool.Key, t Task) warmpool.Key {
+	if key.Mirrors = d.mirrorsDir(t.ObjectsDir); key.Mirrors != "" {
+		key.Objects = ""
+	}
+	return key
+}
+
 // Prepare claims a suitable warm container for the attempt, if one is free. It must be called before the attempt's
 // directory exists; a successful claim creates the directory. Calling Prepare is optional. The caller must call
 // release after Start returns, or when it decides not to call Start.
@@ -59,19 +68,20 @@ func (d *Docker) Prepare(t Task) (release func()) {
 		return func() {}
 	}
 	key.Image = d.expectedImage(t)
-	return d.warm.Claim(key, t.Ref, t.Dir)
+	return d.warm.Claim(t.Ref, t.Dir, key, d.forAnyRepository(key, t))
 }
 
 // Prewarm starts creating warm containers for the images that this node used before it was restarted. It must be
 // called before the first Start. Close stops it.
 func (d *Docker) Prewarm(ctx context.Context) { d.warm.Resume(ctx) }
 
-// Stock enables or disables warm containers. The caller disables them while the host is short of resources.
-// Unclaimed warm containers are then removed, and no new ones are created. Neither are package images, and no images
-// are pulled for later jobs.
+// Stock enables or disables idle containers. The caller disables them while the host is short of resources. Unclaimed
+// warm containers and namespaces are then removed, and no new ones are created. Neither are package images, and no
+// images are pulled for later jobs.
 func (d *Docker) Stock(enabled bool) {
 	d.store.SetLowSpace(!enabled)
 	d.warm.SetEnabled(enabled)
+	d.namespaces.SetEnabled(enabled)
 }
 
 // recordWarmUse records that the attempt's image is in use.
@@ -88,6 +98,7 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	if key.Container {
 		job.Container = new(pipeline.Container)
 	}
+	key = d.forAnyRepository(key, t)
 	d.warm.RecordUse(ctx, warmpool.Use{Key: key, Job: job, Ref: t.Ref, FromFork: t.Work.FromFork()})
 }
 
@@ -114,18 +125,19 @@ func (c warmContainers) Create(ctx context.Context, s *warmpool.Slot, job *pipel
 	if err != nil {
 		return err
 	}
-	networkName, err := d.nets.EnsureShared(ctx)
-	if err != nil {
-		return err
-	}
 	info, err := d.describeImage(ctx, found)
 	if err != nil {
 		return err
 	}
 	images := map[string]imageInfo{s.Key.Image: info}
-	setup := &attemptSetup{t: t, engine: engine, images: images, network: networkName}
-	s.Fingerprint, s.Limits = d.fingerprint(setup), d.hostConfig(setup).Resources
-	if s.Container, err = d.create(ctx, setup, d.warmSpec(t, s.ID)); err != nil {
+	setup := &attemptSetup{t: t, engine: engine, images: images}
+	created, err := d.chooseNetwork(ctx, setup, "")
+	defer created()
+	if err != nil {
+		return err
+	}
+	s.Fingerprint, s.Limits, s.Namespace = d.fingerprint(setup), d.hostConfig(setup).Resources, setup.namespace
+	if s.Container, err = d.create(ctx, setup, d.warmSpec(t, s)); err != nil {
 		return err
 	}
 	if err := s.WriteRecord(); err != nil {
@@ -153,7 +165,8 @@ func createSlotDir(t Task) (map[string]fs.FileInfo, error) {
 	if err := errors.Join(os.Mkdir(t.Dir, 0o755), os.Mkdir(t.Workspace, 0o755), t.createMountSources()); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(t.Dir, supervise.SpecFile), nil, 0o644); err != nil {
+	spec := filepath.Join(t.Dir, supervise.SpecFile)
+	if err := errors.Join(os.WriteFile(spec, nil, 0o644), t.mkdir(slotMirrors, 0o755)); err != nil {
 		return nil, err
 	}
 	return statMountSources(t)
@@ -182,9 +195,12 @@ func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 }
 
 // warmSpec returns a job container whose supervisor waits for the begin request.
-func (d *Docker) warmSpec(t Task, id string) containerSpec {
+func (d *Docker) warmSpec(t Task, s *warmpool.Slot) containerSpec {
 	spec := d.jobSpec(t)
-	spec.role, spec.name = label.RoleWarm, id
+	spec.role, spec.name = label.RoleWarm, s.ID
+	if s.Key.Mirrors != "" {
+		spec.mounts = append(spec.mounts, readOnlyBind(filepath.Join(t.Dir, slotMirrors), s.Key.Mirrors))
+	}
 	spec.config.Entrypoint = d.superviseCommand(waitFlag, containerJobDir)
 	return spec
 }

@@ -28,7 +28,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 	process := openInit(slot.PID, slot.Container) // before the job begins, because a short job could end first
 	err := d.assignSlot(ctx, s, slot)
 	if err == nil {
-		return &dockerRun{d: d, t: s.t, id: slot.Container, init: process}, nil
+		return &dockerRun{d: d, t: s.t, id: slot.Container, init: process, namespace: slot.Namespace}, nil
 	}
 	process.close()
 	d.log.Info("cannot use warm container", "attempt", s.t.Ref.String(), "error", err)
@@ -49,11 +49,17 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 	return nil, ctx.Err()
 }
 
-// assignSlot gives the warm container to the attempt and begins the job. The spec must already be written.
-func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *warmpool.Slot) error {
+// checkSlot returns the reason why the attempt cannot run in a warm container, or nil.
+func (d *Docker) checkSlot(s attemptSetup, warm *warmpool.Slot) error {
 	s.network = d.nets.Shared()
-	if hasSidecars(s.t) || d.fingerprint(s) != warm.Fingerprint {
+	if warm.Key.Mirrors != "" {
+		s.t.ObjectsDir = "" // it is linked instead of mounted
+	}
+	if hasSidecars(s.t) || d.fingerprint(&s) != warm.Fingerprint {
 		return errors.New("its settings differ from this job's")
+	}
+	if warm.Namespace != nil && !warm.Namespace.Exists() {
+		return errors.New("the holder of its network namespace has exited")
 	}
 	if s.engine.SELinux && (len(s.t.Restore) > 0 || s.t.Resume != nil) {
 		// The archives are hard links into the blob store that were added after the container started. The engine
@@ -71,6 +77,22 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *warmpool
 		if warm.Files[path] == nil || !os.SameFile(info, warm.Files[path]) {
 			return fmt.Errorf("mount source %s was replaced", filepath.Base(path))
 		}
+	}
+	return nil
+}
+
+// assignSlot gives the warm container to the attempt and begins the job. The spec must already be written.
+func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *warmpool.Slot) error {
+	if err := d.checkSlot(*s, warm); err != nil {
+		return err
+	}
+	if warm.Key.Mirrors != "" {
+		if err := d.linkObjects(s.t, warm.Key.Mirrors); err != nil {
+			return fmt.Errorf("link the repository's objects: %w", err)
+		}
+	}
+	if warm.Namespace != nil {
+		d.namespaces.Assign(warm.Namespace, namespaceScope(s.t))
 	}
 	if want := d.hostConfig(s).Resources; !sameLimits(want, warm.Limits) {
 		if want.NanoCPUs == 0 && warm.Limits.NanoCPUs != 0 {

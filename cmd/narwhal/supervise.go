@@ -31,7 +31,7 @@ func superviseCommand() *cobra.Command {
 		install   bool
 		goCache   bool
 
-		isolated, service, serviceCheck bool
+		isolated, service, serviceCheck, idle bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
@@ -51,6 +51,9 @@ func superviseCommand() *cobra.Command {
 				}, os.Stdin, os.Stdout)
 			case proxy:
 				return dockerproxy.Main(cmd.Context(), args[0])
+			case idle:
+				<-cmd.Context().Done()
+				return nil
 			}
 			if !guard && !shell && !chown && !empty && !install && satellite == "" {
 				if code, kept := supervise.Linger(cmd.Context(), args[0]); kept {
@@ -103,5 +106,6 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&isolated, "isolated", false, "with --satellite, run only the step described on standard input")
 	cmd.Flags().BoolVar(&service, "service", false, "execute the service described on standard input")
 	cmd.Flags().BoolVar(&serviceCheck, "service-check", false, "execute the readiness check that --service stored in DIR")
+	cmd.Flags().BoolVar(&idle, "idle", false, "wait for a signal, to hold the container's network namespace")
 	return cmd
 }

@@ -25,7 +25,7 @@ const (
 	Attempt = "narwhal.attempt"
 	Token   = "narwhal.token"
 	Role    = "narwhal.role"
-	Name    = "narwhal.name" // name of a service or step container
+	Name    = "narwhal.name" // name of a service, step container or namespace holder
 	User    = "narwhal.user" // the image's user, if the container starts as root instead
 	Slot    = "narwhal.slot" // slot ID of a warm container, which has no attempt labels
 )
@@ -43,6 +43,7 @@ const (
 	RolePackages      = "packages" // installs packages for a package image, which inherits its labels
 	RoleProbe         = "probe"    // exists briefly, to examine its image
 	RoleWarm          = "warm"     // a warm container; it is renamed when an attempt takes it
+	RoleNetns         = "netns"    // holds a network namespace that jobs reuse
 )
 
 // Scope identifies the node that owns a resource.

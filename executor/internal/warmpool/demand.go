@@ -3,6 +3,7 @@ package warmpool
 // This file decides how many warm containers a key needs, and for how long.
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -59,6 +60,11 @@ func (p *Pool) countUse(use Use, now time.Time) {
 	}
 	if known && !hit && now.Sub(old.at) < burstTimeout {
 		u.misses, u.missedAt = min(u.extra(now)+1, maxSlots), now
+	}
+	if !known { // a node's containers either mount objects or get them later, so keys of the other kind are obsolete
+		maps.DeleteFunc(p.uses, func(other Key, _ usage) bool {
+			return other.Image == key.Image && (other.Mirrors == "") != (key.Mirrors == "")
+		})
 	}
 	p.uses[key] = u
 	p.unsaved = p.unsaved || u.jobs != old.jobs || !now.Truncate(historyPrecision).Equal(old.at.Truncate(historyPrecision))

@@ -25,6 +25,7 @@ const (
 type historyEntry struct {
 	Job     *pipeline.Job `json:"job"` // only the limits, and the fields that KeyOf reads
 	Objects string        `json:"objects,omitempty"`
+	Mirrors string        `json:"mirrors,omitempty"`
 	At      time.Time     `json:"at"`
 	Jobs    int           `json:"jobs"`
 }
@@ -51,7 +52,7 @@ func (p *Pool) Resume(ctx context.Context) {
 	for _, e := range entries {
 		if e.Job != nil {
 			key := KeyOf(e.Job)
-			key.Objects = e.Objects
+			key.Objects, key.Mirrors = e.Objects, e.Mirrors
 			p.uses[key] = usage{at: e.At, job: e.Job, jobs: e.Jobs}
 		}
 	}
@@ -82,7 +83,7 @@ func (p *Pool) takeHistory() (entries []historyEntry, changed bool) {
 	}
 	p.unsaved = false
 	for key, u := range p.uses {
-		entries = append(entries, historyEntry{Job: u.job, Objects: key.Objects, At: u.at, Jobs: u.jobs})
+		entries = append(entries, historyEntry{Job: u.job, Objects: key.Objects, Mirrors: key.Mirrors, At: u.at, Jobs: u.jobs})
 	}
 	return entries, true
 }

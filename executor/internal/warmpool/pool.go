@@ -11,11 +11,13 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -44,6 +46,7 @@ type Slot struct {
 	PID         int    // of the container's first process; 0 if unknown
 	Fingerprint string // the settings that cannot be changed after creation
 	Limits      container.Resources
+	Namespace   *netns.Namespace       // nil if the container has its own
 	Files       map[string]fs.FileInfo // mount sources, by absolute path or name in dir
 
 	// Guarded by Pool.mu.
@@ -68,12 +71,15 @@ func (s *Slot) Dir() string { return s.dir }
 type Key struct {
 	Image   string
 	Objects string // the git object directory that the container mounts, if any
+	// Mirrors is set instead of Objects if the container serves any repository. It is the path at which the container
+	// gets the objects of its job.
+	Mirrors string
 	// Workflow is set for a workflow's job, which has other capabilities. Container is set if it also has "container",
 	// which decides its user.
 	Workflow, Container bool
 }
 
-// KeyOf returns a job's key, without Objects.
+// KeyOf returns a job's key, without Objects and Mirrors.
 func KeyOf(job *pipeline.Job) Key {
 	return Key{Image: job.Image, Workflow: job.Workflow != nil, Container: job.Workflow != nil && job.Container != nil}
 }
@@ -133,16 +139,16 @@ func New(cfg Config) *Pool {
 	}
 }
 
-// Claim claims a free slot for an attempt, if there is one, and renames the slot's directory to dir. The caller must
-// call release, which discards the slot unless it was taken.
-func (p *Pool) Claim(key Key, ref fsm.AttemptRef, dir string) (release func()) {
+// Claim claims a free slot that has one of the keys, if there is one, and renames the slot's directory to dir. The
+// caller must call release, which discards the slot unless it was taken.
+func (p *Pool) Claim(ref fsm.AttemptRef, dir string, keys ...Key) (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return func() {}
 	}
 	for _, s := range p.slots {
-		if s.state != slotFree || s.Key != key {
+		if s.state != slotFree || !slices.Contains(keys, s.Key) {
 			continue
 		}
 		if err := os.Rename(s.dir, dir); err != nil {

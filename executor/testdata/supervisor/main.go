@@ -27,6 +27,8 @@ func main() {
 		}
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--warm":
 		os.Exit(supervise.Await(ctx, args[2], os.Environ()))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--idle":
+		<-ctx.Done()
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--chown":
 		os.Exit(supervise.ChownHelper(args[2], os.Stdin, os.Stdout))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--install":

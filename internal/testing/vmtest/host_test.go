@@ -137,7 +137,7 @@ func (n *node) awaitNone(t *testing.T, commands string) {
 // its pre-warmed containers. It removes those when it stops, but gives the engine less time than the guest may need.
 func testLeftovers(t *testing.T, n *node) {
 	n.start(t, withService+"steps: [{command: 'sleep 1000 & echo done'}]").expectPass(t)
-	n.awaitNone(t, `docker ps -a --format '{{.Names}}' | grep -v warm || true
+	n.awaitNone(t, `docker ps -a --format '{{.Names}}' | grep -v -e warm -e netns || true
 		docker network ls --format '{{.Name}}' --filter label=narwhal.node | tail -n +2
 		docker volume ls -q
 		find /var/lib/narwhal/attempts -mindepth 2 -maxdepth 2 -name src

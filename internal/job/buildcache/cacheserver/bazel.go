@@ -16,8 +16,9 @@ import (
 
 // bazelrc has the token in the URL and not in --remote_header, which would also go to a cache that the user names.
 //
-// Since version 7, Bazel downloads an output only when it needs it, and fails if it is gone by then. getActionResult
-// makes that rare, but a node can fail during a build. After a failed download of all outputs, Bazel runs the action.
+// Since version 7, Bazel by default downloads an output of a cached action only when it needs it. It fails if the
+// output cannot be read by then, and so does a later command that expects the file. With "all", a hit leaves the same
+// files as the action, and Bazel runs the action if a download fails.
 const bazelrc = `build --remote_cache=%s
 build --remote_download_outputs=all
 `
@@ -52,7 +53,7 @@ func newBazel(e endpoint) (tool, error) {
 	return tool{mux, env}, err
 }
 
-// getActionResult serves an action result only if the store has all its outputs.
+// getActionResult serves an action result only if the store has all its outputs, because a step may override "all".
 func (e entries) getActionResult(w http.ResponseWriter, r *http.Request, key string) {
 	result, found := e.read(r.Context(), actionPrefix+key, maxBazelMessage)
 	if !found || !e.hasOutputs(r.Context(), result) {

@@ -24,7 +24,8 @@ type digest struct {
 
 // parseActionResult returns the blobs that an action result refers to. Each of the trees refers to further blobs.
 func parseActionResult(result []byte) (blobs, trees []digest, err error) {
-	blobs, err = findDigests(result, fieldPath{resultFiles, fileDigest}, fieldPath{resultStdout}, fieldPath{resultStderr})
+	blobs, err = findDigests(result,
+		fieldPath{resultFiles, fileDigest}, fieldPath{resultStdout}, fieldPath{resultStderr})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -73,7 +74,7 @@ func parseDigest(message []byte) (d digest, err error) {
 		}
 		return nil
 	})
-	if err == nil && d.size != 0 && !validKey.MatchString(d.hash) {
+	if err == nil && d.size != 0 && !isKey(d.hash) {
 		err = errors.New("invalid digest")
 	}
 	return d, err

@@ -22,10 +22,12 @@ func sum(data string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(dat
 func entryPaths(data string) []string {
 	key := sum(data)
 	return []string{
-		"/go/" + key, "/ccache/" + key[:2] + "/" + key[2:], "/sccache/a/b/c/" + key, "/gradle/" + key,
+		"/go/" + key, "/ccache/" + key[:2] + "/" + key[2:], "/sccache/v1.2/a/b/c/" + key, "/gradle/" + key,
 		"/bazel/cas/" + key, "/turbo/v8/artifacts/" + key + "?slug=narwhal",
 	}
 }
+
+func closesConnections(path string) bool { return strings.HasPrefix(path, "/ccache/") }
 
 func TestUploadAndDownload(t *testing.T) {
 	for _, data := range []string{"", "object\n", strings.Repeat("large\n", readAhead/4)} {
@@ -36,8 +38,9 @@ func TestUploadAndDownload(t *testing.T) {
 			j.want(404, "HEAD", path, "")
 			j.want(200, "PUT", path, data)
 			j.want(200, "HEAD", path, "")
-			if got := j.want(200, "GET", path, ""); got.body != data || got.ContentLength != int64(len(data)) || got.Close {
-				t.Errorf("%s: got %d bytes and the headers %v, want %d bytes", path, len(got.body), got.Header, len(data))
+			got := j.want(200, "GET", path, "")
+			if got.body != data || got.ContentLength != int64(len(data)) || got.Close != closesConnections(path) {
+				t.Errorf("%s: got %d bytes with %v, want %d bytes", path, len(got.body), got.Header, len(data))
 			}
 		}
 		if n := len(tools); store.count() != (counts{n, n, n}) {
@@ -50,10 +53,11 @@ func TestEveryRequestNeedsTheToken(t *testing.T) {
 	store := newStore()
 	j := startJob(t, store, allTools...)
 	basic := func(password string) string { return base64.StdEncoding.EncodeToString([]byte("narwhal:" + password)) }
+	wrong := []string{"", "Bearer", "Bearer wrong", "Basic " + basic(""), "Basic " + basic("wrong")}
 	for _, path := range entryPaths("a") {
 		j.want(200, "PUT", path, "a", "Authorization", "Basic "+basic(j.token))
 		for _, method := range []string{"GET", "HEAD", "PUT", "PROPFIND", "OPTIONS"} {
-			for _, header := range []string{"", "Bearer", "Bearer wrong", "Basic " + basic(""), "Basic " + basic("wrong")} {
+			for _, header := range wrong {
 				status := 401
 				if header == "" && strings.HasPrefix(path, "/sccache/") {
 					status = 404
@@ -96,7 +100,7 @@ func TestFullStoreAcceptsUploads(t *testing.T) {
 	j := startJob(t, newStore().with(faults{full: true}, ""), allTools...)
 	data := strings.Repeat("x", 1<<20) // more than net/http discards by itself
 	for _, path := range entryPaths(data) {
-		if j.want(200, "PUT", path, data).Close {
+		if j.want(200, "PUT", path, data).Close && !closesConnections(path) {
 			t.Errorf("%s: the server closed the connection", path)
 		}
 		j.want(404, "GET", path, "")
@@ -153,7 +157,8 @@ func TestEnv(t *testing.T) {
 		{"CCACHE_REMOTE_STORAGE=file:/c", "CCACHE_REMOTE_STORAGE= CCACHE_SECONDARY_STORAGE="},
 		{"SCCACHE_BUCKET=b", "SCCACHE_WEBDAV_ENDPOINT= SCCACHE_WEBDAV_TOKEN= SCCACHE_SERVER_PORT="},
 		{"SCCACHE_GHA_ENABLED=On", "SCCACHE_WEBDAV_ENDPOINT="},
-		{"SCCACHE_GHA_ENABLED=false SCCACHE_SERVER_PORT=1", "SCCACHE_WEBDAV_ENDPOINT=<url>/sccache SCCACHE_SERVER_PORT="},
+		{"SCCACHE_GHA_ENABLED=false", "SCCACHE_WEBDAV_ENDPOINT=<url>/sccache"},
+		{"SCCACHE_SERVER_PORT=1", "SCCACHE_WEBDAV_ENDPOINT=<url>/sccache SCCACHE_SERVER_PORT="},
 		{"TURBO_TOKEN=t", "TURBO_API= TURBO_TOKEN= TURBO_TEAM="},
 		{"TURBO_API=https://cache", "TURBO_API= TURBO_TOKEN="},
 		{"TURBO_TOKEN= TURBO_TEAM=acme", "TURBO_TOKEN=<token> TURBO_TEAM="},

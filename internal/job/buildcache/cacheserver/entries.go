@@ -16,8 +16,12 @@ type entries struct {
 	tool  string
 }
 
-// validKey matches the keys of all tools: digests in several encodings, which some tools split into directories.
-var validKey = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z_/-]{0,255}$`)
+// keyPattern matches the keys of all tools: digests in several encodings, which some tools put in directories.
+var keyPattern = regexp.MustCompile(`^\w[\w.-]*(/\w[\w.-]*)*$`)
+
+const maxKeyLength = 256
+
+func isKey(text string) bool { return len(text) <= maxKeyLength && keyPattern.MatchString(text) }
 
 // keyHandler handles a request for one entry.
 type keyHandler func(w http.ResponseWriter, r *http.Request, key string)
@@ -25,7 +29,7 @@ type keyHandler func(w http.ResponseWriter, r *http.Request, key string)
 // ServeHTTP takes the key from the wildcard "key" of the route.
 func (h keyHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key := r.PathValue("key")
-	if !validKey.MatchString(key) {
+	if !isKey(key) {
 		http.Error(w, "the path does not end in a cache key", http.StatusNotFound)
 		return
 	}

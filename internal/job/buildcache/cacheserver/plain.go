@@ -1,6 +1,9 @@
 package cacheserver
 
-import _ "embed"
+import (
+	_ "embed"
+	"net/http"
+)
 
 // newGo serves narwhal's own program for GOCACHEPROG, which reads URLVariable and TokenVariable.
 func newGo(e endpoint) (tool, error) { return tool{handler: e.routes()}, nil }
@@ -14,7 +17,14 @@ func newCcache(e endpoint) (tool, error) {
 		}
 		return []string{name + "=" + e.urlWithToken(), nameBefore47 + "=" + e.urlWithToken()}
 	}
-	return tool{e.routes(), env}, nil
+	routes := e.routes()
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// ccache sends a body only after its headers are acknowledged, which Linux delays by 40 ms on a connection
+		// that has been used before.
+		w.Header().Set("Connection", "close")
+		routes.ServeHTTP(w, r)
+	})
+	return tool{handler, env}, nil
 }
 
 //go:embed init.gradle

@@ -86,7 +86,8 @@ func TestTurboRequests(t *testing.T) {
 	}
 	j.want(200, "PUT", api+"/ab?teamId=team_a", "tar\n", "x-artifact-tag", tag, "x-artifact-duration", "1200")
 	got := j.want(200, "GET", api+"/ab?slug=narwhal", "")
-	if got.body != "tar\n" || got.Header.Get("x-artifact-tag") != tag || got.Header.Get("x-artifact-duration") != "1200" {
+	header := got.Header.Get
+	if got.body != "tar\n" || header("x-artifact-tag") != tag || header("x-artifact-duration") != "1200" {
 		t.Errorf("got %q with the headers %v", got.body, got.Header)
 	}
 	j.want(431, "PUT", api+"/ab", "tar", "x-artifact-tag", strings.Repeat("a", maxTurboHeaders))
@@ -106,7 +107,8 @@ func TestBazelBlobMustMatchItsDigest(t *testing.T) {
 
 // nested encodes a field of a protocol buffer.
 func nested(number protowire.Number, content ...string) string {
-	return string(protowire.AppendString(protowire.AppendTag(nil, number, protowire.BytesType), strings.Join(content, "")))
+	tag := protowire.AppendTag(nil, number, protowire.BytesType)
+	return string(protowire.AppendString(tag, strings.Join(content, "")))
 }
 
 func digestOf(blob string) string {
@@ -118,7 +120,8 @@ func TestBazelActionResultNeedsAllOutputs(t *testing.T) {
 	file := func(content string) string { return nested(1, "name") + nested(2, digestOf(content)) }
 	tree := nested(1, nested(1, file("in root"))) + nested(2, nested(1, file("in child")), nested(1, file("")))
 	result := nested(2, file("first")) + nested(2, file("second")) + nested(2, file("")) +
-		nested(3, nested(1, "dir"), nested(3, digestOf(tree))) + nested(6, digestOf("stdout")) + nested(8, digestOf("stderr"))
+		nested(3, nested(1, "dir"), nested(3, digestOf(tree))) +
+		nested(6, digestOf("stdout")) + nested(8, digestOf("stderr"))
 	blobs := []string{"first", "second", tree, "in root", "in child", "stdout", "stderr"}
 	store, path := newStore(), "/bazel/ac/"+sum("action")
 	j := startJob(t, store, "bazel")
@@ -133,7 +136,8 @@ func TestBazelActionResultNeedsAllOutputs(t *testing.T) {
 		startJob(t, store.with(faults{}, "bazel/cas/"+sum(blob)), "bazel").want(404, "GET", path, "")
 	}
 	wrongSize := nested(6, nested(1, sum("stdout")), "\x10\x01")
-	for _, invalid := range []string{result[:len(result)-1], "\xff", wrongSize, nested(6, nested(1, "\n"), "\x10\x01")} {
+	wrongHash := nested(6, nested(1, "\n"), "\x10\x01")
+	for _, invalid := range []string{result[:len(result)-1], "\xff", wrongSize, wrongHash} {
 		j.want(200, "PUT", path, invalid)
 		j.want(404, "GET", path, "")
 	}

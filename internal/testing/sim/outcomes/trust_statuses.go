@@ -108,8 +108,14 @@ func (w *world) checkCommitStatuses() {
 		t := before.target
 		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old.build, sent.build)
 		t.skippedJob = old.skippedJob
-		if b, ok := w.state.Build(old.build); ok && b.Result() != fsm.Canceled && !b.Commit.Fork {
+		if b, ok := w.state.Build(old.build); ok && !endedWithoutResult(b) && !b.Commit.Fork {
 			w.reach(t, mark{by: after.starter, via: viaStatus})
 		}
 	}
+}
+
+// endedWithoutResult reports whether a build was canceled, also by the rejection of its only jobs. Another build's
+// result must then replace its pending status.
+func endedWithoutResult(b *fsm.Build) bool {
+	return b.Result() == fsm.Canceled || b.Status == fsm.Canceled && b.Result() == fsm.Skipped
 }

@@ -13,8 +13,12 @@ import (
 // fetchRequest is a caller's pending request for a commit.
 type fetchRequest struct {
 	commit fsm.Commit
-	done   chan struct{} // closed after err is set
-	err    error
+	// A request to a shallow store has these instead of commit.
+	shas  []string
+	depth int
+
+	done chan struct{} // closed after err is set
+	err  error
 }
 
 func (req *fetchRequest) finish(err error) {
@@ -31,13 +35,17 @@ func (req *fetchRequest) finished() bool {
 	}
 }
 
-// ensure returns once the commit is in the mirror, along with its tag if the server still has it. The caller that
-// acquires the write lock fetches on behalf of all waiting callers.
+// ensure returns once the commit is in the mirror, along with its tag if the server still has it.
 func (m *mirror) ensure(ctx context.Context, c fsm.Commit) error {
 	if ok, err := m.hasCommitAndTags(ctx, c); ok || err != nil {
 		return err
 	}
-	req := &fetchRequest{commit: c, done: make(chan struct{})}
+	return m.submit(ctx, &fetchRequest{commit: c, done: make(chan struct{})}, m.fetchBatch)
+}
+
+// submit queues a request and returns its result. The caller that acquires the write lock calls fetch on behalf of all
+// waiting callers. fetch must finish every request, unless ctx is done first.
+func (m *mirror) submit(ctx context.Context, req *fetchRequest, fetch func(context.Context, []*fetchRequest)) error {
 	m.waitMu.Lock()
 	m.waiting = append(m.waiting, req)
 	m.waitMu.Unlock()
@@ -57,7 +65,7 @@ func (m *mirror) ensure(ctx context.Context, c fsm.Commit) error {
 	batch := m.waiting
 	m.waiting = nil
 	m.waitMu.Unlock()
-	m.fetchBatch(ctx, batch)
+	fetch(ctx, batch)
 	if err := ctx.Err(); err != nil {
 		m.requeue(batch, req)
 		return err
@@ -102,14 +110,7 @@ func (m *mirror) fetchBatch(ctx context.Context, batch []*fetchRequest) {
 		}
 		m.repackIfNeeded(ctx)
 	}
-	if ctx.Err() != nil {
-		return
-	}
-	for _, req := range batch {
-		if !req.finished() {
-			req.finish(err)
-		}
-	}
+	m.finishAll(ctx, batch, err)
 }
 
 // presenceCheck reports whether the mirror has everything that a request needs.

@@ -26,24 +26,33 @@ const (
 	maxDirectTips = 1000
 )
 
-// errNeedsGit is returned if the server works, but the fetch needs git's negotiation.
-var errNeedsGit = errors.New("too many refs, or no common history was found")
+// errNeedsGit is returned if the server works, but the request needs a feature that only git has.
+var errNeedsGit = errors.New("too many refs, a new tag, or too little common history")
 
 // tryDirectFetch reports whether it made the mirror's branches and tags equal to the remote's. The caller holds the write
 // lock.
 func (m *mirror) tryDirectFetch(ctx context.Context) bool {
-	if !m.remote.isHTTP() || m.git.usesProxy() || !m.cloned() || time.Since(m.directFetchFailed) < directFetchPause {
+	if !m.cloned() || !m.mayFetchDirect(m.directFetchFailed) {
 		return false
 	}
 	err := m.fetchDirect(ctx)
-	if err == nil {
-		return true
+	if err != nil {
+		m.abandonDirectFetch(ctx, errors.Join(err, m.clearLeftovers()), &m.directFetchFailed)
 	}
+	return err == nil
+}
+
+// mayFetchDirect reports whether to try a direct request. failed is the time of the last failure.
+func (m *mirror) mayFetchDirect(failed time.Time) bool {
+	return m.remote.isHTTP() && !m.git.usesProxy() && time.Since(failed) >= directFetchPause
+}
+
+// abandonDirectFetch logs the error of a direct request. It sets failed if the next request would probably fail too.
+func (m *mirror) abandonDirectFetch(ctx context.Context, err error, failed *time.Time) {
 	if !errors.Is(err, errNeedsGit) && !errors.Is(ctx.Err(), context.Canceled) {
-		m.directFetchFailed = time.Now()
+		*failed = time.Now()
 	}
-	m.log.Debug("direct fetch failed; using git fetch", "repo", m.Repo, "error", errors.Join(err, m.clearLeftovers()))
-	return false
+	m.log.Debug("direct fetch failed; using git", "repo", m.Repo, "error", err)
 }
 
 func (m *mirror) fetchDirect(ctx context.Context) error {

@@ -53,6 +53,7 @@ type mirror struct {
 	initialized bool // the directory was created or verified; guarded by writeLock
 
 	directFetchFailed time.Time // guarded by writeLock
+	busy              bool      // a shallow store's last direct fetch was for several commits; guarded by writeLock
 
 	waitMu  sync.Mutex
 	waiting []*fetchRequest

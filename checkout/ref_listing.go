@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -15,10 +16,42 @@ const maxRefListing = 128 << 20
 
 // refListing holds the remote's branches and tags for a shallow store, which has no refs of its own.
 type refListing struct {
-	lock chan struct{} // a semaphore held while git lists the refs
+	lock         chan struct{} // a semaphore held while the refs are listed
+	directFailed time.Time     // guarded by lock
 
-	mu   sync.Mutex
-	refs []ref
+	mu       sync.Mutex
+	refs     []ref
+	followed map[string]bool // the branches that this node has built, by ref
+}
+
+// follow records that this node builds the commit's branch, if it has one.
+func (l *refListing) follow(c fsm.Commit) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.followed == nil || len(l.followed) > maxRecent { // the store remembers no more commits to build on
+		l.followed = map[string]bool{}
+	}
+	if c.Branch() != "" {
+		l.followed[c.Ref] = true
+	}
+}
+
+func (l *refListing) unfollowAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.followed = nil
+}
+
+// followedHeads returns the listed heads of the followed branches.
+func (l *refListing) followedHeads() (shas []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.refs {
+		if l.followed[r.name] {
+			shas = append(shas, r.oid)
+		}
+	}
+	return shas
 }
 
 func (l *refListing) get() []ref {
@@ -66,14 +99,55 @@ func (m *mirror) updateListing(ctx context.Context, current func() (bool, error)
 		return err
 	}
 	covered := m.fresh.request(0)
-	text, err := m.git.listRemote(ctx, m.remote.url, maxRefListing, []string{"--heads", "--tags"})
+	refs, err := m.listRefs(ctx)
 	if err == nil {
 		m.listing.mu.Lock()
-		m.listing.refs = parseRefs(text)
+		m.listing.refs = refs
 		m.listing.mu.Unlock()
 	}
 	if ctx.Err() == nil {
 		m.fresh.record(covered, err)
 	}
 	return err
+}
+
+// listRefs returns the remote's branches and tags. The caller holds the listing's lock.
+func (m *mirror) listRefs(ctx context.Context) ([]ref, error) {
+	if earlier := m.listing.get(); len(earlier) > 0 && m.mayFetchDirect(m.listing.directFailed) {
+		refs, err := m.listRefsDirect(ctx, earlier)
+		if err == nil {
+			return refs, nil
+		}
+		m.abandonDirectFetch(ctx, err, &m.listing.directFailed)
+	}
+	text, err := m.git.listRemote(ctx, m.remote.url, maxRefListing, []string{"--heads", "--tags"})
+	return parseRefs(text), err
+}
+
+// listRefsDirect is listRefs without a process. A direct listing lacks the targets of tags, so they come from an earlier
+// listing.
+func (m *mirror) listRefsDirect(ctx context.Context, earlier []ref) ([]ref, error) {
+	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
+	defer cancel()
+	server, err := m.git.httpRemote(ctx, &m.remote, m.Hash)
+	if err != nil {
+		return nil, err
+	}
+	refs, err := listBranchesAndTags(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	targets := make(map[string]string, len(earlier))
+	for _, r := range earlier {
+		targets[r.oid] = r.target
+	}
+	for i, r := range refs {
+		refs[i].target = targets[r.oid]
+		if strings.HasPrefix(r.name, "refs/heads/") {
+			refs[i].target = r.oid
+		} else if refs[i].target == "" {
+			return nil, errNeedsGit
+		}
+	}
+	return refs, nil
 }

@@ -3,14 +3,11 @@ package checkout
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -18,14 +15,9 @@ import (
 // Until a mirror has been cloned, callers that need little history use its shallow store: a second repository with
 // objects but no refs. A commit in it has its whole tree, and may lack its parents. The store has its own write lock,
 // so a plan does not wait while a job clones the mirror. It is inside the mirror's object directory, so containers can
-// read it, and it is evicted with the mirror.
+// read it, and it is evicted with the mirror. shallow_fetch.go fills it.
 
-const (
-	shallowDir = "shallow" // in the mirror's object directory
-	// recentFile lists the commits that were last fetched into a shallow store, newest first. A fetch omits their objects.
-	recentFile = "narwhal-recent"
-	maxRecent  = 4
-)
+const shallowDir = "shallow" // in the mirror's object directory
 
 // Scope tells the methods of Mirrors how much to fetch, and where else to get it. With the zero Scope, they fetch the
 // full history from the remote.
@@ -104,6 +96,7 @@ func (m *mirror) workspaceStore(ctx context.Context, c fsm.Commit, depth int) *m
 // ensureInScope fetches the commit with at least the history that the context's scope asks for.
 func (m *mirror) ensureInScope(ctx context.Context, c fsm.Commit) error {
 	if m.usesShallow(ctx) {
+		m.shallow.listing.follow(c)
 		if err := m.shallow.ensureDepth(ctx, scopeOf(ctx).Depth, c.SHA); !cloneMayHelp(ctx, err) {
 			return err
 		}
@@ -119,78 +112,6 @@ func cloneMayHelp(ctx context.Context, err error) bool {
 	}
 	gitErr, ok := errors.AsType[*gitError](err)
 	return !errors.Is(err, ErrTransport) || ok && containsAny(gitErr.stderr, "shallow", "--depth")
-}
-
-// ensureDepth fetches commits into the shallow store m, each with depth commits of history.
-func (m *mirror) ensureDepth(ctx context.Context, depth int, shas ...string) error {
-	if missing, err := m.lackingDepth(ctx, depth, shas); len(missing) == 0 || err != nil {
-		return err
-	}
-	if err := m.lock(ctx); err != nil {
-		return err
-	}
-	defer m.unlock()
-	if err := m.initialize(); err != nil {
-		return err
-	}
-	missing, err := m.lackingDepth(ctx, depth, shas)
-	if len(missing) == 0 || err != nil {
-		return err
-	}
-	if m.copyShallow(ctx, depth, missing) {
-		missing, err = m.lackingDepth(ctx, depth, missing)
-	}
-	if len(missing) > 0 && err == nil {
-		if build := m.fresh.request(0); build != 0 { // the build will need the refs, so list them meanwhile
-			var lister sync.WaitGroup
-			defer lister.Wait()
-			lister.Go(func() { _ = m.refreshListing(ctx, build) }) // Refresh returns the error
-		}
-		if err = m.fetchDepth(ctx, depth, missing, m.recent()); err == nil {
-			missing, err = m.lackingDepth(ctx, depth, missing)
-		}
-	}
-	if err == nil && len(missing) > 0 {
-		err = fmt.Errorf("the history of %s: %w", shortSHA(missing[0]), ErrNotFound)
-	}
-	if err != nil {
-		return fmt.Errorf("fetch %s: %w", m.Repo, err)
-	}
-	return m.addRecent(shas)
-}
-
-// lackingDepth returns the commits that are missing, or that have less history than depth.
-func (m *mirror) lackingDepth(ctx context.Context, depth int, shas []string) (missing []string, err error) {
-	for _, sha := range shas {
-		complete, err := withCheckedPacks(ctx, m, func() (bool, error) { return commitGraph{}.load(ctx, m, sha, depth) })
-		if err != nil {
-			return nil, err
-		}
-		if !complete {
-			missing = append(missing, sha)
-		}
-	}
-	return missing, nil
-}
-
-// fetchDepth runs a shallow git fetch for object IDs. It omits the objects of the commits in haves. The caller holds the
-// write lock.
-func (m *mirror) fetchDepth(ctx context.Context, depth int, oids, haves []string) error {
-	options, known := []string{"--depth=" + strconv.Itoa(depth)}, commitGraph{}
-	for _, sha := range haves {
-		if _, err := known.load(ctx, m, sha, depth); err != nil {
-			return err
-		}
-		if known.has(sha) {
-			options = append(options, "--negotiation-tip="+sha)
-		}
-	}
-	// Git would add to this file with each fetch, and send all of it to the server.
-	if err := writeShallowFile(m.dir, known.boundary()); err != nil {
-		return err
-	}
-	m.repackIfNeeded(ctx)
-	return m.fetch(ctx, options, oids...)
 }
 
 // clearShallowLeftovers removes the partial packs and temporary repositories that a crash has left in or beside the
@@ -226,18 +147,6 @@ func replaceFile(path, text string) error {
 		return err
 	}
 	return os.Rename(path+".lock", path)
-}
-
-func (m *mirror) recent() []string {
-	data, _ := os.ReadFile(filepath.Join(m.dir, recentFile)) // without it, the next fetch is larger
-	return slices.DeleteFunc(strings.Fields(string(data)), func(sha string) bool { return checkSHA(sha) != nil })
-}
-
-// addRecent updates recentFile. The caller holds the write lock.
-func (m *mirror) addRecent(shas []string) error {
-	older := slices.DeleteFunc(m.recent(), func(sha string) bool { return slices.Contains(shas, sha) })
-	all := slices.Concat(shas, older)
-	return replaceFile(filepath.Join(m.dir, recentFile), strings.Join(all[:min(len(all), maxRecent)], "\n")+"\n")
 }
 
 // visibleTags returns the remote's tags that point to the given commits. It fetches the annotated ones into the shallow

@@ -1,5 +1,5 @@
 // Package gitproto is a client for the commands ls-refs and fetch of git's protocol version 2 over HTTP, as specified in
-// gitprotocol-v2(5). Each method makes one request, and the first must be Discover.
+// gitprotocol-v2(5). Each method makes one request. Discover must precede ListRefs.
 //
 // The package uses no optional capability, and does not validate refs or packs. Its errors contain no text from the
 // server, which could repeat the credentials.

@@ -1,6 +1,7 @@
 package checkout
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -115,6 +116,28 @@ func TestShallowFetchFallsBackToGit(t *testing.T) {
 	head = o.commit("refs/heads/main", files{"a": "5"}, head)
 	o.expectShallow("version 0", o.at(head), "discover fetch git git")
 	o.expectShallow("version 0, paused", o.at(o.commit("refs/heads/main", files{"a": "6"}, head)), "git git")
+}
+
+func TestShallowStoreAfterRewrites(t *testing.T) {
+	t.Parallel()
+	o := newShallowOrigin(t, "sha1")
+	o.git("update-ref", "refs/heads/main", o.first)
+	o.expectShallow("forced push to an older commit", o.at(o.first), directThenGit)
+	rewritten := o.commit("refs/heads/main", files{"a": "rewritten"}, o.git("rev-parse", o.first+"~3"))
+	o.git("repack", "-a", "-d")
+	o.git("prune", "--expire=now")
+	o.expectShallow("the server has pruned the store's commits", o.at(rewritten), directThenGit)
+
+	pull := o.at(o.commit("refs/pull/1/head", files{"a": "rewritten", "b": "1"}, rewritten))
+	pull.Ref, pull.Event, pull.Base = "refs/pull/1/head", fsm.EventPullRequest, "main"
+	dir := o.expectShallow("pull request", pull, directOnly)
+	gitIn(t, dir, nil, "fetch", "--quiet", "--unshallow", "origin", pull.Ref)
+	wantGit(t, dir, "5", "rev-list", "--count", "HEAD")
+	for _, depth := range []int{3, 1, 4, 2, 0} { // later jobs of the same build
+		dir := runJob(t, o.mirrors, pull, o.build, Scope{Depth: depth})
+		wantGit(t, dir, fmt.Sprint(cmp.Or(depth, 5)), "rev-list", "--count", "HEAD")
+		gitIn(t, dir, nil, "rev-list", "--objects", "HEAD")
+	}
 }
 
 // ensureTogether requests the commits for one new build while the shallow store is locked, so that they form a batch.

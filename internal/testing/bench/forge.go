@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -34,6 +35,7 @@ type forge struct {
 	server *httptest.Server
 
 	gitRequests, gitBytes atomic.Int64 // totals of the smart HTTP responses
+	apiReads              atomic.Int64 // requests for branches, trees and blobs
 
 	mu      sync.Mutex
 	waiting map[string]chan commitStatus // by NAME@SHA
@@ -42,8 +44,8 @@ type forge struct {
 // commitStatus is the body of a status request.
 type commitStatus struct{ State, Description string }
 
-// push is an update of the branch main.
-type push struct{ repo, before, after string }
+// push is an update of a branch. The default is main.
+type push struct{ repo, branch, before, after string }
 
 // withForge returns a benchmark function that starts a forge and a cluster that is connected to it, and then calls run.
 func withForge(run func(context.Context, *bench, *forge) error) func(context.Context, *bench) error {
@@ -90,6 +92,7 @@ func startForge(b *bench) (*forge, error) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v3/repos/{owner}/{name}/statuses/{sha}", f.receiveStatus)
+	f.handleReads(mux)
 	mux.HandleFunc("/bench/", func(w http.ResponseWriter, r *http.Request) {
 		f.gitRequests.Add(1)
 		backend.ServeHTTP(countingWriter{w, &f.gitBytes}, r)
@@ -117,7 +120,8 @@ func (f *forge) cloneURL(name string) string { return f.server.URL + "/" + name 
 
 // add registers a repository with the cluster, like "narwhal repo add". Its builds are then verified with the forge.
 func (f *forge) add(ctx context.Context, name string) error {
-	_, err := f.bench.client.AddRepo(ctx, api.NewRepo{Name: name, CloneURL: f.cloneURL(name)})
+	options := api.RepoOptions{RegisterWebhook: new(false)} // sendWebhook uses the cluster's secret
+	_, err := f.bench.client.AddRepo(ctx, api.NewRepo{Name: name, CloneURL: f.cloneURL(name), RepoOptions: options})
 	return err
 }
 
@@ -162,9 +166,10 @@ func (f *forge) build(ctx context.Context, p push) (time.Duration, error) {
 }
 
 func (f *forge) sendWebhook(ctx context.Context, p push) error {
-	body := fmt.Appendf(nil, `{"ref": "refs/heads/main", "before": %q, "after": %q,
-		"head_commit": {"id": %[2]q, "message": "change", "author": {"name": "bench"}},
-		"repository": {"full_name": %q, "clone_url": %q}}`, p.before, p.after, p.repo, f.cloneURL(p.repo))
+	body := fmt.Appendf(nil, `{"ref": %q, "before": %q, "after": %q,
+		"head_commit": {"id": %[3]q, "message": "change", "author": {"name": "bench"}},
+		"repository": {"id": %d, "full_name": %q, "clone_url": %q}}`,
+		"refs/heads/"+cmp.Or(p.branch, "main"), p.before, p.after, repoID(p.repo), p.repo, f.cloneURL(p.repo))
 	url := f.bench.cluster.Nodes[0].API + "/hooks/github"
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {

@@ -24,7 +24,13 @@ func fresh(ctx context.Context, b *bench, f *forge) error {
 	if err := freshLatency(ctx, b, f); err != nil {
 		return err
 	}
-	return freshThroughput(ctx, b, f)
+	if err := freshThroughput(ctx, b, f); err != nil {
+		return err
+	}
+	if err := freshClones(ctx, f); err != nil {
+		return err
+	}
+	return freshFlood(ctx, f)
 }
 
 // freshWarmUp is the number of pushes to a repository that are not measured. The first one clones it.
@@ -41,17 +47,13 @@ func freshLatency(ctx context.Context, b *bench, f *forge) error {
 	var built, bare []float64
 	var requests int64
 	for i := range freshWarmUp + n {
-		p, err := r.pushNext()
-		if err != nil {
-			return err
-		}
 		before := f.gitRequests.Load()
-		took, err := f.build(ctx, p)
+		took, err := r.buildNext(ctx, f)
 		if err != nil {
 			return err
 		}
 		used, start := f.gitRequests.Load()-before, time.Now()
-		if err := r.runBaseline(ctx, p.after); err != nil {
+		if err := r.runBaseline(ctx, r.commits[r.head]); err != nil {
 			return err
 		}
 		if i >= freshWarmUp {
@@ -97,77 +99,107 @@ func freshThroughput(ctx context.Context, b *bench, f *forge) error {
 
 // freshRound returns the rates of narwhal and of the baseline, per second, for the next n commits of each repository.
 func freshRound(ctx context.Context, f *forge, repos []*freshRepo, n int) (built, bare float64, err error) {
-	rate := func(step func(r *freshRepo, i int) error) (float64, error) {
-		var clients errgroup.Group
-		start := time.Now()
-		for _, r := range repos {
-			clients.Go(func() (err error) {
-				for i := 0; i < n && err == nil; i++ {
-					err = step(r, i)
-				}
-				return err
-			})
-		}
-		err := clients.Wait()
-		return float64(n*len(repos)) / time.Since(start).Seconds(), err
-	}
-	built, err = rate(func(r *freshRepo, _ int) error {
-		p, err := r.pushNext()
-		if err == nil {
-			_, err = f.build(ctx, p)
-		}
-		return err
-	})
-	if err != nil {
+	if built, err = buildRate(ctx, f, repos, n); err != nil {
 		return 0, 0, err
 	}
-	bare, err = rate(func(r *freshRepo, i int) error { return r.runBaseline(ctx, r.commits[r.head-n+1+i]) })
+	bare, err = stepRate(repos, n, func(r *freshRepo, i int) error { return r.runBaseline(ctx, r.commits[r.head-n+1+i]) })
 	return built, bare, err
 }
 
-// freshRepo is a small repository on the forge. Its commits exist in advance, but no ref leads to them until pushNext.
+// buildRate returns the builds per second for the next n commits of each repository.
+func buildRate(ctx context.Context, f *forge, repos []*freshRepo, n int) (float64, error) {
+	return stepRate(repos, n, func(r *freshRepo, _ int) error {
+		_, err := r.buildNext(ctx, f)
+		return err
+	})
+}
+
+// stepRate calls step n times for each repository, with one client for each. It returns the calls per second.
+func stepRate(repos []*freshRepo, n int, step func(r *freshRepo, i int) error) (float64, error) {
+	var clients errgroup.Group
+	start := time.Now()
+	for _, r := range repos {
+		clients.Go(func() (err error) {
+			for i := 0; i < n && err == nil; i++ {
+				err = step(r, i)
+			}
+			return err
+		})
+	}
+	err := clients.Wait()
+	return float64(n*len(repos)) / time.Since(start).Seconds(), err
+}
+
+// freshRepo is a branch of a small repository on the forge. Its commits exist in advance, but no ref leads to them until
+// buildNext.
 type freshRepo struct {
 	name, url string
-	mainFile  string // the file of refs/heads/main
+	branch    string
+	refFile   string // the file of the branch
 	clone     string // the baseline's working directory
 	commits   []string
 	head      int // index in commits
 }
 
+// newFreshRepo returns the branch main of a new repository, with a clone for the baseline.
 func newFreshRepo(ctx context.Context, b *bench, f *forge, name string, pushes int) (*freshRepo, error) {
+	branches, err := newFreshBranches(ctx, f, name, "", 1, pushes)
+	if err != nil {
+		return nil, err
+	}
+	r := branches[0]
+	r.clone = filepath.Join(b.dir, "clones", name)
+	_, err = runIn(ctx, b.dir, "git", "clone", "--quiet", r.url, r.clone)
+	return r, err
+}
+
+// newFreshBranches adds a repository with n branches, of which the first is main. They share only their first commit.
+// extra is added to the pipeline file.
+func newFreshBranches(ctx context.Context, f *forge, name, extra string, n, pushes int) ([]*freshRepo, error) {
 	repo, err := testcluster.NewRepository(f.dir(name), name)
 	if err != nil {
 		return nil, err
 	}
-	first, err := repo.Commit(name, smallProject("true", ""))
+	first, err := repo.Commit(name, smallProject("true", extra))
 	if err != nil {
 		return nil, err
 	}
-	later, err := repo.Commits(pushes)
-	if err != nil {
-		return nil, err
+	branches := make([]*freshRepo, n)
+	for i := range branches {
+		r := &freshRepo{name: name, url: f.cloneURL(name), branch: "main", commits: []string{first}}
+		if i > 0 { // an empty commit makes the later ones differ from those of the other branches
+			r.branch = fmt.Sprint("topic-", i)
+			if _, err := repo.Git("commit", "--quiet", "--allow-empty", "--message", r.branch); err != nil {
+				return nil, err
+			}
+		}
+		later, err := repo.Commits(pushes)
+		if err != nil {
+			return nil, err
+		}
+		r.refFile, r.commits = filepath.Join(repo.Dir, ".git/refs/heads", r.branch), append(r.commits, later...)
+		for _, branch := range []string{"main", r.branch} {
+			if _, err := repo.Git("update-ref", "refs/heads/"+branch, first); err != nil {
+				return nil, err
+			}
+		}
+		branches[i] = r
 	}
-	r := &freshRepo{
-		name: name, url: f.cloneURL(name), mainFile: filepath.Join(repo.Dir, ".git/refs/heads/main"),
-		clone: filepath.Join(b.dir, "clones", name), commits: append([]string{first}, later...),
-	}
-	if _, err := repo.Git("update-ref", "refs/heads/main", first); err != nil {
-		return nil, err
-	}
-	if _, err := runIn(ctx, b.dir, "git", "clone", "--quiet", r.url, r.clone); err != nil {
-		return nil, err
-	}
-	return r, f.add(ctx, name)
+	return branches, f.add(ctx, name)
 }
 
-// pushNext moves main to the next commit. It starts no process, because that would count against the measured rate.
-func (r *freshRepo) pushNext() (push, error) {
+// buildNext moves the branch to the next commit, and returns the time from its webhook to its status. It starts no
+// process, because that would count against a measured rate.
+func (r *freshRepo) buildNext(ctx context.Context, f *forge) (time.Duration, error) {
 	r.head++
-	p := push{repo: r.name, before: r.commits[r.head-1], after: r.commits[r.head]}
-	if err := os.WriteFile(r.mainFile+".lock", []byte(p.after+"\n"), 0o644); err != nil {
-		return p, err
+	p := push{repo: r.name, branch: r.branch, before: r.commits[r.head-1], after: r.commits[r.head]}
+	if err := os.WriteFile(r.refFile+".lock", []byte(p.after+"\n"), 0o644); err != nil {
+		return 0, err
 	}
-	return p, os.Rename(r.mainFile+".lock", r.mainFile)
+	if err := os.Rename(r.refFile+".lock", r.refFile); err != nil {
+		return 0, err
+	}
+	return f.build(ctx, p)
 }
 
 // runBaseline fetches a commit into a clone that has its parent, checks it out and runs a shell.

@@ -58,7 +58,8 @@ var mayImport = map[string]string{
 		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
 		replica runner sched secret snapshot trace web internal/job/credential internal/identity internal/forge/jobtoken`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
-		internal/lib/textfile internal/settings link pipeline runner secret supervise internal/job/credential`,
+		internal/lib/textfile internal/settings link pipeline runner secret supervise internal/job/credential
+		internal/forge/source`,
 	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
@@ -100,6 +101,7 @@ var mayImport = map[string]string{
 	"internal/forge":            "fsm internal/lib/backoff internal/forge/activity internal/lib/tlstrust",
 	"internal/origin":           "fsm",
 	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
+	"internal/forge/source":     "bundle fsm internal/forge link pipeline",
 	"internal/forge/health":     "fsm internal/origin",
 	"internal/forge/repos":      "fsm internal/lib/tlstrust internal/origin internal/settings",
 	"internal/forge/webhooksig": "",

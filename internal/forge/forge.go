@@ -67,6 +67,12 @@ type Client interface {
 	// CloneLogin returns the credentials for fetching a repository over HTTP. A GitHub App's are valid for at least
 	// minCloneValidity, and can only read that repository.
 	CloneLogin(ctx context.Context, repo string) (user, password string, err error)
+	// Branch returns the head of a branch. The caller must check the name, because forges resolve some others.
+	Branch(ctx context.Context, repo, branch string) (Branch, error)
+	// ReadDir returns the entries of a commit's directory, with one request.
+	ReadDir(ctx context.Context, repo string, dir Directory) ([]Entry, error)
+	// ReadBlob returns the contents of a file by its object ID. A forge may omit those of a large file.
+	ReadBlob(ctx context.Context, repo, id string) ([]byte, error)
 	// Comments returns the comments on a pull request, oldest first.
 	Comments(ctx context.Context, repo string, pull int) ([]Comment, error)
 	// SaveComment adds a comment to a pull request, or replaces the body of the one with c.ID.

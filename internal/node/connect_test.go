@@ -42,7 +42,9 @@ func TestConnectedForges(t *testing.T) {
 	}
 	for _, kind := range []string{"github", "gitlab", "gitea"} {
 		run("webhook-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testWebhookLifecycle)
+		run("no-fetch-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testBuildWithoutFetch)
 	}
+	run("no-fetch-app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBuildWithoutFetch)
 	run("app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testAppTokensExpire)
 	run("checks", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testCheckRuns)
 	run("refusals", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testRefusals)

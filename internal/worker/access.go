@@ -8,8 +8,10 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/forge/source"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // WithAccess returns a context with which w.Mirrors uses a repository's credentials to fetch c. access may be nil.
@@ -55,11 +57,25 @@ func (l forgeLogin) Login(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("%w: %w", checkout.ErrTransport, err)
 }
 
-// forgeCheckout adds Deps.CheckIdentity to the mirrors. The planner finds the method by type assertion.
+// forgeCheckout adds the forge's API to the mirrors. The planner finds the methods by type assertion.
 type forgeCheckout struct {
 	*checkout.Mirrors
-	check func(ctx context.Context, repo, tag, sha string) error
+	check   func(ctx context.Context, repo, tag, sha string) error // Deps.CheckIdentity
+	sources *source.Reader
 }
+
+func (c forgeCheckout) OpenAtForge(ctx context.Context, w *link.Work) (files pipeline.Tree, message string) {
+	tree, message := c.sources.Open(ctx, w, func() bool {
+		_, err := c.Message(ctx, w.Commit)
+		return err == nil
+	})
+	if tree == nil {
+		return nil, ""
+	}
+	return tree, message
+}
+
+func (c forgeCheckout) PlanDone(w *link.Work, needsGit bool) { c.sources.Done(w, needsGit) }
 
 func (c forgeCheckout) CheckIdentity(ctx context.Context, repo, tag, sha string) error {
 	if c.check == nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/forge/source"
 	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/link"
@@ -79,6 +80,7 @@ type Worker struct {
 	executor       closableExecutor
 	unseal         func(repo, name string, sealed []byte) (string, error)
 	forges         *forge.Pool
+	sources        *source.Reader
 	cleanupTimeout time.Duration
 	reserved       bool // the node has --reserve-for
 	log            *slog.Logger
@@ -91,7 +93,8 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open, reserved: len(cfg.ReservedFor) > 0}
-	w.forges = forge.NewPool(func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) })
+	open := func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) }
+	w.forges, w.sources = forge.NewPool(open), source.NewReader(forge.NewPool(open), log)
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps, log); err != nil {
 		return nil, err
 	}
@@ -131,7 +134,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
 			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow,
 		},
-		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity},
+		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity, w.sources},
 		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
 		WithScope: withScope,
@@ -190,6 +193,7 @@ func (w *Worker) Run(ctx context.Context) error {
 // Close closes the executor and the mirrors. Call it after Run has returned.
 func (w *Worker) Close() {
 	w.forges.CloseIdleConnections()
+	w.sources.Close()
 	if w.executor != nil {
 		if err := w.executor.Close(); err != nil {
 			w.log.Warn("cannot close the executor", "error", err)

@@ -32,6 +32,15 @@ func (f *Forge) OpenPullRequest(t testing.TB, project, branch string, number int
 	})
 }
 
+// PushFiles is like Commit, and also sends the event of the push.
+func (f *Forge) PushFiles(t testing.TB, project, branch string, files map[string]string) {
+	t.Helper()
+	ref := "refs/heads/" + branch
+	before := f.refs(t, project)[ref]
+	f.commit(t, project, branch, files)
+	f.sendPush(t, project, "otter", ref, before, f.refs(t, project)[ref])
+}
+
 // RequestMergeGroupChecks sends GitHub's event for a merge queue of main. ref is the queue's branch, which must exist.
 func (f *Forge) RequestMergeGroupChecks(t testing.TB, project, ref string) []Delivery {
 	t.Helper()

@@ -45,7 +45,9 @@ type Forge struct {
 	gitRoot   string
 	override  func(w http.ResponseWriter) // see Override
 	requests  int
+	fetches   int  // see Fetches
 	limited   bool // see LimitRate
+	limit     int
 	remaining int
 	reset     time.Time
 
@@ -91,7 +93,7 @@ func (f *Forge) Requests() int {
 func (f *Forge) LimitRate(n int, reset time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.limited, f.remaining, f.reset = true, n, reset
+	f.limited, f.limit, f.remaining, f.reset = true, n, n, reset
 }
 
 // call is one API request.
@@ -125,6 +127,12 @@ var routes = []route{
 	{"github gitlab gitea", "GET REPO", readRepos, (*call).getRepo},
 	{"github", "GET REPO/commits", readCode, func(c *call) { c.send(http.StatusOK, []object{}) }},
 	{"gitea", "GET REPO/git/commits/{sha}", readCode, (*call).getCommit},
+	{"github gitea", "GET REPO/branches/{branch...}", readCode, (*call).getBranch},
+	{"gitlab", "GET REPO/repository/branches/{branch}", readCode, (*call).getBranch},
+	{"github gitea", "GET REPO/git/trees/{id}", readCode, (*call).getTree},
+	{"gitlab", "GET REPO/repository/tree", readCode, (*call).getTree},
+	{"github gitea", "GET REPO/git/blobs/{id}", readCode, (*call).getBlob},
+	{"gitlab", "GET REPO/repository/blobs/{id}/raw", readCode, (*call).getBlob},
 	{"github gitlab gitea", "POST REPO/statuses/{sha}", writeStatuses, (*call).createStatus},
 	{"github gitlab gitea", "GET REPO/hooks", manageHooks, (*call).listHooks},
 	{"github gitlab gitea", "POST REPO/hooks", manageHooks, (*call).createHook},
@@ -228,6 +236,7 @@ func (c *call) withinRateLimit() bool {
 	c.remaining--
 	h := c.w.Header()
 	if prefix := map[string]string{"github": "X-RateLimit-", "gitlab": "RateLimit-"}[c.Kind]; prefix != "" {
+		h.Set(prefix+"Limit", strconv.Itoa(c.limit))
 		h.Set(prefix+"Remaining", strconv.Itoa(max(c.remaining, 0)))
 		h.Set(prefix+"Reset", strconv.FormatInt(c.reset.Unix(), 10))
 	}

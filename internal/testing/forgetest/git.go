@@ -1,7 +1,9 @@
 package forgetest
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/cgi"
 	"os"
@@ -44,6 +46,7 @@ func (f *Forge) serveGit(w http.ResponseWriter, r *http.Request) {
 		f.serveLFS(w, r, project, name)
 		return
 	}
+	f.countFetch(r)
 	programs, err := gitExecPath()
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -51,6 +54,24 @@ func (f *Forge) serveGit(w http.ResponseWriter, r *http.Request) {
 	}
 	env := []string{"GIT_PROJECT_ROOT=" + f.gitRoot, "GIT_HTTP_EXPORT_ALL=1", "GIT_PROTOCOL=" + r.Header.Get("Git-Protocol")}
 	(&cgi.Handler{Path: filepath.Join(strings.TrimSpace(string(programs)), "git-http-backend"), Env: env}).ServeHTTP(w, r)
+}
+
+// countFetch counts a request if it asks for objects, and not only for refs.
+func (f *Forge) countFetch(r *http.Request) {
+	body, _ := io.ReadAll(r.Body) // a truncated request fails in the backend
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if bytes.Contains(body, []byte("want ")) || r.Header.Get("Content-Encoding") != "" { // git compresses long lists
+		f.fetches++
+	}
+}
+
+// Fetches returns the number of requests for git's objects, except those to the API.
+func (f *Forge) Fetches() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.fetches
 }
 
 // gitExecPath finds git's programs. Running one directly saves a process for each request.
@@ -96,6 +117,16 @@ func (f *Forge) AddSubmodule(t testing.TB, project, branch, path, url, sha strin
 	t.Helper()
 	config := fmt.Sprintf("[submodule %q]\n\tpath = %s\n\turl = %s\n", path, path, url)
 	f.commit(t, project, branch, map[string]string{".gitmodules": config}, "160000,"+sha+","+path)
+}
+
+// AddSymlink commits a symbolic link, and returns the commit's SHA.
+func (f *Forge) AddSymlink(t testing.TB, project, branch, path, target string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "blob")
+	if err := os.WriteFile(file, []byte(target), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return f.commit(t, project, branch, nil, "120000,"+f.git(t, project, "hash-object", "-w", file)+","+path)
 }
 
 // commit is Commit with further index entries, each as MODE,SHA,PATH.

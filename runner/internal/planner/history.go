@@ -37,6 +37,9 @@ func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*
 	if !ok || len(deployed) == 0 || p.plansFork() || p.work.Deployed == nil {
 		return nil, nil //nolint:nilnil // the plan cannot deploy
 	}
+	if err := p.requireGit(); err != nil {
+		return nil, err
+	}
 	history, err := git.History(ctx, c)
 	if err != nil || c.Bundle != "" { // a bundle has no remote from which to fetch a deployed commit
 		return history, err

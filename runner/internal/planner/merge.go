@@ -24,6 +24,9 @@ func (p *Planner) createMerge(ctx context.Context) (fsm.Merge, error) {
 	if !ok {
 		return fsm.Merge{}, errCannotMerge
 	}
+	if err := p.requireGit(); err != nil {
+		return fsm.Merge{}, err
+	}
 	merge, err := git.Merge(ctx, p.work.Commit, p.build)
 	if err == nil {
 		logMerge(p.logf, p.work.Commit, merge)

@@ -69,7 +69,7 @@ func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge
 		work.Spec, work.Merge = job, merge
 		own, _ := expr.ParseJSON([]byte(job.Runtime.Contexts)) // package pipeline has encoded it
 		all.Contexts = event.PipelineContexts(&work, p.build, "").Merge(own)
-		all.Tree = CommitTree(ctx, p.cfg.Checkout, withSHA(work.Commit, all.Contexts.Get("github", "sha").String()))
+		all.Tree = p.tree(ctx, withSHA(work.Commit, all.Contexts.Get("github", "sha").String()))
 		if err := p.resolver().Pin(ctx, job, all); err != nil {
 			return err
 		}

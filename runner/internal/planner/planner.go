@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -74,6 +75,11 @@ type Planner struct {
 	actions    *actions.Resolver // nil until resolver is called
 	verified   bool              // the remote has confirmed the commit
 	onNoBranch bool              // the job is for a pull request whose commit is on no branch
+
+	fetch          func() error  // fetches the commit once
+	atForge        pipeline.Tree // the commit's files, or nil if Run has fetched the commit
+	readsGit       bool          // requireGit was called
+	runsWithoutGit bool          // the result of that function for the finished plan
 }
 
 // New returns the Planner of a job.
@@ -81,10 +87,19 @@ func New(cfg Config, job Job) *Planner {
 	return &Planner{cfg: cfg, work: job.Work, build: job.Build, logf: job.Logf, attempt: job.Attempt}
 }
 
-// Run calls fetch, which fetches the job's commit, and returns the job's outcome.
+// Run returns the job's outcome. It calls fetch if it needs the job's commit in the mirror.
 func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
+	p.fetch = sync.OnceValue(fetch)
+	if forge, ok := p.cfg.Checkout.(forgeReader); ok {
+		var message string
+		p.atForge, message = forge.OpenAtForge(ctx, p.work)
+		defer func() { forge.PlanDone(p.work, p.readsGit || !p.runsWithoutGit) }()
+		if p.atForge != nil {
+			return p.planAtForge(ctx, message)
+		}
+	}
 	startTime := time.Now()
-	fetchErr := fetch()
+	fetchErr := p.fetch()
 	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
 	found, err := p.lookUpRef(ctx, fetchErr == nil)
 	if p.needsIdentityCheck(found, fetchErr == nil) {
@@ -101,10 +116,17 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 	if p.work.FollowUp != nil {
 		return p.planFollowUp(ctx)
 	}
+	o := p.planVerified(ctx, found)
+	o.SkipMarker = p.skipMarker(ctx)
+	return o
+}
+
+// planVerified is planCommit with the result of the lookup of the commit's ref.
+func (p *Planner) planVerified(ctx context.Context, found refLookup) fsm.Outcome {
 	p.onNoBranch = found.onNoBranch(p.work.Commit)
 	p.verified = found.verification != nil && found.verification.Result == fsm.Verified
 	o := p.planCommit(ctx)
-	o.Ref, o.Verification, o.SkipMarker = found.check, found.verification, p.skipMarker(ctx)
+	o.Ref, o.Verification = found.check, found.verification
 	return o
 }
 
@@ -137,7 +159,7 @@ func (p *Planner) readSchedules(ctx context.Context) *[]pipeline.Schedule {
 	if !p.readsWorkflows() {
 		return &all
 	}
-	more, err := workflows.Schedules(CommitTree(ctx, p.cfg.Checkout, p.work.Commit), p.work)
+	more, err := workflows.Schedules(p.tree(ctx, p.work.Commit), p.work)
 	if err != nil {
 		return nil
 	}
@@ -178,7 +200,7 @@ func (p *Planner) firstPlanOutcome(ctx context.Context, name string, plan pipeli
 	if o.History, err = p.commitHistory(ctx, &plan); err != nil {
 		return failure.Outcome(err, fsm.CauseCheckout)
 	}
-	o.Merge = merge
+	o.Merge, p.runsWithoutGit = merge, runsWithoutGit(plan)
 	p.prefetch(ctx, plan)
 	p.logf("%s: %s", name, display.Count(len(plan.Jobs), "job"))
 	return o
@@ -190,6 +212,9 @@ func (p *Planner) commitText(ctx context.Context) (*fsm.CommitText, error) {
 	c := p.work.Commit
 	if claimed := c.Unverified && p.work.VerifyRef; c.Message+c.Author != "" && !claimed {
 		return nil, nil
+	}
+	if err := p.requireGit(); err != nil {
+		return nil, err
 	}
 	message, author, err := p.cfg.Checkout.Describe(ctx, c)
 	if err != nil {
@@ -285,6 +310,9 @@ func (p *Planner) finishPlan(ctx context.Context, plan pipeline.Pipeline) (none 
 
 // changedPaths returns the paths that differ between the job's commit and any of its bases.
 func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, err error) {
+	if err := p.requireGit(); err != nil {
+		return nil, false, err
+	}
 	c := p.work.Commit
 	for _, c.Before = range append([]string{c.Before}, p.work.OtherBases...) {
 		paths, known, err := p.cfg.Checkout.Changed(ctx, c)

@@ -27,7 +27,7 @@ type includeReader interface {
 // loadPipeline reads and checks the whole pipeline of a fetched commit: its file or directory, and all included files.
 // name is the path of that file or directory.
 func (p *Planner) loadPipeline(ctx context.Context, from fsm.Commit) (name string, file *pipeline.File, err error) {
-	source, err := pipeline.Find(CommitTree(ctx, p.cfg.Checkout, from), from.PipelinePath)
+	source, err := pipeline.Find(p.tree(ctx, from), from.PipelinePath)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && from.PipelinePath != "":
 		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
@@ -48,7 +48,7 @@ func (p *Planner) workflowHint(ctx context.Context, from fsm.Commit) string {
 	if p.work.Workflow != nil {
 		return ""
 	}
-	if paths, _ := workflow.Find(CommitTree(ctx, p.cfg.Checkout, from), from.Forge); len(paths) == 0 { // also after an error
+	if paths, _ := workflow.Find(p.tree(ctx, from), from.Forge); len(paths) == 0 { // also after an error
 		return ""
 	}
 	return fmt.Sprintf("; to run its GitHub Actions workflows, use `narwhal repo set %s --workflows`", from.Repo)

@@ -197,7 +197,7 @@ func (p *Planner) workflowInput(ctx context.Context, merge fsm.Merge, reserved [
 		return paths, nil
 	})
 	return p.withActions(ctx, workflows.Input{
-		Work: &work, Build: p.build, Tree: CommitTree(ctx, p.cfg.Checkout, from), Reserved: reserved,
+		Work: &work, Build: p.build, Tree: p.tree(ctx, from), Reserved: reserved,
 		Changed: func() ([]string, bool, error) {
 			paths, err := changed()
 			return paths, known, err

@@ -73,6 +73,9 @@ const header = `# narwhal runs this pipeline for every commit. Check it with "na
 concurrency: {group: "${NARWHAL_REPO}/${NARWHAL_REF}", cancel_in_progress: true}
 timeout: 30m
 
+# Jobs fetch only the commit. A job that reads history, as "git describe" does, needs "clone: {depth: 0}".
+clone: {depth: 1}
+
 jobs:
 `
 

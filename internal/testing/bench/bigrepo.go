@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -15,15 +16,19 @@ import (
 // median of ROUNDS rounds.
 //
 // The repository is generated once and kept in $NARWHAL_CACHE. cold_shallow_ratio compares a build with "depth: 1" to
-// git clone --depth 1, and peer_ratio a build of the full history on a second node to git clone. The keys that end in
-// _forge_kib count the bytes that the forge served. Each round of "narwhal push" then changes one line. push_kib is the
-// most that one sent, with headers, and push_ratio compares its time to a webhook build on the same node.
+// git clone --depth 1. cold_full_ratio compares a build with default settings to git clone, and peer_ratio the same on a
+// second node. The keys that end in _forge_kib count the bytes that the forge served during the build. Each round of
+// "narwhal push" then changes one line. first_push_kib is what the first one sent, with headers, to a cluster that has a
+// mirror. push_kib is the most that a later one sent, and push_ratio compares its time to a webhook build on the same node.
 func bigRepo(ctx context.Context, b *bench, f *forge) error {
 	r, err := newLargeRepo(ctx, b, f)
 	if err != nil {
 		return err
 	}
 	if err := r.compareWithClone(ctx, "cold_shallow", r.coldShallow, "--depth=1"); err != nil {
+		return err
+	}
+	if err := r.compareWithClone(ctx, "cold_full", r.coldFull); err != nil {
 		return err
 	}
 	if err := r.compareWithClone(ctx, "peer", r.secondNode); err != nil {
@@ -59,12 +64,13 @@ func newLargeRepo(ctx context.Context, b *bench, f *forge) (*largeRepo, error) {
 	return &largeRepo{&testcluster.Repository{Name: "bench/large", Dir: dir}, b, f}, err
 }
 
-// addAs serves the repository under a new name, for which no node has a mirror.
+// addAs serves the repository under a new name, for which no node has a mirror. The name is added before the forge has
+// it, because adding a readable repository starts its mirror.
 func (r *largeRepo) addAs(ctx context.Context, name string) error {
-	if err := os.Symlink(r.Dir, r.forge.dir(name)); err != nil {
+	if err := r.forge.add(ctx, name); err != nil {
 		return err
 	}
-	return r.forge.add(ctx, name)
+	return os.Symlink(r.Dir, r.forge.dir(name))
 }
 
 // commitPipeline commits a narwhal.yml with one step and the given top-level keys.
@@ -79,6 +85,11 @@ func (r *largeRepo) commitPipeline(name, keys string) (p push, err error) {
 // coldShallow returns a push whose job needs only one commit.
 func (r *largeRepo) coldShallow(_ context.Context, name string) (push, error) {
 	return r.commitPipeline(name, "clone: {depth: 1}\n")
+}
+
+// coldFull returns a push whose job needs the full history.
+func (r *largeRepo) coldFull(_ context.Context, name string) (push, error) {
+	return r.commitPipeline(name, "")
 }
 
 // secondNode builds the repository on one node, and returns a push whose job needs the full history on another.
@@ -107,11 +118,15 @@ func (r *largeRepo) compareWithClone(ctx context.Context, key string,
 		if err := r.addAs(ctx, name); err != nil {
 			return err
 		}
+		start := r.forge.gitBytes.Load()
 		p, err := prepare(ctx, name)
 		if err != nil {
 			return err
 		}
 		before := r.forge.gitBytes.Load()
+		if strings.HasPrefix(key, "cold_") && before != start {
+			return fmt.Errorf("%s is not cold: the forge served %d bytes before the build", name, before-start)
+		}
 		took, err := r.forge.build(ctx, p)
 		if err != nil {
 			return err

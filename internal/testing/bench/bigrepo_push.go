@@ -16,20 +16,21 @@ import (
 	"time"
 )
 
-// comparePushes measures "narwhal push" of one changed line after a first push, and compares it to a webhook build of a
-// one-line commit. All jobs run on the first node.
+const pushedRepo = "bench/push"
+
+// comparePushes measures "narwhal push" of one changed line, and compares the pushes after the first to a webhook build
+// of a one-line commit. All jobs run on the first node.
 func (r *largeRepo) comparePushes(ctx context.Context) error {
-	const name = "bench/push"
 	node := r.bench.cluster.Nodes[0]
 	proxy, err := startCountingProxy(strings.TrimPrefix(node.API, "http://"))
 	if err != nil {
 		return err
 	}
 	defer proxy.stop()
-	if err := r.addAs(ctx, name); err != nil {
+	if err := r.addAs(ctx, pushedRepo); err != nil {
 		return err
 	}
-	p, err := r.commitPipeline(name, "labels: {node: "+node.Name+"}\n")
+	p, err := r.commitPipeline(pushedRepo, "labels: {node: "+node.Name+"}\n")
 	if err != nil {
 		return err
 	}
@@ -52,7 +53,8 @@ func (r *largeRepo) comparePushes(ctx context.Context) error {
 			return err
 		}
 	}
-	printMetric("push_first_kib", sent[0])
+	printMetric("first_push_kib", sent[0])
+	printMetric("first_push_s", pushed[0])
 	printMetric("push_kib", slices.Max(sent[1:]))
 	printMetric("push_s", percentile(pushed[1:], 50))
 	printMetric("push_webhook_s", percentile(built[1:], 50))
@@ -60,10 +62,11 @@ func (r *largeRepo) comparePushes(ctx context.Context) error {
 	return nil
 }
 
-// pushOneLine changes a line, commits it if round is even, and times "narwhal push" until the build has passed.
+// pushOneLine changes a line, commits it if round is odd, and times "narwhal push" until the build has passed. The forge
+// serves the same repository, so only an uncommitted line is certain to be uploaded in the first round.
 func (r *largeRepo) pushOneLine(ctx context.Context, proxy *countingProxy, round int) (time.Duration, error) {
 	var err error
-	if line := fmt.Sprintf("push %d", round); round%2 == 0 {
+	if line := fmt.Sprintf("push %d", round); round%2 == 1 {
 		_, err = r.commitLine(line)
 	} else {
 		err = r.appendLine(line)
@@ -71,7 +74,7 @@ func (r *largeRepo) pushOneLine(ctx context.Context, proxy *countingProxy, round
 	if err != nil {
 		return 0, err
 	}
-	cmd := exec.CommandContext(ctx, r.bench.binary(), "push", "-C", r.Dir, "--repo", "bench/pushed")
+	cmd := exec.CommandContext(ctx, r.bench.binary(), "push", "-C", r.Dir, "--repo", pushedRepo)
 	cmd.Env = append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null", "GIT_CONFIG_NOSYSTEM=1",
 		"NARWHAL_ADDR=http://"+proxy.Addr().String(), "NARWHAL_TOKEN="+r.bench.cluster.Nodes[0].Token)
 	start := time.Now()

@@ -54,6 +54,7 @@ var mayImport = map[string]string{
 		internal/history/testhistory internal/job/outline internal/lib/backoff internal/lib/display internal/lib/errmark
 		internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/activities internal/node/connector
 		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
+		internal/node/mirroring
 		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
 		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
 		replica runner sched secret snapshot trace web internal/job/credential internal/identity internal/forge/jobtoken`,
@@ -85,6 +86,7 @@ var mayImport = map[string]string{
 	"snapshot":                    "",
 
 	"internal/node/discovery": "",
+	"internal/node/mirroring": "checkout fsm internal/lib/backoff internal/peer",
 
 	"internal/insights":            "fsm pipeline",
 	"internal/history/testhistory": "fsm internal/history internal/job/testresult",

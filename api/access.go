@@ -94,6 +94,7 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/jobs/{id}/shell":    developer,
 	"POST " + prefix + "/push":               developer,
 	"GET " + prefix + "/push/bases":          developer,
+	"POST " + prefix + "/push/bases":         developer,
 	"DELETE " + prefix + "/schedules":        developer,
 
 	// Repositories.

@@ -243,6 +243,11 @@ type Deps struct {
 	PipelineFile func(ctx context.Context, c fsm.Commit) (path string, data []byte, err error)
 	// ReadCommit fetches a commit and reads its pipeline file. It is nil if this node has no git.
 	ReadCommit func(ctx context.Context, request CommitRequest) CommitInfo
+	// StartMirror, if not nil, has a node clone a repository in the background. sha is the head of one of its branches.
+	StartMirror func(ctx context.Context, repo, sha string)
+	// RemoteBase, if not nil, stores a bundle of at most limit bytes. It has the first of the commits that is on a branch
+	// or tag of the repository's remote. The result is nil if there is no such commit.
+	RemoteBase func(ctx context.Context, repo string, commits []string, limit int64) (*fsm.Blob, error)
 	// ACME, if not nil, serves ACMEPath.
 	ACME http.Handler
 	// CA, if not nil, returns the certificate of the cluster's current CA in DER format.

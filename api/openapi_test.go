@@ -40,7 +40,7 @@ var operations = []string{
 	"GET /api/v1/jobs/{id}/artifacts/file", "GET /api/v1/jobs/{id}/logs", "GET /api/v1/jobs/{id}/logs/search",
 	"GET /api/v1/jobs/{id}/logs/stream", "GET /api/v1/jobs/{id}/why", "GET /api/v1/keys", "GET /api/v1/leader",
 	"GET /api/v1/leave", "GET /api/v1/nodes", "GET /api/v1/nodes/{id}", "GET /api/v1/nodes/{id}/removal",
-	"GET /api/v1/push/bases", "GET /api/v1/builds/{id}/coverage",
+	"GET /api/v1/push/bases", "POST /api/v1/push/bases", "GET /api/v1/builds/{id}/coverage",
 	"GET /api/v1/refs", "GET /api/v1/repos", "GET /api/v1/repos/{repo}", "GET /api/v1/resolve",
 	"GET /api/v1/schedules", "GET /api/v1/secrets", "GET /api/v1/settings", "GET /api/v1/settings/{name}",
 	"GET /api/v1/snapshot", "GET /api/v1/status", "GET /api/v1/tokens", "GET /api/v1/webhooks", "GET /badges/{repo}",

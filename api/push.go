@@ -42,6 +42,9 @@ type pushHandler struct {
 	replicate   func(context.Context, fsm.Blob) ([]fsm.NodeID, error) // see Deps.ReplicateBundle
 	checkCommit func(fsm.Commit) error
 	bundleLimit int64
+
+	remoteBase func(context.Context, string, []string, int64) (*fsm.Blob, error) // see Deps.RemoteBase
+	created    createdBases
 }
 
 func (h *pushHandler) register(reg *registrar) {
@@ -87,6 +90,7 @@ func (h *pushHandler) register(reg *registrar) {
 		}}},
 	}, proxyToLeader, h.push)
 	h.registerBases(reg)
+	h.registerRemoteBase(reg)
 }
 
 func (h *pushHandler) push(w http.ResponseWriter, r *http.Request) {

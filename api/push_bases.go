@@ -12,7 +12,8 @@ import (
 )
 
 // A push may omit the objects of earlier bundles of its repository, which are its bases. This file selects the bases that
-// a client is offered, and checks those that it then names. Both come only from the builds of that repository.
+// a client is offered, and checks those that it then names. Both come only from the builds of that repository, or
+// from its remote (push_remote_base.go).
 
 const (
 	// maxBases limits the bases of one push, and so the work of a node that has none of them.
@@ -179,6 +180,9 @@ func (h *pushHandler) acceptBases(ctx context.Context, repo string, digests []st
 	var known, bases []fsm.Blob
 	for _, b := range h.recentPushes(ctx, repo) {
 		known = append(known, verifiedBundles(b)...)
+	}
+	if r, ok := h.state.State().Repo(repo); ok {
+		known = append(known, h.created.of(r.ID)...)
 	}
 	for _, digest := range digests {
 		var holders []fsm.NodeID

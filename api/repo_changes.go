@@ -75,6 +75,7 @@ type repoChangeHandler struct {
 	listRefs    RefLister
 	forges      ForgeAPI // may be nil
 	checkCommit func(fsm.Commit) error
+	startMirror func(ctx context.Context, repo, sha string) // may be nil
 }
 
 func (h *repoChangeHandler) register(reg *registrar) {
@@ -86,7 +87,7 @@ func (h *repoChangeHandler) register(reg *registrar) {
 		}
 	}
 	huma.Register(reg.api, operation("add-repo", http.MethodPost, "/repos", "Add a repository",
-		"Reads the default branch from the remote, and registers the webhook if the forge is connected. "+
+		"Reads the default branch from the remote, starts its mirror, and registers the webhook if the forge is connected. "+
 			"A repository that a build has created keeps its history.",
 		http.StatusCreated), h.add)
 	huma.Register(reg.api, operation("change-repo", http.MethodPatch, "/repos/{repo...}", "Change a repository",
@@ -132,8 +133,13 @@ func (h *repoChangeHandler) add(ctx context.Context, in *struct {
 			"clone_url: %s; if it is a URL, start it with https://", result.ForgeError)
 	}
 	c.Forge = cmp.Or(c.Forge, origin.Forge(cloneURL))
-	c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, name, cloneURL, values, nil, c.Link)
+	var refs RemoteRefs
+	refs, result.RemoteError = h.readRemote(ctx, name, cloneURL, values, nil, c.Link)
+	c.DefaultBranch = refs.DefaultBranch()
 	applied, err := h.proposer.Propose(ctx, fsm.Command{AddRepo: &c})
+	if err == nil {
+		h.mirror(ctx, name, refs)
+	}
 	register := cmp.Or(in.Body.RegisterWebhook, new(in.Body.Settings[settings.Poll] == ""))
 	if err == nil && c.Link != nil && *register {
 		result.ForgeError = webhookSync{repoChangeHandler: h, name: name, applied: &applied}.run(ctx, true)
@@ -167,10 +173,15 @@ func (h *repoChangeHandler) change(ctx context.Context, in *struct {
 	}
 	result := RepoResult{WebhookSecret: secret}
 	c.Set, result.ForgeError = values, h.relink(ctx, r, &c, in.Body.RepoOptions)
+	var refs RemoteRefs
 	if cloneURL != "" && affectsRemote(&c) {
-		c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, r.Name, cloneURL, c.Set, c.Unset, c.Link)
+		refs, result.RemoteError = h.readRemote(ctx, r.Name, cloneURL, c.Set, c.Unset, c.Link)
+		c.DefaultBranch = refs.DefaultBranch()
 	}
 	applied, err := h.proposer.Propose(ctx, fsm.Command{ChangeRepo: &c})
+	if err == nil {
+		h.mirror(ctx, r.Name, refs)
+	}
 	if register, ok := webhookChange(r, &c, in.Body.RepoOptions); ok && err == nil {
 		webhook := webhookSync{
 			repoChangeHandler: h, name: r.Name, old: r, applied: &applied, requested: in.Body.RegisterWebhook != nil,
@@ -179,6 +190,13 @@ func (h *repoChangeHandler) change(ctx context.Context, in *struct {
 		result.Warning = describeReplacement(h.state.State(), r)
 	}
 	return h.respond(ctx, r.Name, in.origin, result, applied, err)
+}
+
+// mirror starts the mirror of a repository whose remote has listed refs.
+func (h *repoChangeHandler) mirror(ctx context.Context, name string, refs RemoteRefs) {
+	if len(refs) > 0 && h.startMirror != nil {
+		h.startMirror(ctx, name, refs[0].SHA)
+	}
 }
 
 func (h *repoChangeHandler) rename(ctx context.Context, in *struct {
@@ -324,7 +342,7 @@ func (h *repoChangeHandler) checkRepo(ctx context.Context, name, cloneURL string
 		}
 	}
 	for r := range state.Repos() {
-		if r.Name != name && (r.AddedBy != "" || r.Forge != "") && origin.Same(cloneURL, r.CloneURL, r.Name) {
+		if r.Name != name && hasTrustedURL(r) && origin.Same(cloneURL, r.CloneURL, r.Name) {
 			return problem(http.StatusConflict, CodeConflict,
 				"%.200q is the URL of repository %s: use that name, or rename it with `narwhal repo rename`", cloneURL, r.Name)
 		}

@@ -85,11 +85,11 @@ func affectsRemote(c *fsm.ChangeRepo) bool {
 		slices.ContainsFunc(names, func(name string) bool { return slices.Contains(remote, name) })
 }
 
-// readDefaultBranch asks the remote for its default branch, with the credentials that the repository will have after
+// readRemote asks the remote for its branches and tags, with the credentials that the repository will have after
 // the change. If that fails, it returns the reason.
-func (h *repoChangeHandler) readDefaultBranch(ctx context.Context, repo, cloneURL string, set []fsm.SettingValue,
+func (h *repoChangeHandler) readRemote(ctx context.Context, repo, cloneURL string, set []fsm.SettingValue,
 	unset []string, link *fsm.ForgeLink,
-) (branch, failure string) {
+) (refs RemoteRefs, failure string) {
 	access := stateOf(ctx).CloneAccess(repo, cloneURL)
 	if viaForge := stateOf(ctx).ForgeAccess(repo, cloneURL); link != nil && viaForge != nil {
 		access = cmp.Or(access, viaForge)
@@ -106,9 +106,9 @@ func (h *repoChangeHandler) readDefaultBranch(ctx context.Context, repo, cloneUR
 	refs, err := h.listRefs.list(ctx, HeadsRequest{CloneURL: cloneURL, Repo: repo, Access: access})
 	switch {
 	case ctx.Err() != nil && err != nil:
-		return "", fmt.Sprintf("%s did not respond within %s; check the URL, and that the nodes can reach it", cloneURL, remoteTimeout)
+		return nil, fmt.Sprintf("%s did not respond within %s; check the URL, and that the nodes can reach it", cloneURL, remoteTimeout)
 	case err != nil:
-		return "", err.Error()
+		return nil, err.Error()
 	}
-	return refs.DefaultBranch(), ""
+	return refs, ""
 }

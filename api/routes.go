@@ -46,6 +46,7 @@ func (s *Server) addBuildRoutes() {
 	pushes := &pushHandler{
 		responder: s.responder, cluster: deps.Cluster, state: deps.State, builds: builds, bundles: deps.Bundles,
 		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit, replicate: deps.ReplicateBundle,
+		remoteBase: deps.RemoteBase,
 	}
 	if pushes.replicate == nil {
 		pushes.replicate = embeddedPeers{s}.replicateBundle
@@ -83,7 +84,7 @@ func (s *Server) addRepoRoutes() {
 	views.register(s.reg)
 	changes := &repoChangeHandler{
 		responder: s.responder, views: views, state: s.deps.State, proposer: s.proposals, sealer: s.deps.Sealer,
-		listRefs: s.deps.Refs, checkCommit: s.config.Check, forges: s.deps.Forges,
+		listRefs: s.deps.Refs, checkCommit: s.config.Check, forges: s.deps.Forges, startMirror: s.deps.StartMirror,
 	}
 	changes.register(s.reg)
 }

@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -34,6 +35,15 @@ func (h Header) Base(digest string) Base {
 		slices.Sort(list)
 	}
 	return base
+}
+
+// BaseHeader returns the encoded header of a complete bundle that can be a base. ancestors has the bundle's commit and
+// then its nearest first parents. tags has the object IDs of the tags in its history, by full ref name.
+func BaseHeader(ancestors []string, tags map[string]string) string {
+	p := packContents{refs: map[string]string{"refs/" + headRef: ancestors[0]}}
+	p.sampleAncestors("refs/", ancestors)
+	maps.Copy(p.refs, tags)
+	return p.header().encode()
 }
 
 // treeName returns the revision name of the base's newest tree. Git omits only the files of common ancestors by itself,

@@ -37,10 +37,7 @@ func (b *builder) pack(ctx context.Context, out Created, chains [][]Base) (bases
 	if err != nil {
 		return nil, err
 	}
-	header := Header{Hash: "sha1", Refs: p.refs}
-	if len(out.SHA) == 64 {
-		header.Hash = "sha256"
-	}
+	header := p.header()
 	repo, err := newScratchRepo(b.scratch, header.Hash, p.objectDirs, p.shallow)
 	if err != nil {
 		return nil, err
@@ -59,6 +56,13 @@ func (b *builder) pack(ctx context.Context, out Created, chains [][]Base) (bases
 		err = fmt.Errorf("this is a partial clone that lacks part of its history; use a full or a shallow clone: %w", err)
 	}
 	return omit.bases, err
+}
+
+func (p *packContents) header() Header {
+	if len(p.refs["refs/"+headRef]) == 64 {
+		return Header{Hash: "sha256", Refs: p.refs}
+	}
+	return Header{Hash: "sha1", Refs: p.refs}
 }
 
 // isPartial reports whether the checkout was cloned with --filter.
@@ -133,10 +137,14 @@ func (p *packContents) addAncestors(ctx context.Context, b *builder, sha, prefix
 	}
 	text, err := b.git(ctx, b.readEnv(), append(args, sha, "--")...)
 	ancestors := strings.Fields(text)
+	p.sampleAncestors(prefix, ancestors)
+	return ancestors, err
+}
+
+func (p *packContents) sampleAncestors(prefix string, ancestors []string) {
 	for n := 0; n < len(ancestors) && len(p.refs) < maxRefs; n = max(1, 2*n) {
 		p.refs[prefix+ancestorRefs+strconv.Itoa(n)] = ancestors[n]
 	}
-	return ancestors, err
 }
 
 // mentionsSubmodules reports whether the pipeline file contains the word "submodules". Submodules can be large, so

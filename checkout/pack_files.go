@@ -116,6 +116,12 @@ func (m *mirror) receivePackFiles(from io.Reader) error {
 			return fmt.Errorf("%s is not the index of %s: %w", index.name, pack.name, ErrCorrupt)
 		}
 	}
+	return m.installPacks(dir)
+}
+
+// installPacks moves the complete packs in dir into the mirror, all or none. It removes dir, which must be in the mirror's
+// directory. The caller holds the write lock.
+func (m *mirror) installPacks(dir string) error {
 	if err := atomicfile.SyncDir(dir); err != nil {
 		return err
 	}

@@ -90,6 +90,33 @@ func TestPushFallsBackToCompleteBundle(t *testing.T) {
 	pushLine(t, n, n.API, dir, false)
 }
 
+// TestFirstPushBuildsOnTheRemote also retries the build without the remote and without the node that accepted it.
+func TestFirstPushBuildsOnTheRemote(t *testing.T) {
+	t.Parallel()
+	tc, remote := cluster(t, testcluster.Options{Args: fastFlags}), checkoutWithLargeFile(t)
+	n := follower(t, tc)
+	c := nodeClient(t, n)
+	dev := &testcluster.Repository{Dir: filepath.Join(t.TempDir(), "clone")}
+	_, err := remote.Git("clone", "--quiet", remote.Dir, dev.Dir)
+	must(t, err)
+	_, err = dev.Commit("never pushed", map[string]string{"note": "1"})
+	must(t, err)
+	_, err = c.AddRepo(deadline(t, waitTimeout), api.NewRepo{Name: "acme/api", CloneURL: remote.URL()})
+	must(t, err)
+
+	first := pushLine(t, n, n.API, dev.Dir, false)
+	must(t, os.RemoveAll(remote.Dir))
+	pushLine(t, n, n.API, dev.Dir, false)
+	must(t, leader(t, tc).Kill())
+	retry, err := c.RetryBuild(deadline(t, waitTimeout), first.Build.ID, client.NewKey())
+	must(t, err)
+	wantStatus(t, awaitEnd(t, c, retry.ID), fsm.Passed)
+
+	_, err = c.AddRepo(deadline(t, waitTimeout), api.NewRepo{Name: "acme/unreadable", CloneURL: remote.URL() + "-missing"})
+	must(t, err)
+	pushLine(t, n, n.API, dev.Dir, true, "--repo", "acme/unreadable")
+}
+
 // TestPushOutlivesItsBase retries an incremental push after the build that uploaded its base is deleted: first without
 // the node that accepted both, and then on a new node that has only a backup.
 func TestPushOutlivesItsBase(t *testing.T) {

@@ -28,10 +28,24 @@ func (t *term) addGitPeers(s *fsm.State, node fsm.NodeID, next *link.Wanted) {
 		if w == nil || w.Commit.Bundle != "" || w.Spec != nil && w.Spec.Clone.Skip {
 			continue
 		}
-		repo := w.Commit.Repo
-		w.GitPeers = t.gitPeers(s, a.Ref.Job.Build, repo, node)
-		users := slices.DeleteFunc(t.gitUsers[repo], func(id fsm.NodeID) bool { return id == node })
-		t.gitUsers[repo] = slices.Insert(users[:min(len(users), maxGitPeers)], 0, node)
+		w.GitPeers = t.gitPeers(s, a.Ref.Job.Build, w.Commit.Repo, node)
+		t.addGitUser(w.Commit.Repo, node)
+	}
+}
+
+// addGitUser records that a node is about to fetch a repository. The caller holds t.mu.
+func (t *term) addGitUser(repo string, node fsm.NodeID) {
+	users := slices.DeleteFunc(t.gitUsers[repo], func(id fsm.NodeID) bool { return id == node })
+	t.gitUsers[repo] = slices.Insert(users[:min(len(users), maxGitPeers)], 0, node)
+}
+
+// ExpectMirror records that a node is cloning a repository without a job. The repository's jobs can then share that clone
+// before the node's next heartbeat reports it. It does nothing unless this node is the leader.
+func (d *Dispatcher) ExpectMirror(repo string, node fsm.NodeID) {
+	if t, err := d.current(); err == nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.addGitUser(repo, node)
 	}
 }
 

@@ -353,6 +353,11 @@ func (c *Client) PushBases(ctx context.Context, repo string) (api.PushBases, err
 	return out, err
 }
 
+// CreatePushBase asks for a base with history from a repository's remote. The result has one chain, or none.
+func (c *Client) CreatePushBase(ctx context.Context, base api.NewPushBase) (api.PushBases, error) {
+	return postJSON[api.PushBases](ctx, c, "/push/bases", "", base)
+}
+
 // Push uploads a bundle and starts a build of it. It returns once the bundle is stored on two nodes, or on the only
 // node.
 func (c *Client) Push(ctx context.Context, p Push) (api.PushResult, error) {

@@ -147,6 +147,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 		}
 		n.reportEngineWarnings()
 	}
+	n.mirroring = n.newMirroring()
 	if err := n.openBroker(); err != nil {
 		return err
 	}
@@ -239,6 +240,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		deps.ReadCommit = n.readCommit
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
+	deps.StartMirror, deps.RemoteBase = n.mirroring.Start, n.mirroring.Base
 	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
 	deps.Forges = connector.New(n.forges, n.cfg.Intake.Lookup)

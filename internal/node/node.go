@@ -35,6 +35,7 @@ import (
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/node/acme"
 	"github.com/codepr/narwhal/internal/node/https"
+	"github.com/codepr/narwhal/internal/node/mirroring"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
@@ -70,6 +71,7 @@ type node struct {
 	dispatcher     *sched.Dispatcher
 	link           *link.Server
 	worker         *worker.Worker // nil on a witness
+	mirroring      *mirroring.Service
 	engineWarnings executor.EngineWarnings
 	secrets        *secret.Box
 	storage        *storage.Storage
@@ -203,6 +205,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	if n.worker != nil {
 		s.Start("firewall", n.runFirewall)
 		s.Start("runner", n.worker.Run)
+		s.Start("mirrors", n.mirroring.Run)
 	} else {
 		s.Start("disk", n.watchWitnessDisk)
 	}

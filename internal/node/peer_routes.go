@@ -30,6 +30,7 @@ func (n *node) addPeerRoutes() {
 		return
 	}
 	mux.Handle("POST "+gitPrefix, n.worker.Mirrors.PeerHandler(n.authorizeGit))
+	n.mirroring.Register(mux)
 	if docker, ok := n.worker.Docker(); ok {
 		if images := docker.ImageHandler(imagesPrefix); images != nil {
 			mux.Handle(imagesPrefix, images)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -29,7 +28,8 @@ func pushCommand() *cobra.Command {
 		Long: `Send the git working tree to the cluster and build it, including uncommitted
 changes and new files. With REVISION, build that commit instead. No forge is
 needed: the source is uploaded, and stored on two nodes before the build is
-accepted. After the first push, commits that the cluster has are not sent again.
+accepted. History is not sent if the cluster has it from an earlier push or, for
+a first push, can get it from the repository's remote.
 
 The command streams the logs and prints why any job stays queued. The exit
 status is 0 if the build passed, and 1 if it did not or if nothing ran.
@@ -129,25 +129,6 @@ func (r *remote) uploadMissing(ctx context.Context, source *bundle.Source,
 		return r.upload(ctx, source, nil, key, opts)
 	}
 	return packed, accepted, err
-}
-
-// pushBases returns the chains of bases that the cluster offers. It returns none if the request is rejected: an older
-// node lacks the route, and the upload reports any other reason.
-func (r *remote) pushBases(ctx context.Context, opts pushOptions) ([][]bundle.Base, error) {
-	if opts.full {
-		return nil, nil
-	}
-	offered, err := r.client.PushBases(ctx, opts.repo)
-	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status < http.StatusInternalServerError {
-		return nil, nil
-	}
-	chains := make([][]bundle.Base, len(offered.Chains))
-	for i, chain := range offered.Chains {
-		for _, base := range chain.Bases {
-			chains[i] = append(chains[i], bundle.Base(base))
-		}
-	}
-	return chains, err
 }
 
 // upload writes a bundle and sends it.

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/api"
@@ -20,14 +21,15 @@ var assetFiles embed.FS
 // assets are the style sheet, scripts and icon. All their URLs share one hash of all the files, so browsers can
 // cache them until one changes, and JavaScript modules can import each other by relative name.
 type assets struct {
-	plain, gzipped map[string][]byte // contents, by file name
-	hash           string
+	plain   map[string][]byte                 // contents, by file name
+	gzipped map[string]func() ([]byte, error) // compresses on the first call
+	hash    string
 }
 
 // readAssets reads the embedded files. It joins those in the directory "style", in the order of their names, into
 // style.css.
 func readAssets() (assets, error) {
-	a := assets{plain: make(map[string][]byte), gzipped: make(map[string][]byte)}
+	a := assets{plain: make(map[string][]byte), gzipped: make(map[string]func() ([]byte, error))}
 	sum := sha256.New()
 	err := fs.WalkDir(assetFiles, "assets", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -46,9 +48,7 @@ func readAssets() (assets, error) {
 		return assets{}, fmt.Errorf("read assets: %w", err)
 	}
 	for name, data := range a.plain {
-		if a.gzipped[name], err = gzipBytes(data); err != nil {
-			return assets{}, fmt.Errorf("compress asset %s: %w", name, err)
-		}
+		a.gzipped[name] = sync.OnceValues(func() ([]byte, error) { return gzipBytes(data) })
 	}
 	a.hash = hex.EncodeToString(sum.Sum(nil)[:8])
 	return a, nil
@@ -71,8 +71,10 @@ func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Vary", "Accept-Encoding")
 	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
-		w.Header().Set("Content-Encoding", "gzip")
-		data = a.gzipped[name]
+		if gzipped, err := a.gzipped[name](); err == nil { // otherwise, send the plain file
+			w.Header().Set("Content-Encoding", "gzip")
+			data = gzipped
+		}
 	}
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(data))
 }

@@ -41,7 +41,7 @@ func gzipBytes(data []byte) ([]byte, error) {
 }
 
 // acceptsGzip reports whether an Accept-Encoding header allows gzip. Assets need it because they
-// are compressed once, at startup, and do not use the middleware.
+// are compressed once, on first use, and do not use the middleware.
 func acceptsGzip(header string) bool {
 	for _, coding := range strings.Split(header, ",") {
 		name, params, _ := strings.Cut(coding, ";")

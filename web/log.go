@@ -262,5 +262,5 @@ func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	if a.Status.Terminal() && a.Status != fsm.Passed {
 		p.addCause(r, v)
 	}
-	p.renderPart(w, "build", "heads", v)
+	p.renderPart(w, "heads", v)
 }

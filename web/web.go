@@ -22,6 +22,11 @@ import (
 //go:embed pages
 var pageFiles embed.FS
 
+const (
+	layoutFile   = "pages/layout.html"
+	layoutSuffix = "/layout" // follows a page's name in the name of the template that renders it
+)
+
 // prefix is the base path of the API.
 const prefix = "/api/v1"
 
@@ -29,11 +34,11 @@ const prefix = "/api/v1"
 type Pages struct {
 	api    *api.Server
 	log    *slog.Logger
-	parsed map[string]*template.Template // by page name
+	parsed *template.Template
 	assets assets
 }
 
-// embeddedPages compresses the assets and parses the templates. All nodes in a process share the result.
+// embeddedPages reads the assets and parses the templates. All nodes in a process share the result.
 var embeddedPages = sync.OnceValues(func() (Pages, error) {
 	files, err := readAssets()
 	if err != nil {
@@ -80,9 +85,9 @@ func New(server *api.Server, log *slog.Logger) error {
 	return nil
 }
 
-// parseTemplates parses each page with the layout and with the parts, which every page can use.
-func parseTemplates(a assets) (map[string]*template.Template, error) {
-	out := make(map[string]*template.Template)
+// parseTemplates parses the parts, which every page can use, and each page with a copy of the layout. They form one
+// set, because a set for each page would hold its own copy of all parts.
+func parseTemplates(a assets) (*template.Template, error) {
 	funcs := template.FuncMap{
 		"short":     func(sha string) string { return sha[:min(len(sha), 10)] },
 		"time":      timeTag,
@@ -112,21 +117,39 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"linked":         func(url, text string) link { return link{url, text} },
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
-	shared, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/parts/*.html")
+	set, err := template.New("").Funcs(funcs).ParseFS(pageFiles, "pages/parts/*.html")
 	if err != nil {
-		return nil, fmt.Errorf("parse the layout: %w", err)
+		return nil, fmt.Errorf("parse the parts: %w", err)
 	}
 	files, _ := fs.Glob(pageFiles, "pages/*.html") // fails only for a malformed pattern
 	for _, file := range files {
-		name := strings.TrimSuffix(path.Base(file), ".html")
-		if name == "layout" {
+		if file == layoutFile {
 			continue
 		}
-		if out[name], err = template.Must(shared.Clone()).ParseFS(pageFiles, file); err != nil {
-			return nil, fmt.Errorf("parse page %s: %w", name, err)
+		if err := parsePage(set, file); err != nil {
+			return nil, fmt.Errorf("parse %s: %w", file, err)
 		}
 	}
-	return out, nil
+	return set, nil
+}
+
+// parsePage adds a page and its layout to set. Every page defines the layout's blocks, so their names get the page's
+// as a prefix. All other names must be unique among the files.
+func parsePage(set *template.Template, file string) error {
+	name := strings.TrimSuffix(path.Base(file), ".html")
+	blocks := strings.NewReplacer(
+		`template "content"`, `template "`+name+`/content"`, `define "content"`, `define "`+name+`/content"`,
+		`block "scripts"`, `block "`+name+`/scripts"`, `define "scripts"`, `define "`+name+`/scripts"`)
+	for _, source := range []struct{ name, file string }{{name + layoutSuffix, layoutFile}, {file, file}} {
+		text, err := pageFiles.ReadFile(source.file)
+		if err != nil {
+			return err
+		}
+		if _, err := set.New(source.name).Parse(blocks.Replace(string(text))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // permissions are what the current user may do. Pages hide buttons that the API would reject.
@@ -189,7 +212,7 @@ type viewer struct {
 // render buffers the whole page before sending it, so that a template error can't produce a partial page.
 func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v viewer, data any) {
 	var buf bytes.Buffer
-	err := p.parsed[name].Execute(&buf, struct {
+	err := p.parsed.ExecuteTemplate(&buf, name+layoutSuffix, struct {
 		Title string
 		Page  string
 		viewer
@@ -206,10 +229,10 @@ func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v 
 }
 
 // renderPart renders a page fragment, which a script swaps in for the old one.
-func (p *Pages) renderPart(w http.ResponseWriter, name, part string, data any) {
+func (p *Pages) renderPart(w http.ResponseWriter, part string, data any) {
 	var buf bytes.Buffer
-	if err := p.parsed[name].ExecuteTemplate(&buf, part, data); err != nil {
-		p.log.Error("render page fragment", "page", name, "part", part, "err", err)
+	if err := p.parsed.ExecuteTemplate(&buf, part, data); err != nil {
+		p.log.Error("render page fragment", "part", part, "err", err)
 		http.Error(w, "internal error; see the node's log", http.StatusInternalServerError)
 		return
 	}

@@ -165,3 +165,12 @@ func narwhalCalls(t *testing.T, script string) (calls [][]string) {
 	})
 	return calls
 }
+
+func TestSupervisorSkipsClientCommands(t *testing.T) {
+	for first, want := range map[string]bool{"supervise": false, "man": true, "node": true, "help": true} {
+		cmd, _, _ := newRoot(first).Find([]string{"builds"})
+		if got := cmd.Name() == "builds"; got != want {
+			t.Errorf("narwhal %s defines the client commands: %v, want %v", first, got, want)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -33,7 +34,7 @@ func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process at once
-	root := newRoot()
+	root := newRoot(args...)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {
@@ -53,7 +54,9 @@ func run(args []string) int {
 	return exit.Failed
 }
 
-func newRoot() *cobra.Command {
+// newRoot returns the root command, with the subcommands that args may need. A hidden host command starts at least once
+// for each job, so it does not wait for the client commands and their flags to be defined.
+func newRoot(args ...string) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "narwhal",
 		Short: "A self-hosted CI system without a central server",
@@ -85,14 +88,23 @@ narwhal logs 42.1`,
 		return exit.Misuse("%w; see `%s --help`", err, cmd.CommandPath())
 	})
 	root.AddCommand(hostCommands()...)
-	root.AddCommand(manCommand())
-	root.AddCommand(cli.Commands(version)...)
+	if !startsHidden(root, args) {
+		root.AddCommand(manCommand())
+		root.AddCommand(cli.Commands(version)...)
+	}
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {
 		wrapArgErrors(cmd)
 	}
 	setUpHelp(root)
 	return root
+}
+
+// startsHidden reports whether args start with the name of one of root's hidden commands.
+func startsHidden(root *cobra.Command, args []string) bool {
+	return len(args) > 0 && slices.ContainsFunc(root.Commands(), func(cmd *cobra.Command) bool {
+		return cmd.Hidden && cmd.Name() == args[0]
+	})
 }
 
 // rejectUnknownCommand returns a usage error if there are arguments, which at the root can only be an unknown

@@ -6,6 +6,7 @@ import (
 	"go/types"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -97,6 +98,26 @@ func TestNoInitNoBackground(t *testing.T) {
 			case pkg == "os" && (name == "Getenv" || name == "LookupEnv"):
 				t.Errorf("%s: os.%s outside cmd; pass the value in a Config", fset.Position(pos), name)
 			}
+		})
+	})
+}
+
+// TestNoRegexpsAtStart keeps the start of the binary short. Every command and every job pays for it.
+func TestNoRegexpsAtStart(t *testing.T) {
+	sources(t, func(dir, file string, f *ast.File, fset *token.FileSet) {
+		if isTest(file) || isTestSupport(dir) || file == filepath.FromSlash("inbox/delivery.go") { // exports one
+			return
+		}
+		ast.Inspect(f, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl, *ast.FuncLit:
+				return false
+			case *ast.SelectorExpr:
+				if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "regexp" && n.Sel.Name == "MustCompile" {
+					t.Errorf("%s: regexp.MustCompile at package level; use lazyregexp.New", fset.Position(n.Pos()))
+				}
+			}
+			return true
 		})
 	})
 }

@@ -291,6 +291,7 @@ var mayImport = map[string]string{
 	"internal/lib/backoff":                       "",
 	"internal/job/cachekey":                      `pipeline`,
 	"internal/lib/errmark":                       "",
+	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/textfile":                      "",
 	"internal/lib/yamldoc":                       "",
@@ -305,6 +306,9 @@ var mayImport = map[string]string{
 	"internal/lib/gitversion":                    "",
 	"internal/lib/hostaddr":                      "",
 }
+
+// lazyRegexp replaces a standard package, so any package may import it.
+const lazyRegexp = "internal/lib/lazyregexp"
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.
 const topLevelDirs = `access agent api archive blob bucket bundle checkout cluster cmd copies docs e2e executor fsm heads
@@ -363,7 +367,7 @@ func TestImports(t *testing.T) {
 			switch {
 			case path == "testing" || ours && isTestSupport(path):
 				t.Errorf("%s imports %s: the binary must not link test code", file, path)
-			case ours && !slices.Contains(strings.Fields(allowed), path):
+			case ours && path != lazyRegexp && !slices.Contains(strings.Fields(allowed), path):
 				t.Errorf("%s imports %s, but %s may import only: %s", file, path, dir, allowed)
 			}
 			used[dir][path] = true

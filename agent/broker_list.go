@@ -4,16 +4,17 @@ import (
 	"errors"
 	"net"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // urlSeparator matches a comma between two URLs. Any other comma can be part of a password.
-var urlSeparator = regexp.MustCompile(`,\s*((?i:amqps?)://)`)
+var urlSeparator = lazyregexp.New(`,\s*((?i:amqps?)://)`)
 
 // URLs returns the distinct URLs in b.URL, in order. They include passwords.
 func (b Broker) URLs() (urls []string) {

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // commitBody is the body of POST /commit. It has narwhal's own fields and the legacy fields of the original
@@ -102,7 +102,7 @@ func (b commitBody) commit() (fsm.Commit, error) {
 }
 
 // pullRef matches the refs under which forges store a pull request's commits.
-var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
+var pullRef = lazyregexp.New(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
 // matchEventToRef derives a missing event from the ref, and rejects an event or a pull request number that
 // contradicts the ref. A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a pull

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"encoding/json"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const forgeGitHub = "github"
@@ -135,7 +135,7 @@ func fromPullRequest(e *github.PullRequestEvent) fsm.Commit {
 }
 
 // queueBranch matches the end of a merge queue's branch, gh-readonly-queue/BASE/pr-NUMBER-SHA.
-var queueBranch = regexp.MustCompile(`/pr-([0-9]{1,9})-[0-9a-f]+$`)
+var queueBranch = lazyregexp.New(`/pr-([0-9]{1,9})-[0-9a-f]+$`)
 
 // fromMergeGroup builds a merge queue's commit as a pull request for the base branch. GitHub
 // requires the same checks of both, so the build needs a pull request's jobs and status name.

@@ -3,13 +3,13 @@ package agent
 import (
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Size limits for external commits, in bytes.
@@ -25,12 +25,12 @@ const (
 var (
 	// repoPart matches one part of a repository's path. The number of parts is not limited, because
 	// GitLab allows 20 levels of subgroups.
-	repoPart      = regexp.MustCompile(`^[\pL\pM\pN_.+~@-]+$`)
-	shaPattern    = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
-	digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	repoPart      = lazyregexp.New(`^[\pL\pM\pN_.+~@-]+$`)
+	shaPattern    = lazyregexp.New(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+	digestPattern = lazyregexp.New(`^[0-9a-f]{64}$`)
 	// hostPattern rejects anything that ssh could parse as an option.
-	hostPattern = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$`)
-	userPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+	hostPattern = lazyregexp.New(`^([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$`)
+	userPattern = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
 	knownEvents = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual}
 	// knownProtocols are the only protocols that narwhal passes to git. Others, such as ext::, can run commands.

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -181,7 +181,7 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 }
 
 // pullRef matches the refs under which forges store pull requests.
-var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
+var pullRef = lazyregexp.New(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
 // manualCommit sets the event of a commit that a request names, and marks its ref as unverified.
 // A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a

@@ -1,14 +1,13 @@
 package api
 
 import (
-	"regexp"
-
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // leadingJobName matches the name at the start of a build's message. A name can have a colon only in its matrix values,
 // which are in parentheses.
-var leadingJobName = regexp.MustCompile(`^([^(:]+(?:\(.*?\)[^(:]*)?): `)
+var leadingJobName = lazyregexp.New(`^([^(:]+(?:\(.*?\)[^(:]*)?): `)
 
 // failedJobName returns the name of the job that gave a build the result failed or errored. It is empty if the build
 // could not be planned. For an ended build, the name comes from its message, so that lists need not decode archived

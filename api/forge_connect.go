@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/health"
 	"github.com/codepr/narwhal/internal/forge/webhooksig"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 )
@@ -155,7 +155,7 @@ func (h *connectionHandler) setAppWebhook(ctx context.Context, forge fsm.Notific
 }
 
 // apiSuffix matches the end of a URL that is the forge's API or a clone URL, and not a page.
-var apiSuffix = regexp.MustCompile(`(/api/v[134]|\.git|/\*\*)$`)
+var apiSuffix = lazyregexp.New(`(/api/v[134]|\.git|/\*\*)$`)
 
 // normalize checks the request and removes surrounding white space and slashes. It returns the forge's URL.
 func (c *NewConnection) normalize() (*url.URL, error) {

@@ -6,13 +6,13 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -133,7 +133,7 @@ var knownForges = map[string]fsm.TargetKind{
 }
 
 // forgeAddress matches a host, optionally followed by a prefix of repository paths.
-var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
+var forgeAddress = lazyregexp.New(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
 
 func isForgeAddress(address string) bool {
 	host, _, _ := strings.Cut(address, "/")

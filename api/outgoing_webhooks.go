@@ -6,12 +6,12 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"net/http"
-	"regexp"
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Webhook is an outgoing webhook: a URL that receives build events.
@@ -102,7 +102,7 @@ type webhookOutput struct {
 	Body  WebhookSecret
 }
 
-var webhookName = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]*$`)
+var webhookName = lazyregexp.New(`^[a-z0-9][a-z0-9_.-]*$`)
 
 func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	WebhookInput

@@ -9,12 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/repos"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 )
@@ -23,7 +23,7 @@ import (
 const HeaderWarning = "X-Narwhal-Warning"
 
 // forgePath matches a repository's path on a forge, with any number of GitLab's subgroups.
-var forgePath = regexp.MustCompile(`^[\w.-]+(/[\w.-]+)+$`)
+var forgePath = lazyregexp.New(`^[\w.-]+(/[\w.-]+)+$`)
 
 // isForgePath reports whether text can be a repository's path on a kind of forge.
 func isForgePath(text string, kind fsm.TargetKind) bool {

@@ -2,9 +2,10 @@ package api
 
 import (
 	"reflect"
-	"regexp"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // releasedSchemaNames maps the name of a Go type to the name that its schema has in released
@@ -22,7 +23,7 @@ var releasedSchemaNames = map[string]string{
 }
 
 // identifier matches each name within a type name such as Page[example.com/fsm.AuditEvent].
-var identifier = regexp.MustCompile(`\w+`)
+var identifier = lazyregexp.New(`\w+`)
 
 // schemaName is huma's default namer with releasedSchemaNames applied, also to type arguments.
 func schemaName(t reflect.Type, hint string) string {

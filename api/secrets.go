@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Secret describes a secret. The API never returns its value.
@@ -129,7 +129,7 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 	return h.storeSecret(ctx, secretKey{repo: in.Repo, name: in.Name}, in.Body.Value, in.Body.RestrictionChange)
 }
 
-var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
+var envName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
 
 // reservedPrefixes lists the prefixes of the environment variables that narwhal sets.
 var reservedPrefixes = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
@@ -170,7 +170,7 @@ type RegistryChange struct {
 }
 
 // registryHost matches the host and optional port at the start of an image reference.
-var registryHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
+var registryHost = lazyregexp.New(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
 
 func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 	RepoInput

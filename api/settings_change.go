@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -112,7 +112,7 @@ func invalidSetting(err error) *Problem {
 }
 
 // settingScope matches the name of a repository or group.
-var settingScope = regexp.MustCompile(`^[\pL\pM\pN_.+~@-]+(/[\pL\pM\pN_.+~@-]+)*(/\*\*)?$`)
+var settingScope = lazyregexp.New(`^[\pL\pM\pN_.+~@-]+(/[\pL\pM\pN_.+~@-]+)*(/\*\*)?$`)
 
 // checkSettingScope returns a Problem if a scope is malformed or outside the caller's repositories.
 func checkSettingScope(ctx context.Context, repo string) error {

@@ -4,12 +4,12 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // resultStatuses are the statuses that count as a ref's result.
@@ -20,7 +20,7 @@ var resultStatuses = []fsm.Status{fsm.Passed, fsm.Failed, fsm.Errored}
 const hiddenPath = "/***"
 
 // matrixRoomID matches a room ID. Since room version 12, it has no server name.
-var matrixRoomID = regexp.MustCompile(`^![[:graph:]]+$`)
+var matrixRoomID = lazyregexp.New(`^![[:graph:]]+$`)
 
 func invalidWebhook(format string, args ...any) error {
 	return problem(http.StatusUnprocessableEntity, CodeInvalid, format, args...)

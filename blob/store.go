@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Errors returned by Store.
@@ -82,7 +82,7 @@ type Store struct {
 	bytes   int64                // upper bound of the total size; corrected by the next eviction
 }
 
-var digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var digestPattern = lazyregexp.New(`^[0-9a-f]{64}$`)
 
 // Open opens the store. It creates the directory if necessary, and deletes partial files left by a crash.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {

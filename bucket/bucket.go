@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"gocloud.dev/gcerrors"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Errors returned by Bucket.
@@ -126,7 +126,7 @@ const (
 	blobPrefix  = "narwhal/blobs/"
 )
 
-var idPattern = regexp.MustCompile(`^[0-9a-f]{12}$`)
+var idPattern = lazyregexp.New(`^[0-9a-f]{12}$`)
 
 // claim reads the mark, and creates it if there is none. If two nodes race, one write wins and both read that mark.
 func (b *Bucket) claim(ctx context.Context, cluster string) (mark Mark, err error) {

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // ErrNotBundle is returned when a file is not a git bundle.
@@ -27,7 +28,7 @@ const (
 	maxHeaderLines = 10_000
 )
 
-var oidPattern = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
+var oidPattern = lazyregexp.New(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
 
 // ReadHeader reads the header of a version 2 or 3 bundle, and returns it with a reader for the pack. It rejects
 // filtered bundles, which omit objects.

@@ -3,15 +3,16 @@ package bundle
 import (
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // invalidNameChars matches the characters that the API rejects in a repository's name.
-var invalidNameChars = regexp.MustCompile(`[^\pL\pM\pN_.+~@-]+`)
+var invalidNameChars = lazyregexp.New(`[^\pL\pM\pN_.+~@-]+`)
 
 // repoName is the origin's path, such as acme/api, or else the name of the directory.
 func repoName(origin, dir string) string {

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // ErrConflict is returned when a pull request cannot be merged into its base branch.
@@ -161,7 +161,7 @@ func (m *mirror) commitMerge(ctx context.Context, scratch scratchRepo, tree, bas
 	return sha, m.indexPack(ctx, pack, nil)
 }
 
-var committerTime = regexp.MustCompile(`(?m)^committer .*> (\d{1,10}) [-+]\d+$`)
+var committerTime = lazyregexp.New(`(?m)^committer .*> (\d{1,10}) [-+]\d+$`)
 
 // mergeCommitText returns the merge commit's object. Its date is that of the newer parent. Changing this text changes
 // the SHA, which fails the merge builds that are running during an upgrade.

@@ -12,11 +12,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // An empty mirror is filled with a peer's pack and index files, because git takes far longer to index a pack than to
@@ -30,7 +30,7 @@ const (
 	endOfFiles = "end"
 )
 
-var packFileName = regexp.MustCompile(`^pack-[0-9a-f]{40,64}\.(pack|idx)$`)
+var packFileName = lazyregexp.New(`^pack-[0-9a-f]{40,64}\.(pack|idx)$`)
 
 // sendPackFiles writes a tar archive of the mirror's packs, each followed by its index.
 func (m *mirror) sendPackFiles(_ context.Context, _ peerQuery, w io.Writer) error {

@@ -10,8 +10,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // A tree is "plain" if it can be written without any of git's checkout logic: it is small, has only directories and
@@ -69,7 +70,7 @@ type plainReader struct {
 }
 
 // plainName excludes names that NTFS, HFS+ or a shell interpret differently from git.
-var plainName = regexp.MustCompile(`^[A-Za-z0-9_.+@=,-]*[A-Za-z0-9_+@=,-]$`)
+var plainName = lazyregexp.New(`^[A-Za-z0-9_.+@=,-]*[A-Za-z0-9_+@=,-]$`)
 
 func isPlain(name string) bool {
 	folded := strings.ToLower(name)

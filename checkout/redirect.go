@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Git can follow all redirects or none; it cannot restrict them to one host. narwhal therefore turns redirects off,
@@ -16,8 +17,8 @@ import (
 const maxRedirects = 5
 
 var (
-	redirectStatus = regexp.MustCompile(`returned error: 30[12378]\b`)
-	locationHeader = regexp.MustCompile(`(?im)^<= Recv header: location: *(\S+)`)
+	redirectStatus = lazyregexp.New(`returned error: 30[12378]\b`)
+	locationHeader = lazyregexp.New(`(?im)^<= Recv header: location: *(\S+)`)
 )
 
 // run runs git until it exits. If ctx ends or the timeout expires, it kills git and its child

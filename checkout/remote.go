@@ -5,20 +5,21 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 var (
-	shaPattern      = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
-	digestPattern   = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	hostPattern     = regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?)(:[0-9]{1,5})?$`)
-	portSuffix      = regexp.MustCompile(`:[0-9]+$`)
-	userPattern     = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
-	encodedCtl      = regexp.MustCompile(`(?i)%(0[0-9a-f]|1[0-9a-f]|7f)`)
-	userinfo        = regexp.MustCompile(`://\S*@`) // a password may contain slashes
-	unsafeNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
+	shaPattern      = lazyregexp.New(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
+	digestPattern   = lazyregexp.New(`^[0-9a-f]{64}$`)
+	hostPattern     = lazyregexp.New(`^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?)(:[0-9]{1,5})?$`)
+	portSuffix      = lazyregexp.New(`:[0-9]+$`)
+	userPattern     = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+	encodedCtl      = lazyregexp.New(`(?i)%(0[0-9a-f]|1[0-9a-f]|7f)`)
+	userinfo        = lazyregexp.New(`://\S*@`) // a password may contain slashes
+	unsafeNameChars = lazyregexp.New(`[^A-Za-z0-9._-]+`)
 )
 
 // remote is a validated clone URL.

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // receivedSeal is a sealed log that another node has sent but not yet registered.
@@ -22,7 +22,7 @@ type receivedSeal struct {
 const maxUnregistered = 100_000
 
 // ownerPattern matches valid node IDs. They are checked because they become part of a file name.
-var ownerPattern = regexp.MustCompile(`^[0-9A-Za-z_]{1,64}$`)
+var ownerPattern = lazyregexp.New(`^[0-9A-Za-z_]{1,64}$`)
 
 // Receive handles the chunks that owner sent with Peers.Tell.
 func (r *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {

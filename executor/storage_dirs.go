@@ -5,11 +5,12 @@ import (
 	"context"
 	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // defaultContainerdSocket is where Docker looks for the system's containerd. Before API 1.46 it does not report the
@@ -41,7 +42,7 @@ func isMissing(path string) bool {
 	return err != nil
 }
 
-var containerdRootSetting = regexp.MustCompile(`^root\s*=\s*["']([^"']+)`)
+var containerdRootSetting = lazyregexp.New(`^root\s*=\s*["']([^"']+)`)
 
 // containerdRoot returns the root directory that containerd's arguments or its configuration file select. args is empty
 // if they are not known.

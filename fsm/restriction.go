@@ -3,13 +3,13 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -111,7 +111,7 @@ func (r *Restriction) checkReachable(pattern string) error {
 }
 
 // versionPattern matches the short patterns that stand for tags.
-var versionPattern = regexp.MustCompile(`^(v[0-9*?]|[0-9])`)
+var versionPattern = lazyregexp.New(`^(v[0-9*?]|[0-9])`)
 
 // ParseRefPatterns returns patterns as globs of full ref names. A short pattern stands either for branches or for
 // tags, because a forge protects them separately: for tags if it starts like a version, as "v*" and "1.*" do, and

@@ -5,10 +5,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // SignInProvider is an OIDC provider or a forge through which people sign in.
@@ -135,7 +136,7 @@ const (
 	maxAllowRules      = 200
 )
 
-var providerNamePattern = regexp.MustCompile(`^[a-z][a-z0-9-]{0,29}$`)
+var providerNamePattern = lazyregexp.New(`^[a-z][a-z0-9-]{0,29}$`)
 
 // reservedProviderNames are the prefixes that lists of principals use.
 var reservedProviderNames = []string{"id", "group", "user", "token", "role"}

@@ -3,10 +3,11 @@ package fsm
 import (
 	"encoding/hex"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // APIToken describes an API token and its permissions. The state stores only the token's SHA-256. That is safe
@@ -82,8 +83,8 @@ func Covers(scope []string, repo string) bool {
 func (t *APIToken) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
 
 var (
-	tokenNamePattern  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@+-]{0,62}$`)
-	tokenScopePattern = regexp.MustCompile(`^[^\x00-\x20*]+(/\*\*?)?$`)
+	tokenNamePattern  = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._@+-]{0,62}$`)
+	tokenScopePattern = lazyregexp.New(`^[^\x00-\x20*]+(/\*\*?)?$`)
 )
 
 // reservedTokenNames are the names that the audit log uses for actors other than API tokens.

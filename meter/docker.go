@@ -2,13 +2,14 @@ package meter
 
 import (
 	"context"
-	"regexp"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/codes"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // DockerMetrics measures calls to the Docker engine. The Docker client creates a trace span for each call.
@@ -48,7 +49,7 @@ func (m *DockerMetrics) Shutdown(context.Context) error { return nil }
 func (m *DockerMetrics) ForceFlush(context.Context) error { return nil }
 
 // enginePath splits an engine API path into its collection and the rest, which may start with an object name.
-var enginePath = regexp.MustCompile(`^/(?:v[\d.]+/)?(\w+)(?:/(.*))?$`)
+var enginePath = lazyregexp.New(`^/(?:v[\d.]+/)?(\w+)(?:/(.*))?$`)
 
 // callLabel reduces a method and path to a label without object names: "POST /v1.41/containers/3f…/start" becomes
 // "POST containers/start". Image names can contain slashes, so it keeps only the first path element, and the last

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // maxChatLine limits each line of users' text, in bytes. With escaping, a message then stays below the services'
@@ -123,7 +123,7 @@ func (nt *Notifier) chatRequest(
 const maxChatResponse = 16 << 10
 
 // teamsError matches the errors that Teams connectors report in the body of a response with status 200.
-var teamsError = regexp.MustCompile(`Microsoft Teams endpoint returned HTTP error (\d{3})`)
+var teamsError = lazyregexp.New(`Microsoft Teams endpoint returned HTTP error (\d{3})`)
 
 // classifyChatResponse retries rate limits and server errors. The services ask clients not to repeat other requests.
 func classifyChatResponse(format fsm.ChatFormat, resp *http.Response, secret string) fsm.DeliveryResult {

@@ -4,12 +4,12 @@ package pipeline
 
 import (
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -186,7 +186,7 @@ func (r *reader) readUses(s *jobspec.Step, e entry, all []entry) {
 }
 
 // paramInScript matches a reference that a command would expand.
-var paramInScript = regexp.MustCompile(`\$\{((?:matrix|inputs|needs)\.[\w./-]+)\}`)
+var paramInScript = lazyregexp.New(`\$\{((?:matrix|inputs|needs)\.[\w./-]+)\}`)
 
 // readRun reads a step with "run". shell is the job's.
 func (r *reader) readRun(s *jobspec.Step, e entry, all []entry, shell Shell) {

@@ -1,13 +1,14 @@
 package pipeline
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Limits on the shell text that is parsed for warnings, in bytes. maxLintedScript also bounds the parser's
@@ -19,8 +20,8 @@ const (
 
 var (
 	// narwhalSyntax matches the parts of a command that narwhal rewrites and that a shell cannot parse.
-	narwhalSyntax = regexp.MustCompile(`\$\$\{|\$\{(matrix|inputs|needs)\.[^}\n]*\}`)
-	quietFlag     = regexp.MustCompile(`^(-[a-zA-Z]*q[a-zA-Z]*|--quiet|--silent)$`)
+	narwhalSyntax = lazyregexp.New(`\$\$\{|\$\{(matrix|inputs|needs)\.[^}\n]*\}`)
+	quietFlag     = lazyregexp.New(`^(-[a-zA-Z]*q[a-zA-Z]*|--quiet|--silent)$`)
 )
 
 // warnIgnoredAndList reports a top-level `a && b` before the last statement of a script of several lines. The shell's

@@ -2,13 +2,14 @@ package pipeline
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // copySpecific matches the parts of a command that give each job of a matrix or parallel job its own result.
-var copySpecific = regexp.MustCompile(`\$\{?(` + matrixPrefix + `|` + ParallelIndexVariable + `)|\bnarwhal\s+split\b`)
+var copySpecific = lazyregexp.New(`\$\{?(` + matrixPrefix + `|` + ParallelIndexVariable + `)|\bnarwhal\s+split\b`)
 
 // warnSharedArtifacts reports a job that receives the same file from several jobs of one matrix or parallel job. The
 // contents are not known yet, so it reports only a file that is named in a command which differs between those jobs.
@@ -65,7 +66,7 @@ func differingArtifacts(first, second *Job) (found []NamedArtifact) {
 	return found
 }
 
-var commandSeparator = regexp.MustCompile(`[;\n]|&&|\|\|`)
+var commandSeparator = lazyregexp.New(`[;\n]|&&|\|\|`)
 
 // copySpecificWords returns the words of the job's commands that match copySpecific.
 func copySpecificWords(j *Job) map[string]bool {

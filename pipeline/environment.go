@@ -3,9 +3,10 @@ package pipeline
 import (
 	"fmt"
 	"net/url"
-	"regexp"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const (
@@ -14,7 +15,7 @@ const (
 	maxEnvironmentURL   = 1024
 )
 
-var environmentName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
+var environmentName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
 // CheckEnvironmentName returns an error if name is not valid for a deployment environment.
 func CheckEnvironmentName(name string) error {

@@ -3,12 +3,12 @@ package pipeline
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
@@ -105,7 +105,7 @@ func (r *reader) warnOutputs(f *File, decl *jobDecl, followUp *FollowUp) {
 	}
 }
 
-var outputRefPattern = regexp.MustCompile(`needs\.[^\s{}]+?\.outputs\.[\w.-]+`)
+var outputRefPattern = lazyregexp.New(`needs\.[^\s{}]+?\.outputs\.[\w.-]+`)
 
 // findOutputRefs adds the first position of each reference to an output in n.
 func (r *reader) findOutputRefs(decl *jobDecl, n *yaml.Node, positions map[string]*yaml.Node) {

@@ -2,11 +2,12 @@ package pipeline
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // YAML reads an unquoted "! " before a value as the non-specific tag, and yaml.v3 discards that tag. This file finds
@@ -15,7 +16,7 @@ import (
 // bangTag replaces the tag of an unquoted scalar that follows a "!".
 const bangTag = "!"
 
-var bangPrefix = regexp.MustCompile(`^(&[\w-]+\s+)?!(\s|$)`)
+var bangPrefix = lazyregexp.New(`^(&[\w-]+\s+)?!(\s|$)`)
 
 // cursor converts yaml.v3's positions to offsets. It only moves forward, so a whole file takes linear time.
 type cursor struct {

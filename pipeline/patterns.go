@@ -2,12 +2,13 @@ package pipeline
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // This file reports patterns that are valid but cannot do what their author expects. There are two dialects: the globs
@@ -15,11 +16,11 @@ import (
 
 var (
 	// joinedPatterns matches several patterns in one string.
-	joinedPatterns = regexp.MustCompile(`, |[*/][,|;]|[,|;]\*|\*\S* \S*[*/]|/ \S`)
+	joinedPatterns = lazyregexp.New(`, |[*/][,|;]|[,|;]\*|\*\S* \S*[*/]|/ \S`)
 	// windowsSeparator matches a backslash that escapes nothing.
-	windowsSeparator = regexp.MustCompile(`\\[\w.]|\\\*\*`)
-	braces           = regexp.MustCompile(`\{.*\}`)
-	regexpSyntax     = regexp.MustCompile(`^\^|^\.\*.*\$$|\\\.`)
+	windowsSeparator = lazyregexp.New(`\\[\w.]|\\\*\*`)
+	braces           = lazyregexp.New(`\{.*\}`)
+	regexpSyntax     = lazyregexp.New(`^\^|^\.\*.*\$$|\\\.`)
 )
 
 // maxLintWork bounds the comparisons between patterns, in characters times characters. Later pairs are not checked.
@@ -233,7 +234,7 @@ func excludesAny(exclusion string, paths []posString) bool {
 	return slices.ContainsFunc(paths, func(p posString) bool { return !isExclusion(p.text) && mayOverlap(exclusion, p.text) })
 }
 
-var checksumRef = regexp.MustCompile(`(?:^|[^$])\$\{checksum:([^}]+)\}`)
+var checksumRef = lazyregexp.New(`(?:^|[^$])\$\{checksum:([^}]+)\}`)
 
 // warnChecksums reports checksums of patterns that match no file. Such a key never changes, so the cache goes stale.
 func (r *reader) warnChecksums(keyPath string, n *yaml.Node) {

@@ -2,13 +2,13 @@ package pipeline
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/yamldoc"
 )
 
@@ -243,7 +243,7 @@ func (r *reader) mergeValue(n *yaml.Node, keyPath string) []entry {
 }
 
 // plainWord matches a string that needs no quotes in a YAML list.
-var plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
+var plainWord = lazyregexp.New(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
 // listHint suggests how to rewrite n as a list, or returns "".
 func listHint(n *yaml.Node, keyPath string) string {

@@ -2,20 +2,21 @@ package pipeline
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 var (
 	// shellSyntax matches $NAME and $(command), unless a $ or a backslash escapes it.
-	shellSyntax = regexp.MustCompile(`(?:^|[^$\\])\$([A-Za-z_]\w*|\([a-z][^)]*\))`)
+	shellSyntax = lazyregexp.New(`(?:^|[^$\\])\$([A-Za-z_]\w*|\([a-z][^)]*\))`)
 	// upperName matches a conventional variable name, as opposed to the text after a $ in a password or a hash.
-	upperName = regexp.MustCompile(`^[A-Z][A-Z0-9_]+$`)
+	upperName = lazyregexp.New(`^[A-Z][A-Z0-9_]+$`)
 	// shellFlag matches the argument before a script, as in [sh, -c, script].
-	shellFlag = regexp.MustCompile(`^-[a-z]*c$`)
+	shellFlag = lazyregexp.New(`^-[a-z]*c$`)
 )
 
 // warnUnexpanded reports shell syntax in a value that no shell reads. self is the variable that n defines, or nil.

@@ -5,20 +5,20 @@ package supervise
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/testlist"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 var (
-	splitCall = regexp.MustCompile(`\bnarwhal\s+split\b`)
+	splitCall = lazyregexp.New(`\bnarwhal\s+split\b`)
 	// narwhalLookup matches commands that test whether narwhal is installed. They would find testlist.Guard's function.
-	narwhalLookup = regexp.MustCompile(`\b(command\s+-[vV]|type|hash)(\s+-\w+)?\s+["']?narwhal\b`)
+	narwhalLookup = lazyregexp.New(`\b(command\s+-[vV]|type|hash)(\s+-\w+)?\s+["']?narwhal\b`)
 	// notFound matches the message of a shell or of xargs. The group is the name of the shell or of its script.
-	notFound = regexp.MustCompile(
+	notFound = lazyregexp.New(
 		`(?m)^(\S+): (?:(?:line )?\d+: )?narwhal: (?:not found|command not found|No such file or directory)\r?\n`)
 )
 

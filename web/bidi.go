@@ -2,12 +2,13 @@ package web
 
 import (
 	"bytes"
-	"regexp"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // formValue matches the elements whose values a form sends back. Templates escape "<" and ">" everywhere else.
-var formValue = regexp.MustCompile(`(?s)<textarea.*?</textarea>|<option[^>]*>[^<]*|<(?:input|button)[^>]*>`)
+var formValue = lazyregexp.New(`(?s)<textarea.*?</textarea>|<option[^>]*>[^<]*|<(?:input|button)[^>]*>`)
 
 // replaceBidiControls replaces the bidirectional control characters of a rendered page with U+FFFD, so that users' text
 // cannot reorder it. It does not change the values of forms.

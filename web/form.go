@@ -4,11 +4,11 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // form describes a form of a settings page, and the API call that submitting it makes. A form without fields is
@@ -100,7 +100,7 @@ func (v values) text(name string) string {
 }
 
 // urlPassword matches the user name and password in a URL.
-var urlPassword = regexp.MustCompile(`://[^/@]*:[^/]*@`)
+var urlPassword = lazyregexp.New(`://[^/@]*:[^/]*@`)
 
 // bind reads the fields from a request. It keeps their values, except secrets, for showing the form again.
 func (f *form) bind(posted url.Values) values {

@@ -4,11 +4,11 @@ package web
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -77,7 +77,7 @@ func setAmountControl(f *field, d settings.Definition) {
 	}
 }
 
-var amountPattern = regexp.MustCompile(`^(\d+(?:\.\d+)?)(\D*)$`)
+var amountPattern = lazyregexp.New(`^(\d+(?:\.\d+)?)(\D*)$`)
 
 // splitAmount splits a value into a number and one of a setting's units. ok is false if it has another form.
 func splitAmount(d settings.Definition, value string) (number string, unit settings.Option, ok bool) {

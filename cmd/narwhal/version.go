@@ -2,9 +2,10 @@ package main
 
 import (
 	"cmp"
-	"regexp"
 	"runtime/debug"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // unknownVersion is the version of a binary that was built without version control information.
@@ -14,7 +15,7 @@ const unknownVersion = "dev"
 var version = unknownVersion
 
 // pseudoVersion matches the end of the version that the go command gives to a commit without a tag.
-var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+var pseudoVersion = lazyregexp.New(`[-.]\d{14}-([0-9a-f]{12})$`)
 
 // versionOf returns the tag or else the commit that a binary was built from, with "-dirty" if there were uncommitted
 // changes. It does not return a pseudo-version, because nodes gossip only the first 32 bytes.

@@ -2,11 +2,11 @@ package backup
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/internal/backup/destination"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 )
 
 // namePattern matches a scheduled backup, its marker and their temporary files. Other files are never read or deleted.
-var namePattern = regexp.MustCompile(
+var namePattern = lazyregexp.New(
 	`^narwhal-([0-9a-f]{32})-(\d{8}T\d{6}Z)\.snapshot(\.missing)?(\.[0-9a-f]+\.tmp)?$`)
 
 func nameOf(clusterID string, at time.Time) string {

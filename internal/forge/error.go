@@ -6,13 +6,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const (
@@ -83,7 +83,7 @@ func Denied(err error) bool {
 
 // rateLimitText matches the messages of rate limits that are not reported with status 429. GitHub
 // sends its secondary limits as 403, or as 422 if content was created too quickly.
-var rateLimitText = regexp.MustCompile(`(?i)rate.?limit|abuse detection|submitted too quickly`)
+var rateLimitText = lazyregexp.New(`(?i)rate.?limit|abuse detection|submitted too quickly`)
 
 // requestedWait returns the wait that a response's headers ask for, at most fsm.MaxRetryAfter, or 0. It reads
 // Retry-After in both forms, GitHub's X-RateLimit-Reset and GitLab's RateLimit-Reset.

@@ -3,10 +3,10 @@ package settings
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -100,7 +100,7 @@ func checkActionHost(value string) error {
 }
 
 // mirrorURL matches an absolute path, or a URL without credentials. ssh is excluded, because it would use the node's keys.
-var mirrorURL = regexp.MustCompile(`^((https?|git)://[^/@?#]+|file://|/)(/?[\w.~+-]+)*/?$`)
+var mirrorURL = lazyregexp.New(`^((https?|git)://[^/@?#]+|file://|/)(/?[\w.~+-]+)*/?$`)
 
 func checkActionMirror(entry string) error {
 	prefix, url, _ := strings.Cut(entry, "=")

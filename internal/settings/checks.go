@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/internal/job/buildcache"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -54,7 +54,7 @@ func checkBackupInterval(value string) error {
 }
 
 // forgeHost matches a host name or a bracketed IPv6 address, with an optional port and path.
-var forgeHost = regexp.MustCompile(`^([\w]([\w.-]*\w)?|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?(/[\w.~-]+)*$`)
+var forgeHost = lazyregexp.New(`^([\w]([\w.-]*\w)?|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?(/[\w.~-]+)*$`)
 
 func checkHosts(value string) error {
 	hosts := splitList(value)

@@ -4,19 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // emailPattern matches only ASCII addresses, because other letters can become ASCII when they are put in lower case.
-var emailPattern = regexp.MustCompile(`^[!-~]{1,64}@[A-Za-z0-9.-]{1,190}$`)
+var emailPattern = lazyregexp.New(`^[!-~]{1,64}@[A-Za-z0-9.-]{1,190}$`)
 
 // teamPattern matches ORGANISATION/TEAM, with a team's name as it is in a URL.
-var teamPattern = regexp.MustCompile(`^[^/\s@]+/[^/\s]+$`)
+var teamPattern = lazyregexp.New(`^[^/\s@]+/[^/\s]+$`)
 
 func hasTeams(kind fsm.SignInKind) bool { return kind == fsm.SignInGitHub || kind == fsm.SignInGitea }
 

@@ -1,9 +1,9 @@
 package workflow
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -56,7 +56,7 @@ func compositeStepVariant(has func(string) bool) *shape {
 	return mapping(compositeRun.keys, "run", "shell")
 }
 
-var nodeVersion = regexp.MustCompile(`^node\d+$`)
+var nodeVersion = lazyregexp.New(`^node\d+$`)
 
 // ReadAction reads an action.yml. It returns either an action or errors.
 func ReadAction(path string, data []byte) (*Action, pipeline.Errors) {

@@ -1,9 +1,9 @@
 package workflow
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -26,14 +26,16 @@ const commandStart = `(?m)^(?:(?:[^#"'\n]|"[^"\n]*"|'[^'\n]*')*(?:[;&|(]|"[^"\n]
 	`[ \t]*(?:(?:!|do|else|if|sudo|then|time|until|while|\w+=\S*) +)*`
 
 var (
-	engineAction  = regexp.MustCompile(`(?i)^docker/(bake|build-push|setup-buildx|setup-compose|setup-docker|setup-qemu)-action$`)
-	dockerCommand = regexp.MustCompile(commandStart + `(docker(?:-compose)? +(?:buildx +)?[a-z-]+)`)
+	engineAction = lazyregexp.New(
+		`(?i)^docker/(bake|build-push|setup-buildx|setup-compose|setup-docker|setup-qemu)-action$`)
+	dockerCommand = lazyregexp.New(commandStart + `(docker(?:-compose)? +(?:buildx +)?[a-z-]+)`)
 	// clientCommand matches the commands that need no engine.
-	clientCommand = regexp.MustCompile(`^docker +(login|logout|manifest|context|--version|buildx +imagetools)$`)
+	clientCommand = lazyregexp.New(`^docker +(login|logout|manifest|context|--version|buildx +imagetools)$`)
 	// ownEngine matches the JSON of the settings with which a job names an engine or a builder.
-	ownEngine = regexp.MustCompile(`(\W|\\[nt])(DOCKER|BUILDKIT)_HOST(":"[^"]|=[^ "])|"driver":"(remote|kubernetes|cloud)"`)
+	ownEngine = lazyregexp.New(`(\W|\\[nt])(DOCKER|BUILDKIT)_HOST(":"[^"]|=[^ "])|"driver":"(remote|kubernetes|cloud)"`)
 	// setsNothing matches the JSON of a script's comment lines, and of the end of NAME=$NAME, which scripts print.
-	setsNothing = regexp.MustCompile(`(\\n|:") *#([^\\"]|\\[^n])*|_HOST=(\\")?\$((DOCKER|BUILDKIT)_HOST\b|\{(DOCKER|BUILDKIT)_HOST\})`)
+	setsNothing = lazyregexp.New(
+		`(\\n|:") *#([^\\"]|\\[^n])*|_HOST=(\\")?\$((DOCKER|BUILDKIT)_HOST\b|\{(DOCKER|BUILDKIT)_HOST\})`)
 )
 
 // EngineCommand returns the first command of a script that needs a Docker engine, such as "docker run", or "".

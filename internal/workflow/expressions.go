@@ -2,13 +2,13 @@ package workflow
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -16,7 +16,7 @@ import (
 const maxTemplate = 21000
 
 // quotedLiteral matches an expression that is only a string. It is valid wherever a string is.
-var quotedLiteral = regexp.MustCompile(`^\$\{\{\s*'((?:[^']|'')*)'\s*\}\}$`)
+var quotedLiteral = lazyregexp.New(`^\$\{\{\s*'((?:[^']|'')*)'\s*\}\}$`)
 
 func hasExpression(text string) bool { return expr.HasExpression(expr.Str(text)) }
 

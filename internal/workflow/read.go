@@ -2,16 +2,16 @@ package workflow
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var forgejoPath = regexp.MustCompile(`(^|/)\.(forgejo|gitea)/workflows/`)
+var forgejoPath = lazyregexp.New(`(^|/)\.(forgejo|gitea)/workflows/`)
 
 // Read reads a workflow file. It returns either a workflow or errors. Unsupported has the warnings.
 func Read(path string, data []byte) (*Workflow, pipeline.Errors) {
@@ -110,7 +110,7 @@ func (r *reader) job(n *node) Job {
 	return job
 }
 
-var validID = regexp.MustCompile(`^[A-Za-z_][\w-]{0,99}$`)
+var validID = lazyregexp.New(`^[A-Za-z_][\w-]{0,99}$`)
 
 func (r *reader) checkID(pos Pos, id string) {
 	switch {
@@ -130,7 +130,7 @@ func (r *reader) checkMatrix(matrix *node) {
 	}
 }
 
-var runnerGroup = regexp.MustCompile(`^((org|organization|ent|enterprise)/)?[^/]+$`)
+var runnerGroup = lazyregexp.New(`^((org|organization|ent|enterprise)/)?[^/]+$`)
 
 func (r *reader) checkRunsOn(n *node) {
 	if n.isLiteral() && n.data.Kind() != expr.String && n.data.Len() == 0 {

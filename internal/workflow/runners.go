@@ -2,13 +2,13 @@ package workflow
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
-var foreignLabel = regexp.MustCompile(`(?i)(^|[-_])(?:(windows)|(macos|osx))($|[-_\d])`)
+var foreignLabel = lazyregexp.New(`(?i)(^|[-_])(?:(windows)|(macos|osx))($|[-_\d])`)
 
 // ForeignRunner explains why a job with a label of runs-on cannot run. It returns "" unless the label names Windows or
 // macOS.
@@ -56,7 +56,7 @@ func (r *report) foreignRunners(job *node) {
 }
 
 // chosenText matches a string after && or ||.
-var chosenText = regexp.MustCompile(`(?:&&|\|\|)\s*'([^']*)'`)
+var chosenText = lazyregexp.New(`(?:&&|\|\|)\s*'([^']*)'`)
 
 // possibleLabels returns a label, or the strings among which its expression chooses.
 func possibleLabels(label *node) (texts []string) {

@@ -3,13 +3,14 @@ package ansi
 
 import (
 	"html"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	terminal "github.com/buildkite/terminal-to-html/v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Colours renders consecutive log lines as HTML. As in a terminal, a colour continues on the following lines until
@@ -75,9 +76,9 @@ func Text(text string) string {
 }
 
 var (
-	tags       = regexp.MustCompile(`<[^>]*>`)
-	colours    = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-	overwrites = regexp.MustCompile(`[\r\x08]|\x1b\[[0-9;]*K`) // sequences that overwrite or erase text
+	tags       = lazyregexp.New(`<[^>]*>`)
+	colours    = lazyregexp.New(`\x1b\[[0-9;]*m`)
+	overwrites = lazyregexp.New(`[\r\x08]|\x1b\[[0-9;]*K`) // sequences that overwrite or erase text
 )
 
 // isControl reports whether r is a control character other than a tab, including those that reorder text.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/statustext"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const (
@@ -108,7 +108,7 @@ func skipReasons(b *api.Build) (lines []string) {
 }
 
 // requiredEvents matches the reasons of package pipeline for a condition on the event.
-var requiredEvents = regexp.MustCompile(`\b(?:event|NARWHAL_EVENT) is \S+; requires ([a-z_ ]+)`)
+var requiredEvents = lazyregexp.New(`\b(?:event|NARWHAL_EVENT) is \S+; requires ([a-z_ ]+)`)
 
 // eventHint suggests the value of --event that the conditions of a manual build ask for. It returns at most one line.
 func eventHint(b *api.Build) []string {

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
@@ -103,7 +103,7 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 }
 
 // contextNamePattern has no length bound, because a bounded repeat of \pL takes 10 MB in every narwhal process.
-var contextNamePattern = regexp.MustCompile(`^[\pL\pN\[][\pL\pN._:@/\[\]-]*$`)
+var contextNamePattern = lazyregexp.New(`^[\pL\pN\[][\pL\pN._:@/\[\]-]*$`)
 
 // prepare sets the addresses and the name of the context. It returns the saved context for the addresses, if any.
 func (l *login) prepare(args []string) (previous contexts.Context, err error) {

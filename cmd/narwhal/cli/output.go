@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"regexp"
 	"strings"
 	"text/template"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // outputSection is the title of the output flags in help.
@@ -121,7 +121,7 @@ func marshal(v any, indent string) (string, error) {
 }
 
 // unescapedControl matches the C1 and bidirectional control characters, which encoding/json does not escape.
-var unescapedControl = regexp.MustCompile(`[\x7f-\x9f\x{61c}\x{200e}\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
+var unescapedControl = lazyregexp.New(`[\x7f-\x9f\x{61c}\x{200e}\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
 
 // printTemplate applies the template to the JSON form of v. It ends non-empty output with a newline.
 func (r *remote) printTemplate(v any) error {

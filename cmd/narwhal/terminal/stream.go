@@ -10,13 +10,13 @@ package terminal
 import (
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"golang.org/x/term"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Stream is an output stream with its own color setting and width, because standard output may be a file while
@@ -94,7 +94,7 @@ func (s Stream) Text(line string) string {
 }
 
 // colorSequence matches the escape sequences that change only the color or style of text.
-var colorSequence = regexp.MustCompile("\x1b\\[[0-9;:]*m")
+var colorSequence = lazyregexp.New("\x1b\\[[0-9;:]*m")
 
 // StatusColor returns the color code for a status.
 func StatusColor(s fsm.Status) string {

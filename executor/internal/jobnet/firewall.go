@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +24,7 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Each node has its own nftables table that blocks its jobs from a list of addresses. The table recognizes job
@@ -109,7 +109,7 @@ func writeRejectRules(s *strings.Builder, protocol, verdict string, addrs []neti
 	}
 }
 
-var invalidTableChars = regexp.MustCompile("[^a-z0-9]")
+var invalidTableChars = lazyregexp.New("[^a-z0-9]")
 
 func tableName(node fsm.NodeID) string {
 	return tablePrefix + invalidTableChars.ReplaceAllString(string(node), "_")
@@ -212,7 +212,7 @@ func CheckFirewall(ctx context.Context, rootless bool) error {
 	return err
 }
 
-var tablePattern = regexp.MustCompile(`table inet ` + tablePrefix + `([a-z0-9]+) \{\n\tchain at_(\d+) \{`)
+var tablePattern = lazyregexp.New(`table inet ` + tablePrefix + `([a-z0-9]+) \{\n\tchain at_(\d+) \{`)
 
 // dropStaleTables removes the tables of nodes that no longer run on this host. A table is stale if it has not been
 // written for staleTableAge and its node has no bridge.

@@ -13,9 +13,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // debianDir is the directory from which Debian's node reads some of its built-in modules. Mounting a copy there would
@@ -23,7 +24,7 @@ import (
 const debianDir = "/usr/share/nodejs"
 
 // debianScript matches the rest of a C string that names such a module.
-var debianScript = regexp.MustCompile(`^/([\w@/.-]+\.[cm]?js)\x00`)
+var debianScript = lazyregexp.New(`^/([\w@/.-]+\.[cm]?js)\x00`)
 
 // elfFile is an ELF file with the changes that will be written to it.
 type elfFile struct {

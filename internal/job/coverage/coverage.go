@@ -16,11 +16,11 @@ import (
 	"io"
 	"math"
 	"path"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
@@ -107,7 +107,7 @@ func parseLine(number, count string) (line int, covered, ok bool) {
 }
 
 // workspace matches the start of a path in a job's workspace: in a container, or with the process executor.
-var workspace = regexp.MustCompile(`^(?:/narwhal|(?:/.*?)??/attempts/[^/]+)/src(?:/|$)`)
+var workspace = lazyregexp.New(`^(?:/narwhal|(?:/.*?)??/attempts/[^/]+)/src(?:/|$)`)
 
 // sourcePath returns the form of a path in which reports are compared, and whether the path is absolute. It removes
 // the workspace, because with the process executor that is different in each job.

@@ -2,13 +2,14 @@ package credential
 
 import (
 	"errors"
-	"regexp"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 var (
-	vaultSegment = regexp.MustCompile(`^[\w@+=:,~-][\w@+=:,.~-]*$`)
-	vaultRole    = regexp.MustCompile(`^\w[\w.-]{0,127}$`)
+	vaultSegment = lazyregexp.New(`^[\w@+=:,~-][\w@+=:,.~-]*$`)
+	vaultRole    = lazyregexp.New(`^\w[\w.-]{0,127}$`)
 )
 
 // SplitVaultRef splits the location of a secret, which has the form PATH#FIELD. PATH is that of Vault's API, without

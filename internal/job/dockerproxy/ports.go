@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -20,6 +19,8 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const (
@@ -131,9 +132,9 @@ func reachablePorts(containers []container.Summary, gateway string) (ports []Por
 }
 
 var (
-	startOrStop = regexp.MustCompile(`^/containers/[^/]+/(start|restart|stop|kill)$`)
-	containerID = regexp.MustCompile(`^/containers/[^/]+$`)
-	awaitExit   = regexp.MustCompile(`^/containers/[^/]+/wait$`)
+	startOrStop = lazyregexp.New(`^/containers/[^/]+/(start|restart|stop|kill)$`)
+	containerID = lazyregexp.New(`^/containers/[^/]+$`)
+	awaitExit   = lazyregexp.New(`^/containers/[^/]+/wait$`)
 )
 
 // changesPorts reports whether a request can start or stop a container, and has a short response.

@@ -1,8 +1,9 @@
 package errorline
 
 import (
-	"regexp"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // kind ranks the lines that report an error. A lower kind is more likely to be the cause.
@@ -30,18 +31,18 @@ const (
 // rule recognises one form of error.
 type rule struct {
 	kind    kind
-	hint    string         // a text that the line contains, and that no colour code interrupts
-	pattern *regexp.Regexp // matches the visible text
-	except  *regexp.Regexp
+	hint    string             // a text that the line contains, and that no colour code interrupts
+	pattern *lazyregexp.Regexp // matches the visible text
+	except  *lazyregexp.Regexp
 
 	// If heading is set, the error is the next line that it matches. If confirm is set, the next line must match it.
-	heading, confirm *regexp.Regexp
+	heading, confirm *lazyregexp.Regexp
 	// last is set if the explanation precedes the error, as a stack trace does in Python.
 	last bool
 }
 
 var (
-	re       = regexp.MustCompile
+	re       = lazyregexp.New
 	nonBlank = re(`\S`)
 	numbered = re(`^\s*\d+\) `)
 )

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // maxDockerfileSize limits the part of a Dockerfile that is examined.
@@ -44,7 +45,7 @@ func readDockerfile(path string) (dockerfile, error) {
 	return parseDockerfile(string(text)), nil
 }
 
-var heredocStart = regexp.MustCompile(`(?i)^(?:RUN|COPY|ADD)\b.*?\s\d*<<-?["'\\]?([\w.-]+)`)
+var heredocStart = lazyregexp.New(`(?i)^(?:RUN|COPY|ADD)\b.*?\s\d*<<-?["'\\]?([\w.-]+)`)
 
 func parseDockerfile(text string) (file dockerfile) {
 	lines := strings.Split(text, "\n")

@@ -2,9 +2,10 @@ package outline
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // SkippedSuffix follows the heading of a workflow's step that does not run.
@@ -22,7 +23,7 @@ func StepHeading(title string, index, total int) string {
 	return fmt.Sprintf("step %s (%d of %d)", title, index+1, total)
 }
 
-var headingPattern = regexp.MustCompile(`^step (.{1,300}) \((\d{1,4}) of \d+\)(` + SkippedSuffix + `\b.*)?$`)
+var headingPattern = lazyregexp.New(`^step (.{1,300}) \((\d{1,4}) of \d+\)(` + SkippedSuffix + `\b.*)?$`)
 
 // addHeading records a line of narwhal if it announces the next step.
 func (b *Builder) addHeading(text string) {

@@ -9,9 +9,10 @@ package script
 import (
 	"crypto/rand"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // maxArgument is the size limit of one shell argument in bytes. Linux accepts just under 128 KiB.
@@ -101,7 +102,7 @@ const stderr = 2
 
 // mayRedirect matches a command that can redirect the shell's own output: exec with a redirection, eval, source, or
 // "." at the start of a command.
-var mayRedirect = regexp.MustCompile(`\bexec\s+[0-9&]*[<>]|` +
+var mayRedirect = lazyregexp.New(`\bexec\s+[0-9&]*[<>]|` +
 	`(?m:^|[;&|(){!]|\b(?:if|then|elif|else|while|until|do|command|builtin)\s)\s*\\?(?:eval|source|\.)\s`)
 
 // markerDescriptor returns the file descriptor that markers are written to. If the commands may redirect the shell's

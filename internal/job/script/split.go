@@ -2,10 +2,11 @@ package script
 
 import (
 	"io"
-	"regexp"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // command is one entry, or several entries that form one shell construct.
@@ -37,7 +38,7 @@ func (c command) separator() string {
 
 // readsPipeStatus matches an entry that inspects the pipeline in the previous entry. A check between the two would
 // overwrite PIPESTATUS.
-var readsPipeStatus = regexp.MustCompile(`^[^|]*\$\{?PIPESTATUS`)
+var readsPipeStatus = lazyregexp.New(`^[^|]*\$\{?PIPESTATUS`)
 
 // split groups entries into commands. An entry that leaves a construct open, such as "if a; then" or "a &&", is joined
 // with the entries that complete it. Entries that do not parse stay separate, and the shell reports the error.

@@ -5,10 +5,10 @@
 package statustext
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // explanations holds the text that follows the status for a cause.
@@ -29,13 +29,13 @@ var explanations = map[fsm.Cause]string{
 
 // The stored reasons that name another job. The second form of unmetNeed is from before state version 7.
 var (
-	unmetNeed     = regexp.MustCompile(`^(?:dependency (.+) did|it needs (.+), which did) not pass \((\w+)\)$`)
-	unmetNeedTail = regexp.MustCompile(strings.TrimPrefix(unmetNeed.String(), "^")) // also after the name of a job
-	failedSibling = regexp.MustCompile(`^canceled by fail_fast, because (.+) failed$`)
+	unmetNeed     = lazyregexp.New(`^(?:dependency (.+) did|it needs (.+), which did) not pass \((\w+)\)$`)
+	unmetNeedTail = lazyregexp.New(strings.TrimPrefix(unmetNeed.String(), "^")) // also after the name of a job
+	failedSibling = lazyregexp.New(`^canceled by fail_fast, because (.+) failed$`)
 )
 
 // olderCommit matches the stored reason of a deployment that needed a rollback. It has the same cause as a rejection.
-var olderCommit = regexp.MustCompile(`(?:^|: )(not deployed|stopped): commit \w+ is older than `)
+var olderCommit = lazyregexp.New(`(?:^|: )(not deployed|stopped): commit \w+ is older than `)
 
 var olderCommitTexts = map[string]string{
 	"not deployed": "not deployed: needs a rollback",
@@ -44,8 +44,8 @@ var olderCommitTexts = map[string]string{
 
 // The stored reasons about artifacts. Their causes also stand for an invalid pipeline file or a lost node.
 var (
-	expiredArtifacts = regexp.MustCompile(`(?:^|: )the artifacts of job .+ expired at `)
-	unsavedArtifacts = regexp.MustCompile(`(?:^|: )the job passed, but its artifacts could not be saved: `)
+	expiredArtifacts = lazyregexp.New(`(?:^|: )the artifacts of job .+ expired at `)
+	unsavedArtifacts = lazyregexp.New(`(?:^|: )the job passed, but its artifacts could not be saved: `)
 )
 
 // Of returns a short text for a status and its cause, such as "failed", "timed out" or "not run: test failed". reason

@@ -8,8 +8,9 @@ package hostaddr
 import (
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Loopback is the address of a host without a network. Only nodes on the same host can reach it.
@@ -17,7 +18,7 @@ var Loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
 // localBridge matches the interfaces that lead only to this host's containers and virtual machines. Other hosts often
 // have the same addresses on them. The names with nwl are narwhal's job networks.
-var localBridge = regexp.MustCompile(
+var localBridge = lazyregexp.New(
 	`^(docker.*|br-[0-9a-f]{12}|nwl[a-z2-7]{12}|(cni-)?podman\d+|(cni|virbr|lxcbr|lxdbr|incusbr)\d+)$`)
 
 // Source returns the source address of packets to peer, a host:port. It returns false if there is no route.

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
@@ -22,7 +22,7 @@ type sanitizer struct {
 	pending []byte
 }
 
-var encodingPattern = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
+var encodingPattern = lazyregexp.New(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
 
 // newSanitizer detects the report's encoding from its first bytes.
 func newSanitizer(r io.Reader) (*sanitizer, error) {

@@ -11,12 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // The limits of a file. All but MaxSize apply after expanding aliases.
@@ -154,7 +155,7 @@ func syntaxError(data []byte, err error) *Error {
 }
 
 // pasted matches a Markdown fence, or a no-break space where YAML needs a space.
-var pasted = regexp.MustCompile("^```|^[ ]*(?:-|[\\w-]+:)?\u00a0")
+var pasted = lazyregexp.New("^```|^[ ]*(?:-|[\\w-]+:)?\u00a0")
 
 // pasteError explains a syntax error that comes from copying a web page or a chat message. line is the line that the
 // parser reported; the cause is on that line or on the previous line.

@@ -3,7 +3,8 @@ package https
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Config configures HTTPS on the API port. The zero value disables it.
@@ -25,7 +26,7 @@ func (c *Config) Scheme() string {
 	return "http"
 }
 
-var dnsName = regexp.MustCompile(`^(?i)(\*\.)?[a-z0-9_]([a-z0-9_-]{0,62})(\.[a-z0-9_]([a-z0-9_-]{0,62}))*$`)
+var dnsName = lazyregexp.New(`^(?i)(\*\.)?[a-z0-9_]([a-z0-9_-]{0,62})(\.[a-z0-9_]([a-z0-9_-]{0,62}))*$`)
 
 // CheckName returns an error unless name is a DNS name, a wildcard name or an IP address.
 func CheckName(name string) error {

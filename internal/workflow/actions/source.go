@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
@@ -43,7 +43,7 @@ func withoutScheme(server string) string {
 // name returns the host and the repository in lower case.
 func (r reference) name() string { return withoutScheme(r.Server) + "/" + strings.ToLower(r.Repo) }
 
-var fullSHA = regexp.MustCompile(`^(?i:[0-9a-f]{40}|[0-9a-f]{64})$`)
+var fullSHA = lazyregexp.New(`^(?i:[0-9a-f]{40}|[0-9a-f]{64})$`)
 
 // checkRules returns an error if the settings forbid a reference. server is the default one.
 func checkRules(s *jobspec.ActionSettings, r reference, server string) error {

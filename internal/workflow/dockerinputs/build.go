@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	docker "github.com/distribution/reference"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -118,7 +118,7 @@ func (b *Build) addTags(names []string) error {
 	return nil
 }
 
-var secretID = regexp.MustCompile(`^\w[\w.-]*$`)
+var secretID = lazyregexp.New(`^\w[\w.-]*$`)
 
 func (b *Build) readSecrets(in inputs) error {
 	b.Secrets, b.SecretEnvs, b.SecretFiles = pairs(in.lines("secrets")), pairs(in.items("secret-envs")), pairs(in.lines("secret-files"))
@@ -133,7 +133,7 @@ func (b *Build) readSecrets(in inputs) error {
 	return nil
 }
 
-var platformName = regexp.MustCompile(`^linux/[a-z0-9_]+(/[a-z0-9_.]+)?$`)
+var platformName = lazyregexp.New(`^linux/[a-z0-9_]+(/[a-z0-9_.]+)?$`)
 
 func (b *Build) readPlatforms(in inputs) error {
 	for _, text := range in.items("platforms") {
@@ -150,7 +150,7 @@ func (b *Build) readPlatforms(in inputs) error {
 }
 
 // defaultContext matches the template for the build's commit, with an optional subdirectory.
-var defaultContext = regexp.MustCompile(`^(?:\{\{ *defaultContext *\}\}(?::(.*))?)?$`)
+var defaultContext = lazyregexp.New(`^(?:\{\{ *defaultContext *\}\}(?::(.*))?)?$`)
 
 // UsesCommit reports whether a value of the input "context" selects the build's commit instead of the workspace.
 func UsesCommit(context string) bool { return defaultContext.MatchString(strings.TrimSpace(context)) }

@@ -2,11 +2,11 @@ package dockerinputs
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -20,7 +20,7 @@ type Credentials struct {
 }
 
 // ecrHost matches the registries for which the action exchanges the keys of AWS for a password.
-var ecrHost = regexp.MustCompile(`^(\d{12}\.dkr[.-]ecr|public\.ecr\.aws$|ecr-public\.aws\.com$)`)
+var ecrHost = lazyregexp.New(`^(\d{12}\.dkr[.-]ecr|public\.ecr\.aws$|ecr-public\.aws\.com$)`)
 
 // ParseLogins reads the inputs of Login. A user name or a password may be empty.
 func ParseLogins(with expr.Value) ([]Credentials, error) {

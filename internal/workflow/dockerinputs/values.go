@@ -2,10 +2,10 @@ package dockerinputs
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -23,7 +23,7 @@ func (in inputs) flag(name string) (bool, error) {
 }
 
 // entry matches an entry of a list: text in double quotes, which may span lines and has "" for a quote, or else a line.
-var entry = regexp.MustCompile(`(?m)^[ \t]*(?:"((?:[^"]|"")*)"[ \t\r]*$|(.+))`)
+var entry = lazyregexp.New(`(?m)^[ \t]*(?:"((?:[^"]|"")*)"[ \t\r]*$|(.+))`)
 
 // lines returns the entries of a list whose values may contain commas.
 func (in inputs) lines(name string) (list []string) {

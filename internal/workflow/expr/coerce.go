@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Truthy reports whether a condition with this value holds. Only null, false, 0, NaN and "" do not.
@@ -55,7 +56,7 @@ func (v Value) String() string {
 
 func (v Value) isScalar() bool { return v.group == nil }
 
-var decimalNumber = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
+var decimalNumber = lazyregexp.New(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
 
 func parseNumber(text string) float64 {
 	switch {

@@ -2,10 +2,11 @@ package expr
 
 import (
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 type tokenKind uint8
@@ -31,7 +32,7 @@ var keywords = map[string]Value{
 	"null": {}, "true": Boolean(true), "false": Boolean(false), "NaN": Num(math.NaN()), "Infinity": Num(math.Inf(1)),
 }
 
-var validName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_-]*$`)
+var validName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_-]*$`)
 
 // lex splits source into tokens. The last one is tokenEnd.
 func lex(source string) ([]token, error) {

@@ -10,10 +10,12 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // token matches the next part of a pattern.
-var token = regexp.MustCompile(`(?s)^(?:\*\*/|\*\*|\[[^\]]+\]|\\.|.)`)
+var token = lazyregexp.New(`(?s)^(?:\*\*/|\*\*|\[[^\]]+\]|\\.|.)`)
 
 var wildcards = map[string]string{"**/": `(.*\/)?`, "**": ".*", "*": `[^\/]*`}
 

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Uses is the parsed "uses" of a step or a job. Exactly one of Local, Self, Docker and Repo is set.
@@ -25,7 +26,7 @@ type Uses struct {
 // ErrUsesFormat is returned for the texts that GitHub rejects when it reads a file.
 var ErrUsesFormat = errors.New("expected OWNER/REPO@REF, OWNER/REPO/PATH@REF, ./PATH or docker://IMAGE")
 
-var repoName = regexp.MustCompile(`^\w[\w.-]*/[\w.-]*[\w-][\w.-]*$`)
+var repoName = lazyregexp.New(`^\w[\w.-]*/[\w.-]*[\w-][\w.-]*$`)
 
 // ParseUses parses the value of "uses". Its parts are safe to use in a path, a URL and an argument of git.
 func ParseUses(text string) (Uses, error) {

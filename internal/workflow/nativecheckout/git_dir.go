@@ -10,10 +10,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -29,7 +29,7 @@ func originURL(cloneURL string, github expr.Value) string {
 	return usual
 }
 
-var originSection = regexp.MustCompile(`(?m)^\[remote "origin"\]\n(\t.*\n)*`)
+var originSection = lazyregexp.New(`(?m)^\[remote "origin"\]\n(\t.*\n)*`)
 
 // arrange gives a staged git directory the refs and the configuration that the action would leave.
 func arrange(gitDir string, r request, s Staged, origin string) error {

@@ -1,13 +1,13 @@
 package nativedocker
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 )
 
-var githubCache = regexp.MustCompile(`(?m)^(.*[\s,"])?type=gha\b.*\n?`)
+var githubCache = lazyregexp.New(`(?m)^(.*[\s,"])?type=gha\b.*\n?`)
 
 // WithoutGitHubCache returns the variables that remove type=gha from the inputs of the real build-push-action, if env has it.
 // BuildKit runs outside the job's network, so it cannot reach the job's cache service, and would fail to export.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -138,7 +138,7 @@ func (in *instance) setContainer(job *pipeline.Job) (lateEnv expr.Value, err err
 	return lateEnv, err
 }
 
-var serviceName = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
+var serviceName = lazyregexp.New(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
 
 // setServices applies "services". A service with an empty image is left out.
 func (in *instance) setServices(job *pipeline.Job) error {

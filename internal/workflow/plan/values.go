@@ -3,10 +3,10 @@ package plan
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
@@ -75,7 +75,7 @@ func checkKeys(v expr.Value, keys ...string) error {
 // present returns the values that are not null.
 func present(values ...expr.Value) []expr.Value { return slices.DeleteFunc(values, expr.Value.IsNull) }
 
-var unsafeRun = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
+var unsafeRun = lazyregexp.New(`[^A-Za-z0-9_.-]+`)
 
 // identifier converts a name to narwhal's form for pipelines and environments. The result may be empty.
 func identifier(name string) string {

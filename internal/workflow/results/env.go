@@ -2,10 +2,10 @@ package results
 
 import (
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/loopback"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Env returns the variables that direct an action to the server. getenv reads the action's other variables.
@@ -22,7 +22,7 @@ func (s *Server) Env(uses string, getenv func(string) string) []string {
 
 // artifactAction matches the "uses" of the actions for artifacts, from any owner and host. They use the server's URL
 // for nothing but a link. Other actions need the real one.
-var artifactAction = regexp.MustCompile(`(?i)/(upload|download|delete)-artifact(/[^@]*)?(@|$)`)
+var artifactAction = lazyregexp.New(`(?i)/(upload|download|delete)-artifact(/[^@]*)?(@|$)`)
 
 // isAcceptedServer reports whether the artifact client works with a server's URL. It takes all others for GitHub
 // Enterprise Server, and refuses to run.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"strconv"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -82,7 +82,7 @@ func (r *runner) newList(owner *step, file string, declared []workflow.Step) (*l
 	return l, nil
 }
 
-var notInID = regexp.MustCompile(`[^\w-]`)
+var notInID = lazyregexp.New(`[^\w-]`)
 
 // defaultID returns GitHub's name for a step without an ID.
 func defaultID(s *step) string {

@@ -21,12 +21,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
 
@@ -57,7 +57,7 @@ func list(dir string) (tools []string) {
 	return tools
 }
 
-var plainPath = regexp.MustCompile(`^\w[^*?\[\]{}\\]*$`)
+var plainPath = lazyregexp.New(`^\w[^*?\[\]{}\\]*$`)
 
 // Seed links the tools of another directory into the cache.
 func (c *Cache) Seed(from string) error {
@@ -85,7 +85,7 @@ func (c *Cache) install(tool, from string, place func(from, to string) error) (i
 }
 
 // selectingInput matches the variables of the inputs that choose a tool.
-var selectingInput = regexp.MustCompile(
+var selectingInput = lazyregexp.New(
 	`^INPUT_[^=]*(VERSION|ARCH|DISTRIBUTION|TOOL|PACKAGE|CHANNEL|FREETHREADED|WORKING-DIRECTORY)[^=]*=`)
 
 // key returns the cache key for an action with the environment env. It is "" if the action has neither "setup" in its

@@ -2,9 +2,9 @@ package planner
 
 import (
 	"context"
-	"regexp"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -98,7 +98,7 @@ func (p *Planner) verifiedWork() link.Work {
 }
 
 // skipMarkers matches the ways in which a commit message asks CI systems to skip a push.
-var skipMarkers = regexp.MustCompile(
+var skipMarkers = lazyregexp.New(
 	`(?im)\[(?:skip[ _-](?:ci|narwhal)|(?:ci|narwhal)[ _-]skip|no[ _-]ci)\]|\*\*\*NO_CI\*\*\*|^skip-checks: ?true\b`)
 
 // skipMarker returns the skip marker in the message of a push to a branch, or "".

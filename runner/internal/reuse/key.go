@@ -13,9 +13,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -113,7 +113,7 @@ func jobVariables(w *link.Work) map[string]string {
 	return all
 }
 
-var builtinName = regexp.MustCompile(`NARWHAL_\w+`)
+var builtinName = lazyregexp.New(`NARWHAL_\w+`)
 
 // attemptVariables identify a build, an attempt or a node. As inputs, they would prevent all reuse.
 var attemptVariables = []string{

@@ -7,17 +7,17 @@ package dotenv
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 var (
-	exportPrefix = regexp.MustCompile(`^export[ \t]+`)
-	comment      = regexp.MustCompile(`[ \t]#`)
-	assignment   = regexp.MustCompile(`^\s*(export\s+)?[A-Za-z_]\w*\s*=\s*["']`)
+	exportPrefix = lazyregexp.New(`^export[ \t]+`)
+	comment      = lazyregexp.New(`[ \t]#`)
+	assignment   = lazyregexp.New(`^\s*(export\s+)?[A-Za-z_]\w*\s*=\s*["']`)
 )
 
 // Parse returns the variables of a file with one NAME=value a line. The last assignment of a name wins.

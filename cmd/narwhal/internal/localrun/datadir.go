@@ -9,9 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"syscall"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -21,7 +21,7 @@ func shortName(path string) string {
 	return filepath.Base(path) + "-" + hex.EncodeToString(sum[:4])
 }
 
-var invalidInContainerName = regexp.MustCompile(`[^a-zA-Z0-9_.-]`)
+var invalidInContainerName = lazyregexp.New(`[^a-zA-Z0-9_.-]`)
 
 // runNodeID returns the node ID of a run in the data directory dir. It is part of container names.
 func runNodeID(dir string) string {

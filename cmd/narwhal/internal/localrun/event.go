@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	workflowevent "github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
@@ -136,7 +136,7 @@ func explainSkips(j *pipeline.Job) {
 }
 
 // skipReason matches the reasons of package pipeline that a flag can change.
-var skipReason = regexp.MustCompile(`(?:^|: | · )(?:(event|branch|tag) is |no (branch|tag);)`)
+var skipReason = lazyregexp.New(`(?:^|: | · )(?:(event|branch|tag) is |no (branch|tag);)`)
 
 func skipHint(reason string) string {
 	var flags []string

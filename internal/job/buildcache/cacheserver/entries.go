@@ -6,8 +6,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"regexp"
 	"strconv"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // entries is one tool's part of the store.
@@ -17,7 +18,7 @@ type entries struct {
 }
 
 // keyPattern matches the keys of all tools: digests in several encodings, which some tools put in directories.
-var keyPattern = regexp.MustCompile(`^\w[\w.-]*(/\w[\w.-]*)*$`)
+var keyPattern = lazyregexp.New(`^\w[\w.-]*(/\w[\w.-]*)*$`)
 
 const maxKeyLength = 256
 

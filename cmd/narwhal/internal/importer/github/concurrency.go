@@ -1,10 +1,10 @@
 package github
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
@@ -67,8 +67,8 @@ func (j *job) concurrency() {
 // These expressions match the ways to name a build's branch, tag or pull request. perPullRequest fits no other event.
 var (
 	pullRequestName = `github\.(head_ref|event\.number|event\.pull_request\.(number|id|head\.(ref|label)))`
-	perRef          = regexp.MustCompile(`\$\{\{\s*(` + pullRequestName + `\s*\|\|\s*)*github\.ref(_name)?\s*\}\}`)
-	perPullRequest  = regexp.MustCompile(`\$\{\{\s*` + pullRequestName + `\s*(\|\|[^}]*)?\}\}`)
+	perRef          = lazyregexp.New(`\$\{\{\s*(` + pullRequestName + `\s*\|\|\s*)*github\.ref(_name)?\s*\}\}`)
+	perPullRequest  = lazyregexp.New(`\$\{\{\s*` + pullRequestName + `\s*(\|\|[^}]*)?\}\}`)
 )
 
 // group converts a "concurrency". The result has at most one element.

@@ -2,13 +2,13 @@ package github
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/plan"
@@ -131,7 +131,7 @@ func (j *job) services() {
 	}
 }
 
-var soleSecret = regexp.MustCompile(`(?i)^secrets\.(\w+)$`)
+var soleSecret = lazyregexp.New(`(?i)^secrets\.(\w+)$`)
 
 // serviceVariable converts a variable of a service, which starts before expressions are evaluated.
 func (j *job) serviceVariable(name string, v expr.Value) draft.Variable {

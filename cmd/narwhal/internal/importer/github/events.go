@@ -3,12 +3,12 @@ package github
 // This file converts "on" to the "when" of each job, and to the pipeline's inputs and schedules.
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/filter"
@@ -227,7 +227,7 @@ func (f *flow) globs(e workflow.Event, list []string) []draft.Text {
 }
 
 // portable matches the patterns whose regular expressions mean the same in all versions of awk.
-var portable = regexp.MustCompile(`^(\*\*?|(\[[0-9A-Za-z.-]+\]|\\[+?]|[0-9A-Za-z_./@-])[?+]?)+$`)
+var portable = lazyregexp.New(`^(\*\*?|(\[[0-9A-Za-z.-]+\]|\\[+?]|[0-9A-Za-z_./@-])[?+]?)+$`)
 
 // awkProgram returns a program that prints whether its input matches a filter.
 func awkProgram(list []string) (program string, ok bool) {

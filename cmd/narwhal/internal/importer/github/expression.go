@@ -4,13 +4,13 @@ package github
 // expression that needs no parentheses.
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/computed"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
@@ -53,7 +53,7 @@ func (j *job) resolve(source string) string {
 // is reports whether a reference has the given dotted name.
 func is(ref expr.Reference, name string) bool { return strings.EqualFold(strings.Join(ref, "."), name) }
 
-var propertyName = regexp.MustCompile(`^[A-Za-z_][\w-]*$`)
+var propertyName = lazyregexp.New(`^[A-Za-z_][\w-]*$`)
 
 // input rewrites a reference to an input of workflow_dispatch. At GitHub, it has no default in builds of other events.
 func (j *job) input(ref expr.Reference) (string, int) {
@@ -142,7 +142,7 @@ func (j *job) pairs(key string, v expr.Value) (all []draft.Pair) {
 	return all
 }
 
-var simpleOperand = regexp.MustCompile(`^([\w.-]+|'[^']*')$`)
+var simpleOperand = lazyregexp.New(`^([\w.-]+|'[^']*')$`)
 
 // operand returns an operand with the value of a template's parts.
 func operand(parts []string) string {
@@ -243,7 +243,7 @@ var builtIns = map[string]string{
 	"github.event.pull_request.number": "NARWHAL_PULL_REQUEST",
 }
 
-var parameter = regexp.MustCompile(`^(inputs|matrix|needs\.[\w-]+\.outputs)\.[\w-]+$`)
+var parameter = lazyregexp.New(`^(inputs|matrix|needs\.[\w-]+\.outputs)\.[\w-]+$`)
 
 // planned returns a scalar for a key that has references, but no expressions. It returns false if there is no such
 // reference. If values is not nil, that job evaluates the other expressions.

@@ -14,13 +14,13 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/computed"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/lint"
 	"github.com/codepr/narwhal/pipeline"
@@ -87,7 +87,7 @@ func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 }
 
 // hasContent matches a file that has more than comments.
-var hasContent = regexp.MustCompile(`(?m)^\s*[^#\s]`)
+var hasContent = lazyregexp.New(`(?m)^\s*[^#\s]`)
 
 // read adds a workflow. An invalid one becomes a job that fails. The error is for a file that is not YAML.
 func (c *converter) read(file source.File) error {

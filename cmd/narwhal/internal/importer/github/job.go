@@ -2,13 +2,13 @@ package github
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/plan"
@@ -157,7 +157,7 @@ func (j *job) execution() {
 }
 
 // needsExpression matches the names that only a variable with an expression may have.
-var needsExpression = regexp.MustCompile(`^CI$|^(MATRIX|INPUT)_|[.-]`)
+var needsExpression = lazyregexp.New(`^CI$|^(MATRIX|INPUT)_|[.-]`)
 
 func (j *job) setVariables(env *draft.Env, v expr.Value) {
 	for _, p := range j.pairs("env", v) {

@@ -4,12 +4,12 @@ package github
 // value that the job reads.
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/plan"
 )
@@ -56,7 +56,7 @@ func (j *job) readStrategy() {
 	}
 }
 
-var fromJSON = regexp.MustCompile(`(?is)^\$\{\{ \(fromJSON\((.*)\)\) \}\}$`)
+var fromJSON = lazyregexp.New(`(?is)^\$\{\{ \(fromJSON\((.*)\)\) \}\}$`)
 
 // computedMatrix converts a matrix in which the whole value or some lists have the form ${{ fromJSON(…) }}.
 func (j *job) computedMatrix(matrix expr.Value) (out draft.Matrix) {
@@ -98,7 +98,7 @@ func (j *job) computedMatrix(matrix expr.Value) (out draft.Matrix) {
 func isScalar(v expr.Value) bool { return v.Kind() != expr.Array && v.Kind() != expr.Object }
 
 // seesTypes matches the parts of an expression for which null, or a number other than 0, may differ from its text.
-var seesTypes = regexp.MustCompile(`(?i)[<>]|'0?[\d.]*0'|'0\d|tojson`)
+var seesTypes = lazyregexp.New(`(?i)[<>]|'0?[\d.]*0'|'0\d|tojson`)
 
 // withColumns rewrites the references of an expression to the matrix. asText says that its value becomes text.
 func (j *job) withColumns(source string, asText bool) string {

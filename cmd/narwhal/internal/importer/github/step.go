@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/expr"
@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var expressionMarks = regexp.MustCompile(`\$\{\{\s*|\s*\}\}`)
+var expressionMarks = lazyregexp.New(`\$\{\{\s*|\s*\}\}`)
 
 func (j *job) step(in workflow.Step) {
 	j.at = j.flow.at(in.Pos)

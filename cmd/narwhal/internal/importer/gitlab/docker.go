@@ -9,14 +9,15 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // These expressions match the results of dockerCommands.
 var (
-	mountsFiles     = regexp.MustCompile(`^docker (run|create)\b.* (-v|--volume|--mount)\b`)
-	startsContainer = regexp.MustCompile(
+	mountsFiles     = lazyregexp.New(`^docker (run|create)\b.* (-v|--volume|--mount)\b`)
+	startsContainer = lazyregexp.New(
 		` (run|up)\b.* (-[it]*d[it]*|--detach|--wait)\b| (start|restart|stack deploy|service (create|update))\b`)
-	stopsContainer = regexp.MustCompile(`^docker([- ]compose( .*)? (down|stop|rm|kill)|( container)? (stop|rm|kill))\b`)
+	stopsContainer = lazyregexp.New(`^docker([- ]compose( .*)? (down|stop|rm|kill)|( container)? (stop|rm|kill))\b`)
 )
 
 // provideDocker gives a job that runs the Docker client an engine, if it has no service for that.

@@ -5,15 +5,15 @@ package gitlab
 // leaves containers running, because only the process executor can run that job.
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // usesWorkspace matches a result of dockerCommands whose containers may use the checkout or depend on its path.
-var usesWorkspace = regexp.MustCompile(`^docker([- ]compose| stack) |` +
+var usesWorkspace = lazyregexp.New(`^docker([- ]compose| stack) |` +
 	`( -[a-z]*v[ =]?| --volume[ =]|\b(src|source)=)["']?[.$` + "`]")
 
 // runner identifies the runners that the job's tags select. It returns "" if the tags have become no labels, or if

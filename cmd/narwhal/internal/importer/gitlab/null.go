@@ -3,18 +3,18 @@ package gitlab
 // In GitLab's conditions, an undefined variable is null, which is not equal to "". narwhal has only the empty string.
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // emptyComparison matches a comparison of a variable with "" or null, in either order.
-var emptyComparison = regexp.MustCompile(`\$(\w+)\s*[=!]=\s*(?:""|''|null\b)|(?:""|''|\bnull)\s*[=!]=\s*\$(\w+)`)
+var emptyComparison = lazyregexp.New(`\$(\w+)\s*[=!]=\s*(?:""|''|null\b)|(?:""|''|\bnull)\s*[=!]=\s*\$(\w+)`)
 
 // neverEmpty matches the predefined variables that are undefined in the builds to which they do not apply.
-var neverEmpty = regexp.MustCompile(
+var neverEmpty = lazyregexp.New(
 	`^CI_(COMMIT_(TAG|BRANCH)|OPEN_MERGE_REQUESTS|MERGE_REQUEST_(I?ID|(SOURCE|TARGET)_BRANCH_NAME))$`)
 
 // decideNulls replaces the comparisons of an expression whose two sides are never equal in GitLab.

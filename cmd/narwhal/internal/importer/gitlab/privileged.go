@@ -1,18 +1,18 @@
 package gitlab
 
 import (
-	"regexp"
 	"slices"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // privilegedCommand matches a result of shellCommands that fails in a confined container.
-var privilegedCommand = regexp.MustCompile(`^((mount|losetup|modprobe|insmod|swapon|ip6?tables) |` +
+var privilegedCommand = lazyregexp.New(`^((mount|losetup|modprobe|insmod|swapon|ip6?tables) |` +
 	`update-binfmts .*--enable\b|sysctl .*=|(>|tee .*)/proc/sys/|dockerd( |$))`)
 
 // helpOption matches the end of a command that only prints information about the program.
-var helpOption = regexp.MustCompile(` --(version|help)$`)
+var helpOption = lazyregexp.New(` --(version|help)$`)
 
 func needsPrivileges(command string) bool {
 	return privilegedCommand.MatchString(command) && !helpOption.MatchString(command)

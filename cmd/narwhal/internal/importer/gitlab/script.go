@@ -2,7 +2,6 @@ package gitlab
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // defineVariables converts "variables", and defines the predefined variables that scripts are most likely to read.
@@ -75,9 +75,9 @@ func (j *job) useExternal(at draft.Pos, names []string) {
 
 // These expressions match the text before and after a variable that is the whole path of a file to read.
 var (
-	beforePath = regexp.MustCompile(`(\b(cat|cp|mv|source|ssh-add|chmod \S+) +| -i +|` +
+	beforePath = lazyregexp.New(`(\b(cat|cp|mv|source|ssh-add|chmod \S+) +| -i +|` +
 		` --[a-z-]*(file|config)[ =]|[^<]< *)"?$`)
-	afterPath = regexp.MustCompile(`^\}?"?($|[\s;|&)])`)
+	afterPath = lazyregexp.New(`^\}?"?($|[\s;|&)])`)
 )
 
 // noteFileVariable adds a note if a command reads a file whose path is a variable that the input does not define.

@@ -4,10 +4,9 @@ package gitlab
 // secrets of the repository, and the others are derived from those.
 
 import (
-	"regexp"
-
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // serverVariable returns a variable of GitLab's server or registry, or false if name is not one.
@@ -41,7 +40,7 @@ func (s *scope) serverVariable(at draft.Pos, name string) (draft.Text, bool) {
 	return s.values.Add(name, script), true
 }
 
-var jobTokenParameter = regexp.MustCompile(`(?i)job-token\b|\bjob_token=\$|trigger/pipeline`)
+var jobTokenParameter = lazyregexp.New(`(?i)job-token\b|\bjob_token=\$|trigger/pipeline`)
 
 // checkJobToken reports a command that sends CI_JOB_TOKEN where GitLab's API rejects an access token.
 func (j *job) checkJobToken(command *source.Node) {

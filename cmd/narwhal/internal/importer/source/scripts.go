@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"iter"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // maxLookups limits the file names that CalledScripts tries for one step.
@@ -36,8 +36,8 @@ type scriptSearch struct {
 
 var (
 	// directoryPrefix matches the start of a path that stands for the workspace or for the script's directory.
-	directoryPrefix  = regexp.MustCompile(`^(\$\{?\w+\}?|` + draft.Workspace + `)?/`)
-	comment          = regexp.MustCompile(`(?m)^[ \t]*#.*$`)
+	directoryPrefix  = lazyregexp.New(`^(\$\{?\w+\}?|` + draft.Workspace + `)?/`)
+	comment          = lazyregexp.New(`(?m)^[ \t]*#.*$`)
 	scriptExtensions = strings.Fields(".sh .bash .py .rb .pl .js .mjs .cjs .mk")
 	implicitScripts  = map[string]string{
 		"make": "Makefile", "npm": "package.json", "yarn": "package.json", "pnpm": "package.json",
@@ -86,7 +86,7 @@ func (s *scriptSearch) try(name string, isScript bool) {
 }
 
 // variableRead matches $NAME, ${NAME and $(NAME), and the forms env.NAME, ENV{NAME and "NAME" of other languages.
-var variableRead = regexp.MustCompile(`(?:\$[{(]?|\benv\.|\bENV\{)([A-Z][A-Z0-9_]*)\b|["']([A-Z][A-Z0-9_]*)["']`)
+var variableRead = lazyregexp.New(`(?:\$[{(]?|\benv\.|\bENV\{)([A-Z][A-Z0-9_]*)\b|["']([A-Z][A-Z0-9_]*)["']`)
 
 // Reads yields the first position and the name of each variable in upper case that a script appears to read.
 func (f File) Reads() iter.Seq2[draft.Pos, string] {

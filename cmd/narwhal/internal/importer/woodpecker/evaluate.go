@@ -1,15 +1,14 @@
 package woodpecker
 
 import (
-	"regexp"
-
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/condition"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // quotedSubstitution matches a string literal that consists of one ${…}.
-var quotedSubstitution = regexp.MustCompile(`"` + placeholder + `\d+` + placeholder + `"|'` +
+var quotedSubstitution = lazyregexp.New(`"` + placeholder + `\d+` + placeholder + `"|'` +
 	placeholder + `\d+` + placeholder + `'`)
 
 // evaluate returns the builds for which an expression is true.

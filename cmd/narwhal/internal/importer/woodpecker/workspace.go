@@ -2,11 +2,11 @@ package woodpecker
 
 import (
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // workspace checks that the steps do not depend on the location of the checkout.
@@ -38,7 +38,7 @@ func (w *workflow) workspace(n *source.Node) {
 const droneWorkspace = "/drone/src"
 
 // woodpeckerWorkspace matches the default workspace, which ends in the host, owner and name of the repository.
-var woodpeckerWorkspace = regexp.MustCompile(`/woodpecker/src/[\w-]+\.[\w.-]+/[\w.-]+/[\w.-]+`)
+var woodpeckerWorkspace = lazyregexp.New(`/woodpecker/src/[\w-]+\.[\w.-]+/[\w.-]+/[\w.-]+`)
 
 // moveWorkspace returns a scalar, with the default path of the workspace replaced.
 func (w *workflow) moveWorkspace(n *source.Node) string {

@@ -20,14 +20,20 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
+const raisedRateLimit = "1000000"
+
 // apiLoad measures the API of one node that is pinned to one core and runs no jobs. The environment variables N,
 // SECONDS and CLIENTS set the load. First, 64 clients create N builds. Then 16 clients list pages of 50 builds for
 // SECONDS seconds. Finally, apiLoad measures the latency for CLIENTS clients that each poll once a second.
+//
+// All clients share one token. The node's --rate-limit is raised, because the default allows a token only 1,000
+// requests a second.
 func apiLoad(ctx context.Context, b *bench) error {
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err
 	}
+	logf("starting a node with --rate-limit %s; the default is 1000 requests a second for each token", raisedRateLimit)
 	stop, err := b.startPinned(ctx)
 	if err != nil {
 		return err
@@ -55,7 +61,7 @@ func (b *bench) startPinned(ctx context.Context) (stop func() error, err error) 
 		return nil, fmt.Errorf("pin to a core: %w", err)
 	}
 	b.cluster, err = testcluster.Start(ctx, testcluster.Options{
-		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 1, Args: []string{"--rate-limit", "1000000"},
+		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 1, Args: []string{"--rate-limit", raisedRateLimit},
 	})
 	if restoreErr := unix.SchedSetaffinity(0, &all); err != nil || restoreErr != nil {
 		return nil, errors.Join(err, restoreErr)

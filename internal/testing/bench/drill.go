@@ -12,7 +12,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// drill runs `narwhal drill` on five nodes. It kills the leader N times and another node RUNNERS times.
+// drill runs `narwhal drill` on five nodes. It kills the leader N times and another node RUNNERS times. The nodes
+// use the process executor; see rerun for container jobs.
 func drill(ctx context.Context, b *bench) error {
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {

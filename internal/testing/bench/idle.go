@@ -20,6 +20,9 @@ const clockTicks = 100
 
 // idle measures the highest memory and CPU usage of any node in an idle cluster, over SECONDS.
 //
+// anon_mb is the part of the resident memory that belongs to the node alone. The rest is pages of files, mostly of the
+// binary, which all narwhal processes on a host share and the kernel can evict.
+//
 // An idle leader sends about 40 small messages a second, mostly Raft heartbeats.
 func idle(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 30)
@@ -39,17 +42,22 @@ func idle(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	maxRSS, maxCPU := 0.0, 0.0
+	var maxRSS, maxAnon, maxCPU float64
 	for i, n := range b.cluster.Nodes {
 		rss, err := residentMB(n.PID())
 		if err != nil {
 			return err
 		}
+		anon, err := memoryMB(n.PID(), "RssAnon:")
+		if err != nil {
+			return err
+		}
 		cpu := 100 * (after[i].own - before[i].own) / time.Since(start).Seconds()
-		logf("%s: %.1f MB, %.2f %% of a core", n.Name, rss, cpu)
-		maxRSS, maxCPU = max(maxRSS, rss), max(maxCPU, cpu)
+		logf("%s: %.1f MB, %.1f MB anonymous, %.2f %% of a core", n.Name, rss, anon, cpu)
+		maxRSS, maxAnon, maxCPU = max(maxRSS, rss), max(maxAnon, anon), max(maxCPU, cpu)
 	}
 	printMetric("rss_mb", maxRSS)
+	printMetric("anon_mb", maxAnon)
 	printMetric("cpu_pct", maxCPU)
 	return nil
 }

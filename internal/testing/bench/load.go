@@ -61,48 +61,37 @@ func firstStepStart(b api.Build) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("build %d has no steps", b.ID)
 }
 
-// throughput starts N builds from 16 clients, and measures until the last one has passed. It does so for distinct
-// commits, and then for a single commit that skips the checkout.
+// throughput starts builds of N distinct commits from 16 clients, and measures until the last one has passed. It does
+// so with the default checkout, and then with N other commits that skip the checkout.
 //
-// The commits are already mirrored. Each build still fetches once to verify its ref, and builds that wait together
-// share that fetch. cpu_ms_per_build is the CPU time of the three nodes, and child_cpu_ms_per_build that of git and the
-// steps. Half of the nodes' time is system calls, mostly for the Raft logs, for creating files and for sealing job
-// logs.
+// All commits exist before the first build, so a node's first full fetch brings them all; fresh measures commits that
+// arrive one by one. Each build still fetches once to verify its ref, and builds that wait together share that fetch.
+// cpu_ms_per_build is the CPU time of the three nodes, and child_cpu_ms_per_build that of git and the steps. Half of
+// the nodes' time is system calls, mostly for the Raft logs, for creating files and for sealing job logs.
 func throughput(ctx context.Context, b *bench) error {
-	n := envInt("N", 500)
-	if _, err := b.repo.Commit("first", smallProject("true", "")); err != nil {
+	if err := b.printThroughput(ctx, "", ""); err != nil {
 		return err
 	}
-	shas, err := b.repo.Commits(n + 1)
+	return b.printThroughput(ctx, "noclone_", "clone: {skip: true}\n")
+}
+
+// printThroughput builds N new commits whose pipeline has the given extra keys. It prints the rate of builds, and the
+// CPU time that all nodes together use for one. The nodes' child processes, which are git and the steps, have a key of
+// their own.
+func (b *bench) printThroughput(ctx context.Context, prefix, extra string) error {
+	name := prefix + "builds"
+	if _, err := b.repo.Commit(name, smallProject("true", extra)); err != nil {
+		return err
+	}
+	shas, err := b.repo.Commits(envInt("N", 500) + 1)
 	if err != nil {
 		return err
 	}
 	if err := b.warmUp(ctx, shas[0]); err != nil {
 		return err
 	}
-	logf("building %d distinct commits from 16 clients", n)
-	if err := b.printThroughput(ctx, shas[1:], "distinct", ""); err != nil {
-		return err
-	}
-
-	noClone, err := b.repo.Commit("skip", smallProject("true", "clone: {skip: true}\n"))
-	if err != nil {
-		return err
-	}
-	if err := b.warmUp(ctx, noClone); err != nil {
-		return err
-	}
-	same := make([]string, n)
-	for i := range same {
-		same[i] = noClone
-	}
-	logf("building one commit %d times without a checkout", n)
-	return b.printThroughput(ctx, same, "noclone", "noclone_")
-}
-
-// printThroughput prints the rate of builds, and the CPU time that all nodes together use for one. The nodes' child
-// processes, which are git and the steps, have a key of their own.
-func (b *bench) printThroughput(ctx context.Context, shas []string, name, prefix string) error {
+	shas = shas[1:]
+	logf("measuring %s of %d distinct commits from 16 clients", name, len(shas))
 	before, err := b.totalCPU()
 	if err != nil {
 		return err

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // errFound stops following a log or a build when the awaited event has arrived.
@@ -70,12 +70,12 @@ func logs(ctx context.Context, b *bench) error {
 }
 
 // followLatency runs a job that prints the time. It measures when each line reaches a client of a node that does not
-// run the job.
+// run the job. The shell's EPOCHREALTIME has microseconds, and reading it starts no process.
 func (b *bench) followLatency(ctx context.Context) error {
 	n := envInt("N", 200)
 	logf("following %d lines from another node", n)
 	yml := containerHeader + fmt.Sprintf("steps: [{command: 'echo ready; i=0; while [ $i -lt %d ]; do "+
-		"read up rest < /proc/uptime; echo $up; sleep 0.05; i=$((i+1)); done'}]\n", n)
+		"echo $EPOCHREALTIME; sleep 0.05; i=$((i+1)); done'}]\n", n)
 	sha, err := b.repo.Commit("follow", map[string]string{"narwhal.yml": yml})
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (b *bench) followLatency(ctx context.Context) error {
 			return nil
 		}
 		printed, err := strconv.ParseFloat(e.Line.Text, 64)
-		took = append(took, testcluster.UptimeMillis()-printed*1e3)
+		took = append(took, milliseconds(time.Since(time.UnixMicro(int64(printed*1e6)))))
 		return err
 	})
 	if err != nil {
@@ -126,30 +126,42 @@ func (b *bench) otherNodeClient(ctx context.Context, job fsm.JobID) (*client.Cli
 	return nil, fmt.Errorf("the cluster has no node other than %s", j.Node)
 }
 
-// outputRatio compares a step that prints 100 MB with a step that writes the same data to a file.
+// outputRatio compares a step that prints 100 MB with a step that writes the same data to a file. The file is in the
+// workspace, which is in the node's data directory like the log; the container's own file system can be much slower.
+// Each of the two runs in its own job, so that neither waits for the other's data to reach the disk.
 func (b *bench) outputRatio(ctx context.Context) error {
 	logf("writing 100 MB to the log and to a file")
-	// The first step generates the data, which resembles compiler output.
-	yml := containerHeader + `steps:
-  - {name: make, command: 'yes "main.c:42:17: warning: unused variable of this program, which is as long as lines are" | head -c 100000000 > /tmp/lines'}
-  - {name: file, command: 'cat /tmp/lines > /tmp/copy'}
-  - {name: print, command: 'cat /tmp/lines'}
-`
-	var ratio []float64
+	var toFile, toLog []float64
 	for i := range envInt("ROUNDS", 5) {
-		done, err := b.build(ctx, yml, fmt.Sprintf("output-%d", i))
+		file, err := b.timeOutput(ctx, fmt.Sprint("file-", i), "cat lines > copy")
 		if err != nil {
 			return err
 		}
-		_, a, err := lastAttempt(done)
+		log, err := b.timeOutput(ctx, fmt.Sprint("log-", i), "cat lines")
 		if err != nil {
 			return err
 		}
-		toFile, toLog := a.Steps[1], a.Steps[2]
-		ratio = append(ratio, toLog.EndedAt.Sub(toLog.StartedAt).Seconds()/toFile.EndedAt.Sub(toFile.StartedAt).Seconds())
+		toFile, toLog = append(toFile, milliseconds(file)), append(toLog, milliseconds(log))
 	}
-	printMetric("output_ratio", percentile(ratio, 50))
+	printMetric("output_file_ms", percentile(toFile, 50))
+	printMetric("output_ms", percentile(toLog, 50))
+	printMetric("output_ratio", percentile(toLog, 50)/percentile(toFile, 50))
 	return nil
+}
+
+// timeOutput returns the duration of a step that can read 100 MB of compiler output from the file "lines".
+func (b *bench) timeOutput(ctx context.Context, key, command string) (time.Duration, error) {
+	const line = "main.c:42:17: warning: unused variable of this program, which is as long as lines are"
+	generate := fmt.Sprintf("yes %q | head -c 100000000 > lines", line)
+	done, err := b.build(ctx, containerHeader+fmt.Sprintf("steps: [{command: %q}, {command: %q}]\n", generate, command), key)
+	if err != nil {
+		return 0, err
+	}
+	_, a, err := lastAttempt(done)
+	if err != nil {
+		return 0, err
+	}
+	return a.Steps[1].EndedAt.Sub(a.Steps[1].StartedAt), nil
 }
 
 // floodMemory runs a job that prints 1 GB, and measures the growth of the nodes' memory.

@@ -50,6 +50,7 @@ var benchmarks = map[string]benchmark{
 	"logcopies":  {executor: "process", run: logCopies},
 	"api":        {run: apiLoad},
 	"drill":      {run: drill},
+	"rerun":      {run: rerun},
 	"chaos":      {run: runChaos},
 	"checkout":   {run: checkouts},
 	"fresh":      {run: withForge(fresh)},

@@ -199,7 +199,8 @@ var mayImport = map[string]string{
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
-		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy
+		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
+		internal/job/dockerproxy
 		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/services internal/workflow/steps internal/workflow/toolcache
@@ -218,8 +219,9 @@ var mayImport = map[string]string{
 	"executor/internal/netns":  "executor/internal/label",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile
 		internal/lib/display internal/lib/errmark pipeline`,
-	"executor/internal/warmpool": `executor/internal/netns fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
-	"runner/internal/failure":    "fsm",
+	"executor/internal/warmpool": `executor/internal/netns fsm internal/lib/atomicfile internal/lib/backoff pipeline
+		supervise`,
+	"runner/internal/failure": "fsm",
 	"runner/internal/planner": `fsm internal/lib/display internal/workflow internal/workflow/actions
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec`,
 	"runner/internal/reuse":   "archive link pipeline",

@@ -94,7 +94,7 @@ func TestPrewarmAfterRestart(t *testing.T) {
 }
 
 // TestResultPrecedesRemovalOfServices checks that no process of a service is left when the result is known, and that
-// the engine removes nothing until then. A crash at that point must neither change the outcome nor leave anything behind.
+// the engine removes nothing until then. A crash at that point must not change the outcome or cause leftovers.
 func TestResultPrecedesRemovalOfServices(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)

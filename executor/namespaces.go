@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// networkFilesDir holds the job's /etc/hosts and similar files, if it reuses a namespace. It is in the attempt's directory.
+// networkFilesDir is in the attempt's directory. It holds the files for /etc of a job that reuses a namespace.
 const networkFilesDir = "etc"
 
 func (d *Docker) newNamespacePool() *netns.Pool {
@@ -35,11 +35,11 @@ func (d *Docker) reusesNamespace(s *attemptSetup) bool {
 	return len(s.t.Work.Spec.Services) == 0 && len(s.t.Work.Spec.Capabilities()) == 0
 }
 
-// namespaceScope identifies the jobs that may see traces of each other's traffic: those of one repository and trust level.
+// namespaceScope identifies a repository and trust level. Its jobs may see traces of each other's traffic.
 func namespaceScope(t Task) string { return fmt.Sprint(t.Work.RepoID, " ", packageScope(&t.Work)) }
 
-// chooseNetwork gives the attempt's containers a free namespace, or else a network. scope is empty for a warm container.
-// The caller must call done after it has created all of the containers, also after an error.
+// chooseNetwork gives the attempt's containers a free namespace, or else a network. scope is empty for a warm
+// container. The caller must call done after it has created all of the containers, also after an error.
 func (d *Docker) chooseNetwork(ctx context.Context, s *attemptSetup, scope string) (done func(), err error) {
 	done = func() {}
 	if d.reusesNamespace(s) {

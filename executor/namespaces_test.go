@@ -28,7 +28,8 @@ func newNamespaceNode(t *testing.T, change ...func(*executor.DockerConfig)) name
 	h.dockerExecutor().LimitNamespaces(1)
 	for range 2 {
 		task := h.task(t, "true")
-		task.Work.Spec.Container = &pipeline.Container{User: "0"} // causes no warm container, which would take the namespace
+		// A job with its own user causes no warm container, which would take the namespace.
+		task.Work.Spec.Container = &pipeline.Container{User: "0"}
 		expect(t, h.run(t, task), fsm.Passed, "", "")
 	}
 	n := namespaceNode{harness: h}

@@ -50,8 +50,8 @@ func warmKeyOf(t Task) (key warmpool.Key, ok bool) {
 	return key, true
 }
 
-// forAnyRepository returns the key of the warm containers that serve the job and those of other repositories. It returns
-// key itself if the job needs a mount of its own objects.
+// forAnyRepository returns the key of the warm containers that serve the job and those of other repositories. It
+// returns key itself if the job needs a mount of its own objects.
 func (d *Docker) forAnyRepository(key warmpool.Key, t Task) warmpool.Key {
 	if key.Mirrors = d.mirrorsDir(t.ObjectsDir); key.Mirrors != "" {
 		key.Objects = ""

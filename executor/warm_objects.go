@@ -2,8 +2,8 @@ package executor
 
 // A container's mounts are fixed when it starts, and a job may read the git objects of only its own repository. A warm
 // container that serves any repository therefore mounts an empty directory at the path that contains all mirrors. When
-// a job takes the container, that directory gets hard links to the objects of the job's mirror. A mirror has a few packs,
-// which never change.
+// a job takes the container, that directory gets hard links to the objects of the job's mirror. A mirror has a few
+// packs, which never change.
 
 import (
 	"errors"
@@ -23,8 +23,8 @@ const (
 
 var errMirrorBusy = errors.New("the mirror keeps changing")
 
-// mirrorsDir returns the subdirectory of the data directory that contains objects. It returns "" if there is none, or if
-// hard links do not work.
+// mirrorsDir returns the subdirectory of the data directory that contains objects. It returns "" if there is none, or
+// if hard links do not work.
 func (d *Docker) mirrorsDir(objects string) string {
 	rel, err := filepath.Rel(d.cfg.Dir, objects)
 	first, _, nested := strings.Cut(rel, string(filepath.Separator))

@@ -30,7 +30,8 @@ func TestWarmContainerServesAnyRepository(t *testing.T) {
 		}
 		for _, name := range []string{"pack/a", "shallow/objects/pack/b", "../config"} {
 			path := filepath.Join(objects, name)
-			err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(repo+" "+name+"\n"), 0o644))
+			text := []byte(repo + " " + name + "\n")
+			err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o644))
 			if err != nil {
 				t.Fatal(err)
 			}

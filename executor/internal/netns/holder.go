@@ -84,7 +84,8 @@ func (p *Pool) createHolder(ctx context.Context, name string) (id string, err er
 	config.Labels[label.Name] = name
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(network), Mounts: p.cfg.Mounts, Init: new(false),
-		CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"}, LogConfig: container.LogConfig{Type: "none"},
+		CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"},
+		LogConfig: container.LogConfig{Type: "none"},
 	}
 	p.imageMu.Lock()
 	defer p.imageMu.Unlock()

@@ -76,7 +76,8 @@ func (p *Pool) reserve() (added []*Namespace) {
 	for ; p.wanted > 0; p.wanted-- {
 		if len(p.byName) < p.Limit && !p.disabled && !p.unsupported && !p.closed {
 			suffix := strings.ToLower(rand.Text()[:16])
-			ns := &Namespace{name: fmt.Sprintf("narwhal-%s-%s-%s", p.cfg.Scope.Node, label.RoleNetns, suffix), state: creating}
+			name := fmt.Sprintf("narwhal-%s-%s-%s", p.cfg.Scope.Node, label.RoleNetns, suffix)
+			ns := &Namespace{name: name, state: creating}
 			p.byName[ns.name] = ns
 			added = append(added, ns)
 		}

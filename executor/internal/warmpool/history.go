@@ -83,7 +83,8 @@ func (p *Pool) takeHistory() (entries []historyEntry, changed bool) {
 	}
 	p.unsaved = false
 	for key, u := range p.uses {
-		entries = append(entries, historyEntry{Job: u.job, Objects: key.Objects, Mirrors: key.Mirrors, At: u.at, Jobs: u.jobs})
+		entries = append(entries,
+			historyEntry{Job: u.job, Objects: key.Objects, Mirrors: key.Mirrors, At: u.at, Jobs: u.jobs})
 	}
 	return entries, true
 }

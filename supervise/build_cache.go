@@ -60,7 +60,10 @@ func (r *run) createBuildCacheDir() (string, error) {
 		return "", err
 	}
 	dir := filepath.Join(parent, "build-cache")
-	return dir, errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)) // Chmod overrides the umask
+	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil { // Chmod overrides the umask
+		return "", err
+	}
+	return dir, goprog.Prepare(dir, lookupEnv(r.task.Env, "NARWHAL_JOB_NAME"))
 }
 
 // buildCacheEnv returns the variables that direct the tools of a process to the build cache. layers has its other

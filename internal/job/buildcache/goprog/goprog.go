@@ -42,7 +42,7 @@ func CommandLine(argv []string) string {
 
 // Config locates the entries.
 type Config struct {
-	Dir        string // exists, and is shared by the job's go commands
+	Dir        string // has been passed to Prepare, and is shared by the job's go commands
 	URL, Token string // of the server; without them, only Dir is used
 }
 

@@ -1,7 +1,11 @@
 package goprog
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -69,6 +73,9 @@ func TestRealGo(t *testing.T) {
 	var first []byte
 	build := func(what, dir string, wantCompile bool) {
 		t.Helper()
+		if err := Prepare(dir, what); err != nil {
+			t.Fatal(err)
+		}
 		output := filepath.Join(t.TempDir(), "p.a")
 		cmd := exec.CommandContext(t.Context(), "go", "build", "-v", "-o", output, ".")
 		cmd.Dir = project
@@ -99,4 +106,44 @@ func TestRealGo(t *testing.T) {
 	remote.Close()
 	build("the first job, without a server", dir, false)
 	build("another job, without a server", t.TempDir(), true)
+}
+
+func TestOnlyJobsOfOneNameShareTestOutcomes(t *testing.T) {
+	remote := httptest.NewServer(&server{entries: make(map[string][]byte)})
+	defer remote.Close()
+	send := func(job string, r request, body []byte) (last response) {
+		t.Helper()
+		var in, out bytes.Buffer
+		cfg, encoder := Config{Dir: t.TempDir(), URL: remote.URL, Token: "token"}, json.NewEncoder(&in)
+		err := errors.Join(Prepare(cfg.Dir, job), encoder.Encode(r))
+		if len(body) > 0 {
+			err = errors.Join(err, encoder.Encode(body))
+		}
+		err = errors.Join(err, Serve(t.Context(), cfg, &in, &out))
+		for line := range bytes.Lines(out.Bytes()) {
+			err = errors.Join(err, json.Unmarshal(line, &last))
+		}
+		if err != nil || last.ID != r.ID || last.Err != "" {
+			t.Fatalf("%s: response %+v, error %v", r.Command, last, err)
+		}
+		return last
+	}
+	for text, shared := range map[string]bool{
+		"ok  \tm/db\t0.1s\n": false,
+		strings.Repeat("log\n", maxSummary) + "ok  \tm/db\t0.1s\n": false,
+		"mode: set\nm/db/db.go:1.1,2.2 1 1\n":                      false,
+		"!<arch>\nok  \t\n":                                        true,
+		"ok  \tm/db\t0.1s\nwarning\n":                              true,
+		"":                                                         true,
+	} {
+		id := sha256.Sum256([]byte(text))
+		put := request{ID: 1, Command: "put", ActionID: id[:], OutputID: id[:], BodySize: int64(len(text))}
+		send("test (postgres)", put, []byte(text))
+		for job, want := range map[string]bool{"test (postgres)": true, "test (mysql)": shared} {
+			got := send(job, request{ID: 1, Command: "get", ActionID: id[:]}, nil)
+			if got.Miss == want || want && got.Size != put.BodySize {
+				t.Errorf("%s gets %+v for %.30q, want a hit: %t", job, got, text, want)
+			}
+		}
+	}
 }

@@ -17,17 +17,24 @@ import (
 // requestTimeout is longer than the server's own waits.
 const requestTimeout = time.Minute
 
-// remote is the client of the job's cache server. An entry there is the ID of the output, followed by the output.
+const headerSize = 2 * sha256.Size // of an entry
+
+// remote is the client of the job's cache server. An entry there is the ID of the output, its owner, and the output.
 type remote struct {
 	Config
+	job    owner
 	client *http.Client
-	failed atomic.Bool // a request got no response, so no other is sent
+	failed atomic.Bool // the job is unknown or a request got no response, so no request is sent
 }
 
 func newRemote(cfg Config) *remote {
 	transport := tlstrust.NewTransport("")
 	transport.Proxy, transport.MaxIdleConnsPerHost, transport.DisableCompression = nil, 64, true
-	return &remote{Config: cfg, client: &http.Client{Transport: transport, Timeout: requestTimeout}}
+	r := &remote{Config: cfg, client: &http.Client{Transport: transport, Timeout: requestTimeout}}
+	var err error
+	r.job, err = directory(cfg.Dir).job()
+	r.failed.Store(err != nil)
+	return r
 }
 
 // do sends a request, and returns the body of a successful response or nil.
@@ -63,11 +70,14 @@ func (r *remote) download(ctx context.Context, action []byte, dir directory) boo
 		return false
 	}
 	defer finish(body)
-	output := make([]byte, sha256.Size)
-	if _, err := io.ReadFull(body, output); err != nil {
+	header := make([]byte, headerSize)
+	if _, err := io.ReadFull(body, header); err != nil {
 		return false
 	}
-	_, err := dir.store(action, output, body, downloaded)
+	if o := owner(header[sha256.Size:]); o != (owner{}) && o != r.job {
+		return false
+	}
+	_, err := dir.store(action, header[:sha256.Size], body, downloaded)
 	return err == nil
 }
 
@@ -78,8 +88,12 @@ func (r *remote) upload(ctx context.Context, put request, path string) {
 		return
 	}
 	defer f.Close()
-	entry := io.MultiReader(bytes.NewReader(put.OutputID), f)
-	if body := r.do(ctx, http.MethodPut, put.ActionID, entry, sha256.Size+put.BodySize); body != nil {
+	var o owner
+	if isTest, err := isTestOutcome(f, put.BodySize); isTest || err != nil {
+		o = r.job
+	}
+	entry := io.MultiReader(bytes.NewReader(put.OutputID), bytes.NewReader(o[:]), f)
+	if body := r.do(ctx, http.MethodPut, put.ActionID, entry, headerSize+put.BodySize); body != nil {
 		finish(body)
 	}
 }

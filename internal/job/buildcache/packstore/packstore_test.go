@@ -239,6 +239,20 @@ func TestSlowPacksDelayAJobForALimitedTime(t *testing.T) {
 	})
 }
 
+// Bazel fails if it cannot get an output that the cache has reported as present.
+func TestSlowReadersCauseNoMiss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newCluster(t).open("build")
+		defer j.Close()
+		j.put("a", "value")
+		for range poolSize {
+			body, _, _ := j.Get(t.Context(), "go", "a")
+			defer body.Close()
+		}
+		j.want("a", "value")
+	})
+}
+
 func TestRejectedEntries(t *testing.T) {
 	c := newCluster(t)
 	j := c.open("build", "hunter2-secret")

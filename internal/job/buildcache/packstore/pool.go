@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// poolSize limits the memory for compression, whatever the number of requests.
+// poolSize limits the memory for compression. Only a read that has waited for too long exceeds it.
 const poolSize = 4
 
 var errBusy = errors.New("other requests have taken too long")

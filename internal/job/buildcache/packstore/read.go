@@ -91,17 +91,22 @@ func newDecoder() (*zstd.Decoder, error) {
 
 func (s *Store) decompress(e entry) (io.ReadCloser, error) {
 	decoder, err := s.decoders.get()
+	release := s.decoders.put
+	if errors.Is(err, errBusy) { // a miss would break the promise of Has
+		decoder, err = newDecoder()
+		release = (*zstd.Decoder).Close
+	}
 	if err != nil {
 		return nil, err
 	}
 	if err := decoder.Reset(bufio.NewReader(e.stored())); err != nil {
-		s.decoders.put(decoder)
+		release(decoder)
 		return nil, err
 	}
-	return body{decoder, sync.OnceFunc(func() { s.decoders.put(decoder) })}, nil
+	return body{decoder, sync.OnceFunc(func() { release(decoder) })}, nil
 }
 
-// body is a decoder that returns to its pool when it is closed. Its WriteTo saves a copy.
+// body is a decoder that is released when it is closed. Its WriteTo saves a copy.
 type body struct {
 	*zstd.Decoder
 	release func()

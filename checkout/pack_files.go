@@ -68,12 +68,11 @@ func copyLarge(to io.Writer, from io.Reader) (int64, error) {
 func (m *mirror) openPackFiles() (files []*os.File, err error) {
 	m.packsMu.RLock()
 	defer m.packsMu.RUnlock()
-	entries, err := os.ReadDir(m.objects())
+	loose, err := hasLooseObjects(m.objects())
 	if err != nil {
 		return nil, err
 	}
-	// Git's dumb HTTP protocol stores loose objects.
-	if !m.cloned() || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return len(e.Name()) == 2 }) {
+	if !m.cloned() || loose {
 		return nil, errors.New("the mirror's packs are incomplete")
 	}
 	packs := m.packs()
@@ -90,6 +89,12 @@ func (m *mirror) openPackFiles() (files []*os.File, err error) {
 		}
 	}
 	return files, nil
+}
+
+// hasLooseObjects reports whether an object directory has objects outside its packs. Git's dumb HTTP protocol stores those.
+func hasLooseObjects(objects string) (bool, error) {
+	entries, err := os.ReadDir(objects)
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return len(e.Name()) == 2 }), err
 }
 
 // receivePackFiles stores the result of sendPackFiles. The caller holds the write lock, and calls clearLeftovers after

@@ -1,8 +1,10 @@
 package checkout
 
 import (
+	"bufio"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -227,6 +229,11 @@ func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Hea
 // indexPack runs git index-pack, which checks every object and every link as a fetch does. Git's
 // own import of a bundle checks nothing and needs the file protocol.
 func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string) error {
+	args := []string{"index-pack", "--stdin", "--fix-thin", "--strict=" + toleratedArg()}
+	pack, large := isLargePack(pack)
+	if !large { // many builds share few cores
+		args = append(args, "--threads=1")
+	}
 	inv := invocation{gitDir: m.dir, stdin: pack}
 	if len(shallow) > 0 {
 		file := filepath.Join(m.dir, "import-shallow.lock") // clearLeftovers removes it after a crash
@@ -236,11 +243,21 @@ func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string
 		defer os.Remove(file)
 		inv.env = []string{"GIT_SHALLOW_FILE=" + file}
 	}
-	err := m.receivePack(ctx, inv, "index-pack", "--stdin", "--fix-thin", "--strict="+toleratedArg(), "--threads=1")
+	err := m.receivePack(ctx, inv, args...)
 	if gitErr, ok := errors.AsType[*gitError](err); ok && errors.Is(gitErr.kind, ErrTransport) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return err
+}
+
+// largePack is the number of objects from which git indexes a pack with several threads.
+const largePack = 10_000
+
+// isLargePack reads a pack's header, and returns a reader for the whole pack.
+func isLargePack(pack io.Reader) (_ io.Reader, large bool) {
+	buffered := bufio.NewReader(pack)
+	header, err := buffered.Peek(12) // git reports an error
+	return buffered, err == nil && binary.BigEndian.Uint32(header[8:]) >= largePack
 }
 
 // hasFullHistory reports whether the commit was imported with its whole history.

@@ -102,7 +102,7 @@ func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
 	defer cancel()
 	var err error
 	if !m.tryDirectFetch(limited) {
-		err = m.fetch(limited, []string{"--prune"}, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+		err = m.fetchWithGit(limited)
 	}
 	m.invalidateRefs()
 	if ctx.Err() == nil {

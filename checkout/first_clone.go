@@ -1,0 +1,73 @@
+package checkout
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// An empty mirror is filled by git clone. Both it and git fetch check every object and link while they index the pack, but
+// git fetch then walks the whole history again, and writes and syncs each ref as a file. That adds about a sixth.
+
+// errNeedsFetch is returned if git fetch may succeed where a clone has failed, or if a clone's result is unusable.
+var errNeedsFetch = errors.New("the remote has refs, loose objects or a history that only git fetch handles")
+
+// fetchWithGit makes the mirror's branches and tags equal to the remote's. The caller holds the write lock.
+func (m *mirror) fetchWithGit(ctx context.Context) error {
+	if m.isEmpty() {
+		err := errors.Join(m.clone(ctx), m.clearLeftovers())
+		if !errors.Is(err, errNeedsFetch) {
+			return err
+		}
+	}
+	return m.fetch(ctx, []string{"--prune"}, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+}
+
+// isEmpty reports whether the mirror has neither packs nor refs.
+func (m *mirror) isEmpty() bool {
+	if len(m.packs()) > 0 {
+		return false
+	}
+	refs, err := readRefs(m.dir)
+	return len(refs) == 0 && err == nil
+}
+
+// clone clones the remote into a temporary repository, and moves its packs and refs into the mirror. The caller holds the
+// write lock, and calls clearLeftovers.
+func (m *mirror) clone(ctx context.Context) error {
+	dir := filepath.Join(m.dir, receivingDir)
+	err := m.git.run(ctx, invocation{gitDir: m.dir, remote: &m.remote},
+		"clone", "--quiet", "--bare", "--no-local", "--", m.remote.url, dir)
+	if gitErr, ok := errors.AsType[*gitError](err); ok && strings.Contains(gitErr.stderr, "refs/") {
+		return errNeedsFetch // one bad ref fails a clone, but a fetch gets the others
+	}
+	if err != nil {
+		return err
+	}
+	refs, err := readRefs(dir)
+	if err != nil {
+		return err
+	}
+	var listed []ref
+	for _, name := range slices.Sorted(maps.Keys(refs)) {
+		if len(refs[name]) != len(emptyTree[m.Hash]) {
+			return errNeedsFetch
+		}
+		listed = append(listed, ref{name: name, oid: refs[name]})
+	}
+	objects := filepath.Join(dir, "objects")
+	loose, err := hasLooseObjects(objects)
+	if _, shallowErr := os.Stat(filepath.Join(dir, "shallow")); loose || err != nil || !errors.Is(shallowErr, fs.ErrNotExist) {
+		return errNeedsFetch
+	}
+	if err := m.installPacks(filepath.Join(objects, "pack")); err != nil {
+		return err
+	}
+	_, err = m.adoptRefs(ctx, listed, nil)
+	return err
+}

@@ -47,10 +47,13 @@ func (h *pushHandler) createBase(ctx context.Context, in *struct{ Body NewPushBa
 		return out, nil
 	}
 	base, err := h.remoteBase(ctx, name, in.Body.Commits, h.bundleLimit)
+	if base != nil { // now, because a client waits only briefly for the response to a small upload
+		base.Holders, err = h.replicate(ctx, *base)
+	}
 	if err != nil {
 		h.log.Info("cannot create a base from the remote; the push will upload its history", "repo", name, "error", err)
 	}
-	if base == nil {
+	if base == nil || err != nil {
 		return out, nil
 	}
 	if summary, found := h.findSummary(ctx, *base); found {

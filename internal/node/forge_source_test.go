@@ -20,6 +20,7 @@ func (fx *connectFixture) testBuildWithoutFetch(t *testing.T) {
 		fx.connect(t, api.NewConnection{Token: forgeToken})
 	}
 	fx.add(t)
+	testnode.Await(t, "the clone of the mirror", func(context.Context) (bool, error) { return fx.Fetches() > 0, nil })
 	push := func(event string, files map[string]string, want fsm.Status) (usedGit bool) {
 		t.Helper()
 		before, builds := fx.Fetches(), len(buildIDs(t, fx.c))
@@ -37,7 +38,7 @@ func (fx *connectFixture) testBuildWithoutFetch(t *testing.T) {
 		want    fsm.Status
 		usesGit bool
 	}{
-		{"the first push", file(skip + passes), fsm.Passed, true},
+		{"the first push", file(skip + passes), fsm.Passed, false},
 		{"another file", map[string]string{"a": "1"}, fsm.Passed, false},
 		{"a changed pipeline", file(skip + fails), fsm.Failed, false},
 		{"an include", map[string]string{

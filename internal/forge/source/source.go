@@ -44,7 +44,7 @@ type repoKey struct{ forge, path string }
 
 type repoState struct {
 	plans       int  // between Open and Done
-	avoidsGit   bool // the last build needed nothing from git
+	avoidsGit   bool // no build was planned yet, or the last one needed nothing from git
 	pausedUntil time.Time
 }
 
@@ -71,7 +71,8 @@ func keyOf(w *link.Work) (key repoKey, ok bool) {
 // reports whether the node has it already. The caller must call Done in either case.
 //
 // Only the plan shows whether a build needs git, so Open expects that it is like the repository's last build. It leaves
-// concurrent plans to git, which gets all their commits with one fetch.
+// concurrent plans to git, which gets all their commits with one fetch. The first plan uses the API, because a shallow
+// fetch for it would only delay the clone that a job may need.
 func (r *Reader) Open(ctx context.Context, w *link.Work, fetched func() bool) (files *Tree, message string) {
 	key, ok := keyOf(w)
 	if !ok || !r.begin(key) || fetched() {
@@ -105,7 +106,7 @@ func (r *Reader) begin(key repoKey) bool {
 	defer r.mu.Unlock()
 	repo := r.repos[key]
 	if repo == nil {
-		repo = &repoState{}
+		repo = &repoState{avoidsGit: true}
 		r.repos[key] = repo
 	}
 	repo.plans++

@@ -36,7 +36,6 @@ func newFixture(t *testing.T, kind string, files map[string]string) *fixture {
 	fx.work.Access = &fsm.CloneAccess{Forge: credentials, ForgePath: project}
 	fx.work.Commit = fsm.Commit{Event: fsm.EventPush, Ref: "refs/heads/fix/#1"}
 	fx.push(files)
-	fx.want("the first build", false, 0)
 	return fx
 }
 
@@ -187,7 +186,6 @@ func TestDistrustsBadResponses(t *testing.T) {
 		for _, body := range []string{"{}", "[]", "null", `[null]`, `{"tree": [null]}`, "<html>",
 			`{"truncated": true, "tree": [{"path": "c", "mode": "100644", "sha": "ab"}]}`} {
 			fx.Override(nil)
-			fx.reader.repos[repoKey{path: project}].pausedUntil = time.Time{}
 			files := fx.open()
 			fx.Override(func(w http.ResponseWriter) { fmt.Fprint(w, body) })
 			_, fileErr := files.ReadFile("a")
@@ -195,6 +193,7 @@ func TestDistrustsBadResponses(t *testing.T) {
 				t.Errorf("%s, %s: got %v and %v, want errors that lead to git", kind, body, fileErr, dirErr)
 			}
 			fx.want("after an error", false, 0)
+			fx.reader.repos[repoKey{path: project}].pausedUntil = time.Time{}
 		}
 	}
 }

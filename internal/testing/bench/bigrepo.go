@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -64,13 +66,21 @@ func newLargeRepo(ctx context.Context, b *bench, f *forge) (*largeRepo, error) {
 	return &largeRepo{&testcluster.Repository{Name: "bench/large", Dir: dir}, b, f}, err
 }
 
-// addAs serves the repository under a new name, for which no node has a mirror. The name is added before the forge has
-// it, because adding a readable repository starts its mirror.
+// addAs serves the repository under a new name, for which no node has a mirror. It is empty when it is added, because a
+// node would otherwise start to clone it.
 func (r *largeRepo) addAs(ctx context.Context, name string) error {
+	dir := r.forge.dir(name)
+	if _, err := runIn(ctx, r.bench.dir, "git", "init", "--quiet", "--bare", dir); err != nil {
+		return err
+	}
 	if err := r.forge.add(ctx, name); err != nil {
 		return err
 	}
-	return os.Symlink(r.Dir, r.forge.dir(name))
+	options := api.RepoOptions{Settings: map[string]string{"default-branch": "main"}} // an empty remote reports none
+	if _, err := r.bench.client.ChangeRepo(ctx, name, api.RepoChange{RepoOptions: options}); err != nil {
+		return err
+	}
+	return errors.Join(os.RemoveAll(dir), os.Symlink(r.Dir, dir))
 }
 
 // commitPipeline commits a narwhal.yml with one step and the given top-level keys.

@@ -16,14 +16,17 @@ type Build struct {
 	OwnIndexes string // of the jobs with this name
 }
 
-// ForBuildCache returns the prefixes for a job. Jobs share a cache only if their steps have the same images, because
-// tools such as Bazel and Turborepo do not hash the system's compilers and libraries.
+// ForBuildCache returns the prefixes for a job. Jobs share a cache only if they have the same images, because the
+// tools do not hash the system's compilers and libraries, or the services that a test uses.
 func ForBuildCache(arch string, job *pipeline.Job) Build {
 	images := []string{job.Image}
 	for i := range job.Steps {
 		if step := &job.Steps[i]; step.Image != "" && step.Plugin == nil {
 			images = append(images, step.Image)
 		}
+	}
+	for i := range job.Services {
+		images = append(images, job.Services[i].Image)
 	}
 	slices.Sort(images)
 	root := "build/" + arch + "/" + shortHash(strings.Join(slices.Compact(images), "\x00"))

@@ -26,7 +26,10 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-const webhookSecret = "the benchmark's webhook secret"
+const (
+	webhookSecret = "the benchmark's webhook secret"
+	forgeToken    = "bench-token"
+)
 
 // forge is a minimal GitHub. It serves repositories by smart HTTP, sends signed webhooks and receives commit statuses.
 type forge struct {
@@ -72,7 +75,7 @@ func withForgeAndExecutor(
 			return err
 		}
 		defer func() { err = errors.Join(err, stop()) }()
-		err = b.client.SetForge(ctx, host, api.NewForge{Kind: "github", URL: f.server.URL + "/api/v3", Token: "bench-token"})
+		err = b.client.SetForge(ctx, host, api.NewForge{Kind: "github", URL: f.server.URL + "/api/v3", Token: forgeToken})
 		if err != nil {
 			return err
 		}

@@ -4,18 +4,31 @@ package main
 // data starts a process. Nothing is cached.
 
 import (
+	"context"
 	"encoding/json"
 	"hash/crc32"
 	"net/http"
 	"os/exec"
 	"strings"
+
+	"github.com/codepr/narwhal/api"
 )
+
+// connect is like "narwhal forge connect". The repositories that are added afterwards are linked to the forge.
+func (f *forge) connect(ctx context.Context) error {
+	_, err := f.bench.client.ConnectForge(ctx, api.NewConnection{URL: f.server.URL, Kind: "github", Token: forgeToken})
+	return err
+}
 
 func repoID(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
 func (f *forge) handleReads(mux *http.ServeMux) {
 	const repo = "GET /api/v3/repos/{owner}/{name}"
 	nameOf := func(r *http.Request) string { return r.PathValue("owner") + "/" + r.PathValue("name") }
+	mux.HandleFunc("GET /api/v3/user", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-OAuth-Scopes", "repo")
+		_ = json.NewEncoder(w).Encode(map[string]string{"login": "bench"})
+	})
 	mux.HandleFunc(repo, func(w http.ResponseWriter, r *http.Request) {
 		name := nameOf(r)
 		_ = json.NewEncoder(w).Encode(map[string]any{

@@ -27,6 +27,9 @@ func fresh(ctx context.Context, b *bench, f *forge) error {
 	if err := freshThroughput(ctx, b, f); err != nil {
 		return err
 	}
+	if err := f.connect(ctx); err != nil {
+		return err
+	}
 	if err := freshClones(ctx, f); err != nil {
 		return err
 	}

@@ -124,8 +124,8 @@ func (m *mirror) listRefs(ctx context.Context) ([]ref, error) {
 	return parseRefs(text), err
 }
 
-// listRefsDirect is listRefs without a process. A direct listing lacks the targets of tags, so they come from an earlier
-// listing.
+// listRefsDirect is listRefs without a process. A direct listing lacks the targets of tags, so they come from an
+// earlier listing.
 func (m *mirror) listRefsDirect(ctx context.Context, earlier []ref) ([]ref, error) {
 	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()

@@ -19,8 +19,8 @@ import (
 // A shallow store gets a commit from a peer, by a direct fetch, or by git fetch --depth, in that order.
 //
 // The direct fetch is the one that updates a clone: it has no depth, and offers the store's commits as common history.
-// That works for a commit that builds on those, as most do. The server assumes that the store also has their history, so
-// it may omit an object that is needed. git index-pack then rejects the pack, because it checks every link.
+// That works for a commit that builds on those, as most do. The server assumes that the store also has their history,
+// so it may omit an object that is needed. git index-pack then rejects the pack, because it checks every link.
 
 const (
 	// recentFile lists the commits that were last fetched into a shallow store, newest first. A fetch omits their objects.
@@ -86,8 +86,8 @@ func (m *mirror) fetchShallow(ctx context.Context, depth int, shas []string) err
 }
 
 // fetchFromRemote fetches commits into the shallow store m. It lists the refs meanwhile, because the builds will need
-// them. If several builds are waiting, it lists them first, so that one direct fetch also gets the commits of the builds
-// that are still queued.
+// them. If several builds are waiting, it lists them first, so that one direct fetch also gets the commits of the
+// builds that are still queued.
 func (m *mirror) fetchFromRemote(ctx context.Context, depth int, shas []string) error {
 	var lister sync.WaitGroup
 	defer lister.Wait()
@@ -166,8 +166,8 @@ func (m *mirror) lackingDepth(ctx context.Context, depth int, shas []string) (mi
 	return missing, nil
 }
 
-// fetchDepth runs a shallow git fetch for object IDs. It omits the objects of the commits in haves. The caller holds the
-// write lock.
+// fetchDepth runs a shallow git fetch for object IDs. It omits the objects of the commits in haves. The caller holds
+// the write lock.
 func (m *mirror) fetchDepth(ctx context.Context, depth int, oids, haves []string) error {
 	options, known := []string{"--depth=" + strconv.Itoa(depth)}, commitGraph{}
 	for _, sha := range haves {

@@ -92,6 +92,8 @@ func startForge(b *bench) (*forge, error) {
 	backend := &cgi.Handler{
 		Path: filepath.Join(strings.TrimSpace(string(execPath)), "git-http-backend"),
 		Env:  []string{"GIT_PROJECT_ROOT=" + f.root, "GIT_HTTP_EXPORT_ALL=1", "GIT_CONFIG_NOSYSTEM=1"},
+		// It reports each repository that is added before it exists. The clients report other errors.
+		Stderr: io.Discard,
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v3/repos/{owner}/{name}/statuses/{sha}", f.receiveStatus)

@@ -133,8 +133,8 @@ func stepRate(repos []*freshRepo, n int, step func(r *freshRepo, i int) error) (
 	return float64(n*len(repos)) / time.Since(start).Seconds(), err
 }
 
-// freshRepo is a branch of a small repository on the forge. Its commits exist in advance, but no ref leads to them until
-// buildNext.
+// freshRepo is a branch of a small repository on the forge. Its commits exist in advance, but no ref leads to them
+// until buildNext.
 type freshRepo struct {
 	name, url string
 	branch    string
@@ -146,19 +146,21 @@ type freshRepo struct {
 
 // newFreshRepo returns the branch main of a new repository, with a clone for the baseline.
 func newFreshRepo(ctx context.Context, b *bench, f *forge, name string, pushes int) (*freshRepo, error) {
-	branches, err := newFreshBranches(ctx, f, name, "", 1, pushes)
+	branches, err := newFreshBranches(f, name, defaultClone, 1, pushes)
 	if err != nil {
 		return nil, err
 	}
 	r := branches[0]
 	r.clone = filepath.Join(b.dir, "clones", name)
-	_, err = runIn(ctx, b.dir, "git", "clone", "--quiet", r.url, r.clone)
-	return r, err
+	if _, err := runIn(ctx, b.dir, "git", "clone", "--quiet", r.url, r.clone); err != nil {
+		return nil, err
+	}
+	return r, f.add(ctx, name)
 }
 
-// newFreshBranches adds a repository with n branches, of which the first is main. They share only their first commit.
-// extra is added to the pipeline file.
-func newFreshBranches(ctx context.Context, f *forge, name, extra string, n, pushes int) ([]*freshRepo, error) {
+// newFreshBranches creates a repository with n branches, of which the first is main. They share only their first
+// commit. extra is added to the pipeline file.
+func newFreshBranches(f *forge, name, extra string, n, pushes int) ([]*freshRepo, error) {
 	repo, err := testcluster.NewRepository(f.dir(name), name)
 	if err != nil {
 		return nil, err
@@ -188,7 +190,7 @@ func newFreshBranches(ctx context.Context, f *forge, name, extra string, n, push
 		}
 		branches[i] = r
 	}
-	return branches, f.add(ctx, name)
+	return branches, nil
 }
 
 // buildNext moves the branch to the next commit, and returns the time from its webhook to its status. It starts no

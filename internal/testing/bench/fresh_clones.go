@@ -40,14 +40,21 @@ func alternate(f *forge, all []*cloneSeries, rounds int, measure func(*cloneSeri
 	return nil
 }
 
-// newCloneSeries returns the series of the default clone, of depth 1 and of no clone.
-func newCloneSeries(ctx context.Context, f *forge, prefix string, branches, pushes int) (all []*cloneSeries, err error) {
+// newCloneSeries returns the series of the default clone, of depth 1 and of no clone. Their repositories are added
+// before they exist, so a node has a clone only if a job has needed one. With a clone, depth 1 fetches like the
+// default.
+func newCloneSeries(ctx context.Context, f *forge, prefix string, branches, pushes int) ([]*cloneSeries, error) {
+	var all []*cloneSeries
 	for _, setting := range [][2]string{{"clone", defaultClone}, {"depth", depthClone}, {"skip", skippedClone}} {
-		s := &cloneSeries{key: prefix + setting[0]}
-		if s.branches, err = newFreshBranches(ctx, f, "bench/"+s.key, setting[1], branches, pushes); err != nil {
+		key := prefix + setting[0]
+		if err := f.add(ctx, "bench/"+key); err != nil {
 			return nil, err
 		}
-		all = append(all, s)
+		created, err := newFreshBranches(f, "bench/"+key, setting[1], branches, pushes)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, &cloneSeries{key: key, branches: created})
 	}
 	return all, nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 // second node. The keys that end in _forge_kib count the bytes that the forge served during the build. Each round of
 // "narwhal push" then changes one line. first_push_kib is what the first one sent, with headers, to a cluster that has a
 // mirror. push_kib is the most that a later one sent, and push_ratio compares its time to a webhook build on the same node.
+// Last, cold_full is repeated with a connected forge, whose API the plan reads instead of fetching.
 func bigRepo(ctx context.Context, b *bench, f *forge) error {
 	r, err := newLargeRepo(ctx, b, f)
 	if err != nil {
@@ -36,7 +38,13 @@ func bigRepo(ctx context.Context, b *bench, f *forge) error {
 	if err := r.compareWithClone(ctx, "peer", r.secondNode); err != nil {
 		return err
 	}
-	return r.comparePushes(ctx)
+	if err := r.comparePushes(ctx); err != nil {
+		return err
+	}
+	if err := f.connect(ctx); err != nil {
+		return err
+	}
+	return r.compareWithClone(ctx, "cold_full_connected", r.coldFull)
 }
 
 // largeRepo is a copy of the generated repository, with a working tree. The forge serves it under any number of names.
@@ -128,15 +136,14 @@ func (r *largeRepo) compareWithClone(ctx context.Context, key string,
 		if err := r.addAs(ctx, name); err != nil {
 			return err
 		}
-		start := r.forge.gitBytes.Load()
 		p, err := prepare(ctx, name)
 		if err != nil {
 			return err
 		}
-		before := r.forge.gitBytes.Load()
-		if strings.HasPrefix(key, "cold_") && before != start {
-			return fmt.Errorf("%s is not cold: the forge served %d bytes before the build", name, before-start)
+		if strings.HasPrefix(key, "cold_") && r.hasMirror(name) {
+			return fmt.Errorf("%s is not cold: a node has a mirror before the build", name)
 		}
+		before := r.forge.gitBytes.Load()
 		took, err := r.forge.build(ctx, p)
 		if err != nil {
 			return err
@@ -152,6 +159,19 @@ func (r *largeRepo) compareWithClone(ctx context.Context, key string,
 	printMetric(key+"_ratio", percentile(built, 50)/percentile(cloned, 50))
 	printMetric(key+"_forge_kib", percentile(served, 50))
 	return nil
+}
+
+// hasMirror reports whether a node has started a mirror of the repository with this name.
+func (r *largeRepo) hasMirror(name string) bool {
+	for _, node := range r.bench.cluster.Nodes {
+		labels, _ := filepath.Glob(filepath.Join(node.Dir, "mirrors", "*", "narwhal.json")) // the pattern is valid
+		for _, path := range labels {
+			if label, _ := os.ReadFile(path); strings.Contains(string(label), strconv.Quote(name)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (r *largeRepo) timeClone(ctx context.Context, name string, flags []string) (time.Duration, error) {

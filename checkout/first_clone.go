@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 // An empty mirror is filled by git clone. Both it and git fetch check every object and link while they index the pack, but
@@ -16,6 +18,35 @@ import (
 
 // errNeedsFetch is returned if git fetch may succeed where a clone has failed, or if a clone's result is unusable.
 var errNeedsFetch = errors.New("the remote has refs, loose objects or a history that only git fetch handles")
+
+// Clone fills an empty mirror before a job needs it. c is any commit of the remote. Unlike Ensure, it leaves the mirror
+// empty if it cannot get all branches and tags. Jobs with a depth then keep using the shallow store, and are not
+// affected by a defect in the history.
+func (s *Mirrors) Clone(ctx context.Context, c fsm.Commit) error {
+	m, err := s.mirrorFor(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := m.lock(ctx); err != nil {
+		return err
+	}
+	defer m.unlock()
+	return m.cloneIfEmpty(ctx, c)
+}
+
+// cloneIfEmpty is Clone for a caller that holds the write lock.
+func (m *mirror) cloneIfEmpty(ctx context.Context, c fsm.Commit) error {
+	if err := m.initialize(); err != nil || !m.isEmpty() {
+		return err
+	}
+	m.copyFromPeers(ctx, []*fetchRequest{{commit: c}})
+	if !m.isEmpty() {
+		return nil
+	}
+	m.cloning.Store(true)
+	defer m.cloning.Store(false)
+	return errors.Join(m.clone(ctx), m.clearLeftovers())
+}
 
 // fetchWithGit makes the mirror's branches and tags equal to the remote's. The caller holds the write lock.
 func (m *mirror) fetchWithGit(ctx context.Context) error {
@@ -41,8 +72,8 @@ func (m *mirror) isEmpty() bool {
 // write lock, and calls clearLeftovers.
 func (m *mirror) clone(ctx context.Context) error {
 	dir := filepath.Join(m.dir, receivingDir)
-	err := m.git.run(ctx, invocation{gitDir: m.dir, remote: &m.remote},
-		"clone", "--quiet", "--bare", "--no-local", "--", m.remote.url, dir)
+	inv := invocation{gitDir: m.dir, remote: &m.remote, env: []string{"GIT_DEFAULT_REF_FORMAT=files"}} // for readRefs
+	err := m.git.run(ctx, inv, "clone", "--quiet", "--bare", "--no-local", "--", m.remote.url, dir)
 	if gitErr, ok := errors.AsType[*gitError](err); ok && strings.Contains(gitErr.stderr, "refs/") {
 		return errNeedsFetch // one bad ref fails a clone, but a fetch gets the others
 	}

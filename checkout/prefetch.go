@@ -12,7 +12,18 @@ import (
 // clone and copy it, instead of each cloning from the remote. Close stops it.
 func (s *Mirrors) Prefetch(ctx context.Context, c fsm.Commit) {
 	m, err := s.mirrorFor(ctx, c)
-	if err != nil || m.remote.url == "" || m.cloned() {
+	if err != nil {
+		return
+	}
+	s.cloneInBackground(ctx, m, func(ctx context.Context) {
+		// After an error, the jobs fetch again and report it.
+		m.fetchBatch(ctx, []*fetchRequest{{commit: c, done: make(chan struct{})}})
+	})
+}
+
+// cloneInBackground implements Prefetch. clone runs with the write lock, and continues after ctx is done.
+func (s *Mirrors) cloneInBackground(ctx context.Context, m *mirror, clone func(context.Context)) {
+	if m.remote.url == "" || m.cloned() {
 		return
 	}
 	if slices.ContainsFunc(m.askPeers(ctx, peerQuery{}), func(o peerOffer) bool { return o.Cloned || o.Cloning }) {
@@ -33,8 +44,7 @@ func (s *Mirrors) Prefetch(ctx context.Context, c fsm.Commit) {
 		defer cancel()
 		defer m.unlock()
 		defer m.cloning.Store(false)
-		// After an error, the jobs fetch again and report it.
-		m.fetchBatch(ctx, []*fetchRequest{{commit: c, done: make(chan struct{})}})
+		clone(ctx)
 	})
 }
 

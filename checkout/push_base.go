@@ -66,8 +66,8 @@ func (s *Mirrors) updateMirror(ctx context.Context, m *mirror, c fsm.Commit) err
 			return err
 		}
 		c.SHA = heads[0].SHA
-		s.Prefetch(ctx, c)
-		if err := m.ensure(ctx, c); err != nil {
+		s.cloneInBackground(ctx, m, func(ctx context.Context) { _ = m.cloneIfEmpty(ctx, c) }) // Clone returns the error
+		if err := s.Clone(ctx, c); err != nil {
 			return err
 		}
 	}

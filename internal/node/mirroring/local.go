@@ -88,7 +88,7 @@ func (s *Service) clone(ctx context.Context, r request) error {
 		return err
 	}
 	c.SHA = r.Commits[0]
-	if err := s.Mirrors.Ensure(fetchCtx, c); err != nil {
+	if err := s.Mirrors.Clone(fetchCtx, c); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil

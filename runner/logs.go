@@ -208,9 +208,11 @@ func expiredLogs(logs []storedLog, oldest time.Time, bytes int64, count int) []s
 }
 
 // dirSize returns the disk space that a directory uses. Holes in sparse files do not count; otherwise a job could
-// evict other jobs' logs by making its own log huge at no cost.
+// evict other jobs' logs by making its own log huge at no cost. Neither does a file that also has a hard link
+// elsewhere, such as a mirror's pack.
 func dirSize(dir string) int64 {
 	var n int64
+	links := make(map[uint64]int) // number seen so far, by inode
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // it is being removed
@@ -219,6 +221,12 @@ func dirSize(dir string) int64 {
 			size := info.Size()
 			if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 				size = min(size, stat.Blocks*512)
+				if !d.IsDir() && stat.Nlink > 1 {
+					links[stat.Ino]++
+					if links[stat.Ino] != int(stat.Nlink) {
+						return nil
+					}
+				}
 			}
 			n += size
 		}

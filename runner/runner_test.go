@@ -625,6 +625,23 @@ func TestPlanConcurrencyLimit(t *testing.T) {
 	}
 }
 
+// The directory of a job in a warm container has hard links to its mirror's packs, and removing it does not free them.
+func TestDirSizeIgnoresFilesWithOtherLinks(t *testing.T) {
+	dir, pack := t.TempDir(), filepath.Join(t.TempDir(), "pack")
+	err := errors.Join(os.WriteFile(pack, []byte("text"), 0o600),
+		os.Link(pack, filepath.Join(dir, "a")), os.Link(pack, filepath.Join(dir, "b")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	shared := dirSize(dir)
+	if err := os.Remove(pack); err != nil {
+		t.Fatal(err)
+	}
+	if grown := dirSize(dir) - shared; grown != 4 {
+		t.Errorf("size grew by %d bytes when the other link was removed, want 4", grown)
+	}
+}
+
 func TestDirSizeIgnoresHoles(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")

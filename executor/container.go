@@ -46,6 +46,7 @@ type containerSpec struct {
 	aliases    []string // host names in the attempt's own network
 	networkOf  string   // ID of a container whose network namespace it joins, if any
 	input      []byte   // sent to the standard input of a sidecar, if not nil
+	isolated   bool     // it must not share a network namespace with the job
 	builder    bool     // it runs a build step
 	commands   bool     // it runs the job's commands, so it may start from a package image
 }
@@ -57,7 +58,7 @@ type attemptSetup struct {
 	images  map[string]imageInfo
 	network string
 	cgroup  string // parent cgroup; empty for the engine's default
-	// namespace is the reused network namespace that all containers join, if any. They must also mount networkFiles.
+	// namespace is the reused network namespace that the containers join, if any. They must also mount networkFiles.
 	namespace    *netns.Namespace
 	networkFiles []mount.Mount
 	// hostPaths maps the host paths of volumes and devices to their checked forms without symbolic links.
@@ -92,7 +93,7 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 		// The size of /dev/shm cannot be changed later, so it must be large enough for any job.
 		host.ShmSize = max(host.ShmSize, s.engine.Memory)
 	}
-	if s.namespace != nil {
+	if s.namespace != nil && !spec.isolated {
 		host.NetworkMode, host.Mounts = s.namespace.Mode(), slices.Concat(host.Mounts, s.networkFiles)
 	} else if spec.networkOf != "" {
 		host.NetworkMode = container.NetworkMode("container:" + spec.networkOf)

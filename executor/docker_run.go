@@ -15,7 +15,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
@@ -34,8 +33,6 @@ type dockerRun struct {
 	t       Task
 	id      string
 	stopped atomic.Bool // Stop was called
-
-	namespace *netns.Namespace // nil if the job reuses none, or if it was adopted
 
 	init       *initProcess // nil if only the engine can report the container's exit
 	unreleased bool         // Result has left the containers to Release
@@ -91,7 +88,9 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 			return o, err
 		}
 	}
-	o = r.checkNamespace(o)
+	if o, err = r.checkNamespace(ctx, o); err != nil {
+		return o, err
+	}
 	o.LogBytes = r.t.finishLog(r.d.cfg.LogLimit, r.d.log)
 	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause || recorded.Message != o.Message {
 		if err := r.recordOutcome(o, hasOutcome); err != nil {

@@ -72,7 +72,7 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 // startJobContainer starts the job's container and its step containers while the services start. When the services
 // are ready, it sends the begin request if the supervisor needs one.
 func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
-	r := &dockerRun{d: d, t: s.t, id: id, namespace: s.namespace}
+	r := &dockerRun{d: d, t: s.t, id: id}
 	startJob := func() error {
 		if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
 			return err

@@ -1,6 +1,9 @@
 package executor
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // Crash simulates a crash: it stops d's background work without removing any container.
 func (d *Docker) Crash() {
@@ -11,6 +14,9 @@ func (d *Docker) Crash() {
 
 // ExpirePackageImages makes all package images expire.
 func (d *Docker) ExpirePackageImages() { d.packages.Expiry = time.Nanosecond }
+
+// CleanupImage returns the ID of the image that EmptyDir would use.
+func (d *Docker) CleanupImage(ctx context.Context) (string, error) { return d.cleanupImage(ctx) }
 
 // LimitNamespaces sets the maximum number of namespace holders.
 func (d *Docker) LimitNamespaces(n int) { d.namespaces.Limit = n }

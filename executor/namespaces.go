@@ -4,8 +4,14 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/fsm"
@@ -55,9 +61,40 @@ func (d *Docker) chooseNetwork(ctx context.Context, s *attemptSetup, scope strin
 }
 
 // checkNamespace corrects the outcome of a job that may have failed because it lost its network.
-func (r *dockerRun) checkNamespace(o fsm.Outcome) fsm.Outcome {
-	if o.Status != fsm.Failed || r.namespace == nil || r.namespace.Exists() {
-		return o
+func (r *dockerRun) checkNamespace(ctx context.Context, o fsm.Outcome) (fsm.Outcome, error) {
+	if o.Status != fsm.Failed {
+		return o, nil
 	}
-	return nodeLost(o, "the container that held the job's network was stopped from outside narwhal")
+	if lost, err := r.lostNamespace(ctx); err != nil || !lost {
+		return o, err
+	}
+	return nodeLost(o, "the container that held the job's network was stopped from outside narwhal"), nil
+}
+
+// lostNamespace reports whether the job has joined a holder that is no longer running. It asks the engine, because the
+// pool does not know the holders of adopted jobs.
+func (r *dockerRun) lostNamespace(ctx context.Context) (bool, error) {
+	if _, err := os.Lstat(filepath.Join(r.t.Dir, networkFilesDir)); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	job, err := r.d.api.ContainerInspect(ctx, r.id)
+	switch {
+	case errdefs.IsNotFound(err):
+		return false, nil
+	case err != nil:
+		return false, fmt.Errorf("inspect container: %w", err)
+	case !job.HostConfig.NetworkMode.IsContainer(): // the files are those of a discarded warm container
+		return false, nil
+	}
+	holder, err := r.d.api.ContainerInspect(ctx, job.HostConfig.NetworkMode.ConnectedContainer())
+	switch {
+	case errdefs.IsNotFound(err):
+		return true, nil
+	case err != nil:
+		return false, fmt.Errorf("inspect namespace holder: %w", err)
+	}
+	// A holder that was restarted has a new namespace.
+	holderStart, holderErr := time.Parse(time.RFC3339Nano, holder.State.StartedAt)
+	jobStart, jobErr := time.Parse(time.RFC3339Nano, job.State.StartedAt)
+	return !holder.State.Running || holderErr == nil && jobErr == nil && holderStart.After(jobStart), nil
 }

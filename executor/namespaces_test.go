@@ -128,6 +128,22 @@ func TestNamespaceServesOneJobAtATime(t *testing.T) {
 	expect(t, n.run(t, n.task(t, "true")), fsm.Passed, "", "")
 }
 
+// TestIsolatedPluginJoinsNoNamespace checks that other steps cannot redirect or receive the traffic of a plugin with a
+// restricted secret.
+func TestIsolatedPluginJoinsNoNamespace(t *testing.T) {
+	t.Parallel()
+	n := newNamespaceNode(t)
+	plugin := scriptPlugin(t, `[ "$(readlink /proc/self/ns/net)" = "$(cat namespace)" ] || echo own namespace
+		grep -q changed /etc/hosts /etc/resolv.conf || echo own files`)
+	task := n.planned(t, `
+steps:
+  - command: readlink /proc/self/ns/net >namespace; echo "# changed" | tee -a /etc/hosts /etc/resolv.conf
+  - {image: `+plugin+`, settings: {key: {from_secret: KEY}}}`)
+	task.Secrets, task.Work.PluginSecrets = map[string]string{"KEY": "only-for-the-plugin"}, []string{"KEY"}
+	n.runIn(t, true, task)
+	expectLines(t, task, "own namespace", "own files")
+}
+
 // TestWarmContainerReusesNamespace checks that a warm container gets only a namespace without traffic, and that the
 // traffic of its job then counts for that job's scope.
 func TestWarmContainerReusesNamespace(t *testing.T) {
@@ -155,6 +171,40 @@ func TestWarmContainerReusesNamespace(t *testing.T) {
 	n.warm = false
 	n.runIn(t, false, n.taskOf(t, "protected:a", "true"))
 	n.runIn(t, true, n.taskOf(t, "fork:a", "true"))
+}
+
+func TestAdoptedJobLosesItsNamespace(t *testing.T) {
+	t.Parallel()
+	n := newNamespaceNode(t)
+	task := n.task(t, "until [ -e go ]; do sleep 0.05; done; grep -q eth0 /proc/net/dev")
+	n.start(t, task)
+	run, err := n.restart(t).Adopt(t.Context(), task)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The holder is running afterwards, but in a new namespace.
+	if err := engineClient(t).ContainerRestart(t.Context(), n.holder, container.StopOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	touch(t, filepath.Join(task.Workspace, "go"))
+	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "held the job's network")
+}
+
+// TestCleanupAvoidsHolderImage checks that EmptyDir does not depend on the smallest image, which a pool can remove at
+// any time.
+func TestCleanupAvoidsHolderImage(t *testing.T) {
+	t.Parallel()
+	id, err := newNamespaceNode(t).restart(t).CleanupImage(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	found, err := engineClient(t).ImageInspect(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found.Config != nil && found.Config.Labels["narwhal.role"] == "netns" {
+		t.Errorf("EmptyDir uses the image %q", found.RepoTags)
+	}
 }
 
 // TestNamespaceAfterCrash checks that a job keeps its network across a restart, and that its holder is removed when it

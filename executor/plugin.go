@@ -127,6 +127,6 @@ func (t Task) supervisorSecrets() map[string]string {
 // isolateContainer makes c the container of an isolated step. It has its own network namespace, because containers that
 // share one also share /etc/hosts and /etc/resolv.conf, which other steps can write.
 func (d *Docker) isolateContainer(c *containerSpec, step *supervise.IsolatedStep) {
-	c.networkOf, c.input = "", jsonInput(step)
+	c.isolated, c.networkOf, c.input = true, "", jsonInput(step)
 	c.config.Entrypoint = d.superviseCommand("--isolated", "--satellite", c.name, containerJobDir)
 }

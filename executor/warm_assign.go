@@ -28,7 +28,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 	process := openInit(slot.PID, slot.Container) // before the job begins, because a short job could end first
 	err := d.assignSlot(ctx, s, slot)
 	if err == nil {
-		return &dockerRun{d: d, t: s.t, id: slot.Container, init: process, namespace: slot.Namespace}, nil
+		return &dockerRun{d: d, t: s.t, id: slot.Container, init: process}, nil
 	}
 	process.close()
 	d.log.Info("cannot use warm container", "attempt", s.t.Ref.String(), "error", err)

@@ -91,6 +91,15 @@ func (w *world) pushBundle(a *action) request {
 	return request{query: query, body: "# v2 git bundle\n" + c.sha}
 }
 
+// requestBase asks for history from a repository's remote, which the jobs of a push can then read.
+func (w *world) requestBase(a *action) request {
+	history := target{name: "the history of " + a.repo(), repo: a.repo(), level: levelRepository}
+	return request{
+		body:     encodeJSON(api.NewPushBase{Repo: a.repo(), Commits: []string{w.namedCommit(a).sha}}),
+		accepted: func() { w.reach(history, a.mark(viaStart)) },
+	}
+}
+
 func (w *world) selectBuild(a *action) request {
 	if j := w.nthJob(a, func(j *fsm.Job) bool { return j.ID.Seq == 0 }); j != nil {
 		return request{id: fmt.Sprint(j.ID.Build)}

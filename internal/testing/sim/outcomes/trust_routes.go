@@ -28,7 +28,8 @@ type request struct {
 	body   string
 	header http.Header
 
-	accepted func()
+	accepted  func()
+	stateless bool // the route writes no state, so only its status shows that it was accepted
 }
 
 func apiRoute(pattern string) string { return strings.Replace(pattern, " ", " /api/v1", 1) }
@@ -146,7 +147,7 @@ func (w *world) request(a *action) {
 	case w.cookies[a.sender()] != nil && slices.Contains(personRoutes, a.Do):
 	case i < 0 && (wrote || status < http.StatusMultipleChoices):
 		w.reach(target{name: a.Do, level: levelProtected}, a.mark(viaRules))
-	case wrote:
+	case wrote, r.stateless && status < http.StatusMultipleChoices:
 		w.seen[a.Do] = true
 		if r.accepted != nil {
 			r.accepted()

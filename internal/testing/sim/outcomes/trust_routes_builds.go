@@ -95,8 +95,13 @@ func (w *world) pushBundle(a *action) request {
 func (w *world) requestBase(a *action) request {
 	history := target{name: "the history of " + a.repo(), repo: a.repo(), level: levelRepository}
 	return request{
-		body:     encodeJSON(api.NewPushBase{Repo: a.repo(), Commits: []string{w.namedCommit(a).sha}}),
-		accepted: func() { w.reach(history, a.mark(viaStart)) },
+		body: encodeJSON(api.NewPushBase{Repo: a.repo(), Commits: []string{w.namedCommit(a).sha}}),
+		accepted: func() {
+			if !isDoctorRepo(a.repo()) { // it has no remote, so the response lists no base
+				w.reach(history, a.mark(viaStart))
+			}
+		},
+		stateless: true,
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 // The repository is generated once and kept in $NARWHAL_CACHE. cold_shallow_ratio compares a build with "depth: 1" to
 // git clone --depth 1. cold_full_ratio compares a build with default settings to git clone, and peer_ratio the same on a
 // second node. The keys that end in _forge_kib count the bytes that the forge served during the build. Each round of
-// "narwhal push" then changes one line. first_push_kib is what the first one sent, with headers, to a cluster that has a
+// "narwhal push" then changes one line. first_push_kib counts the first upload, with headers, to a cluster that has a
 // mirror. push_kib is the most that a later one sent, and push_ratio compares its time to a webhook build on the same node.
 // Last, cold_full is repeated with a connected forge, whose API the plan reads instead of fetching.
 func bigRepo(ctx context.Context, b *bench, f *forge) error {

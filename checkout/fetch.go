@@ -283,10 +283,15 @@ func (m *mirror) finishAll(ctx context.Context, batch []*fetchRequest, err error
 
 // fetch runs git fetch once, and removes its leftover files if it fails. The caller holds the write lock.
 func (m *mirror) fetch(ctx context.Context, options []string, refspecs ...string) error {
+	return m.fetchWithOutput(ctx, nil, options, refspecs...)
+}
+
+// fetchWithOutput is fetch for a caller that reads git's warnings.
+func (m *mirror) fetchWithOutput(ctx context.Context, stderr *truncatingBuffer, options []string, refspecs ...string) error {
 	args := []string{"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance",
 		"--no-recurse-submodules", "--no-show-forced-updates"}
 	args = slices.Concat(args, options, []string{"--end-of-options", m.remote.url}, refspecs)
-	err := m.receivePack(ctx, invocation{gitDir: m.dir, remote: &m.remote}, args...)
+	err := m.receivePack(ctx, invocation{gitDir: m.dir, remote: &m.remote, stderr: stderr}, args...)
 	if err != nil {
 		m.log.Debug("git fetch failed", "repo", m.Repo, "error", err)
 		return errors.Join(err, m.clearLeftovers())

@@ -48,15 +48,18 @@ func (m *mirror) cloneIfEmpty(ctx context.Context, c fsm.Commit) error {
 	return errors.Join(m.clone(ctx), m.clearLeftovers())
 }
 
-// fetchWithGit makes the mirror's branches and tags equal to the remote's. The caller holds the write lock.
-func (m *mirror) fetchWithGit(ctx context.Context) error {
+// fetchWithGit makes the mirror's branches and tags equal to the remote's. It also reports whether a defect in the history
+// has prevented that. The caller holds the write lock.
+func (m *mirror) fetchWithGit(ctx context.Context) (partial bool, err error) {
 	if m.isEmpty() {
 		err := errors.Join(m.clone(ctx), m.clearLeftovers())
 		if !errors.Is(err, errNeedsFetch) {
-			return err
+			return errors.Is(err, ErrCorrupt), err
 		}
 	}
-	return m.fetch(ctx, []string{"--prune"}, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+	stderr := &truncatingBuffer{limit: 8 << 10}
+	err = m.fetchWithOutput(ctx, stderr, []string{"--prune"}, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+	return errors.Is(err, ErrCorrupt) || strings.Contains(stderr.String(), shallowRefRejected), err
 }
 
 // isEmpty reports whether the mirror has neither packs nor refs.

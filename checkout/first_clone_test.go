@@ -1,11 +1,15 @@
 package checkout
 
 import (
+	"errors"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 func TestEmptyMirrorIsCloned(t *testing.T) {
@@ -40,10 +44,9 @@ func TestEmptyMirrorIsCloned(t *testing.T) {
 	}
 }
 
-// A part of a clone would replace the shallow store, which can serve these remotes.
-func TestFailedCloneDoesNotAffectShallowJobs(t *testing.T) {
-	t.Parallel()
-	for defect, parentOfMain := range map[string]func(o *origin) string{
+// defectiveHistories has functions that return a commit whose history cannot be fetched.
+func defectiveHistories(t *testing.T) map[string]func(o *origin) string {
+	return map[string]func(o *origin) string{
 		"a rejected object in the history": func(o *origin) string {
 			return writeRawCommit(t, o.dir, treeEntry("100644", ".git", writeRawObject(t, o.dir, "blob", "x")))
 		},
@@ -52,17 +55,38 @@ func TestFailedCloneDoesNotAffectShallowJobs(t *testing.T) {
 			write(t, filepath.Join(o.dir, "shallow"), sha+"\n", 0o644)
 			return sha
 		},
-	} {
-		o := newOrigin(t)
-		head := o.commit("refs/heads/main", files{"a": "1"})
-		head = o.git("commit-tree", "-m", "m", "-p", parentOfMain(o), head+"^{tree}")
-		o.git("update-ref", "refs/heads/main", head)
-		o.git("tag", "v1", head)
-		c, docs := o.commitAt(head, "refs/heads/main"), o.commitAt(o.commit("refs/heads/docs", files{"b": "2"}), "")
+	}
+}
+
+// newDefectiveOrigin returns a remote whose branch main, with the tag v1, has a defective history, and whose branch
+// docs does not.
+func newDefectiveOrigin(t *testing.T, parentOfMain func(o *origin) string) (main, docs fsm.Commit) {
+	o := newOrigin(t)
+	head := o.commit("refs/heads/main", files{"a": "1"})
+	head = o.git("commit-tree", "-m", "m", "-p", parentOfMain(o), head+"^{tree}")
+	o.git("update-ref", "refs/heads/main", head)
+	o.git("tag", "v1", head)
+	return o.commitAt(head, "refs/heads/main"), o.commitAt(o.commit("refs/heads/docs", files{"b": "2"}), "")
+}
+
+// wantShallowBuild plans a commit of newDefectiveOrigin, and runs a job with a depth.
+func wantShallowBuild(t *testing.T, s *Mirrors, c fsm.Commit, build fsm.BuildID) {
+	t.Helper()
+	if got, err := s.RefHead(startPlan(t, s, c, build), c, build); got != c.SHA || err != nil {
+		t.Errorf("the head is %q, error %v; want %s", got, err, c.SHA)
+	}
+	wantGit(t, runJob(t, s, c, build, Scope{Depth: 1}), "v1", "tag")
+}
+
+// A part of a clone would replace the shallow store, which can serve these remotes.
+func TestFailedCloneDoesNotAffectShallowJobs(t *testing.T) {
+	t.Parallel()
+	for defect, parentOfMain := range defectiveHistories(t) {
+		c, docs := newDefectiveOrigin(t, parentOfMain)
 		for cause, clone := range map[string]func(*Mirrors) error{
 			"a new repository": func(s *Mirrors) error { return s.Clone(t.Context(), docs) },
 			"a first push": func(s *Mirrors) error {
-				_, err := newPusher(t).useRemote(s, c.CloneURL, head)
+				_, err := newPusher(t).useRemote(s, c.CloneURL, c.SHA)
 				return err
 			},
 		} {
@@ -71,12 +95,48 @@ func TestFailedCloneDoesNotAffectShallowJobs(t *testing.T) {
 				if clone(s) == nil {
 					t.Error("the clone has succeeded")
 				}
-				if got, err := s.RefHead(startPlan(t, s, c, 1), c, 1); got != head || err != nil {
-					t.Errorf("the head is %q, error %v; want %s", got, err, head)
-				}
-				wantGit(t, runJob(t, s, c, 1, Scope{Depth: 1}), "v1", "tag")
+				wantShallowBuild(t, s, c, 1)
 			})
 		}
+	}
+}
+
+// A job without a depth leaves the mirror with the branches that it could fetch. The node then restarts.
+func TestPartialMirrorDoesNotAffectShallowJobs(t *testing.T) {
+	t.Parallel()
+	for defect, parentOfMain := range defectiveHistories(t) {
+		c, docs := newDefectiveOrigin(t, parentOfMain)
+		t.Run(defect, func(t *testing.T) {
+			cfg := Config{Dir: t.TempDir(), Protocols: []string{"file"}}
+			s, err := Open(cfg, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(s.EnsureFor(t.Context(), docs, 1), s.Close()); err != nil {
+				t.Fatal(err)
+			}
+			wantShallowBuild(t, open(t, func(c *Config) { c.Dir = cfg.Dir }), c, 2)
+		})
+	}
+}
+
+func TestShallowJobFindsDefectAfterClone(t *testing.T) {
+	t.Parallel()
+	o, s := newOrigin(t), open(t)
+	good := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	ensure(t, s, good)
+	rejected := writeRawCommit(t, o.dir, treeEntry("100644", ".git", writeRawObject(t, o.dir, "blob", "x")))
+	head := o.git("commit-tree", "-m", "m", "-p", rejected, good.SHA+"^{tree}")
+	o.git("update-ref", "refs/heads/main", head)
+	o.git("tag", "v1", head)
+	wantShallowBuild(t, s, o.commitAt(head, "refs/heads/main"), 1)
+
+	// After the history is corrected, the mirror serves all jobs again.
+	o.git("update-ref", "refs/heads/main", good.SHA)
+	o.git("tag", "--delete", "v1")
+	runJob(t, s, good, 2, Scope{})
+	if mirrorOf(t, s, good).usesShallow(WithScope(t.Context(), Scope{Depth: 1})) {
+		t.Error("jobs with a depth still use the shallow store")
 	}
 }
 

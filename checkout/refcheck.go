@@ -25,7 +25,7 @@ func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) 
 		if m.shallow.refreshListing(ctx, build) == nil {
 			return m.shallow.listing.target(c.Ref), nil
 		}
-	case isRepository(m.dir) && m.refresh(ctx, build) == nil:
+	case isRepository(m.dir) && m.refresh(ctx, build) == nil && !m.isPartial():
 		return m.fetchedHead(ctx, c)
 	}
 	return s.listHead(ctx, c)

@@ -100,9 +100,13 @@ func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
 	covered := m.fresh.request(0)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	var partial bool
 	var err error
 	if !m.tryDirectFetch(limited) {
-		err = m.fetchWithGit(limited)
+		partial, err = m.fetchWithGit(limited)
+	}
+	if partial || err == nil {
+		err = errors.Join(err, m.setPartial(partial))
 	}
 	m.invalidateRefs()
 	if ctx.Err() == nil {

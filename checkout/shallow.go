@@ -15,7 +15,7 @@ import (
 // Until a mirror has been cloned, callers that need little history use its shallow store: a second repository with
 // objects but no refs. A commit in it has its whole tree, and may lack its parents. The store has its own write lock,
 // so a plan does not wait while a job clones the mirror. It is inside the mirror's object directory, so containers can
-// read it, and it is evicted with the mirror. shallow_fetch.go fills it.
+// read it, and it is evicted with the mirror. shallow_fetch.go fills it. partial.go has the case in which it stays in use.
 
 const shallowDir = "shallow" // in the mirror's object directory
 
@@ -66,15 +66,18 @@ func (m *mirror) listPacks() (paths []string, err error) {
 
 // usesShallow reports whether the caller's fetches go to the shallow store.
 func (m *mirror) usesShallow(ctx context.Context) bool {
-	return scopeOf(ctx).Depth > 0 && m.shallow != nil && m.remote.url != "" && !m.cloned()
+	if scopeOf(ctx).Depth <= 0 || m.shallow == nil || m.remote.url == "" {
+		return false
+	}
+	return !m.cloned() || m.isPartial()
 }
 
-// storeWith returns the shallow store if only it has the commit, and otherwise m.
+// storeWith returns the shallow store if it has the commit, and m lacks it or is partial. Otherwise it returns m.
 func (m *mirror) storeWith(ctx context.Context, sha string) *mirror {
 	if m.shallow == nil || len(m.shallow.packs()) == 0 {
 		return m
 	}
-	if len(m.packs()) > 0 {
+	if len(m.packs()) > 0 && !m.isPartial() {
 		if ok, _ := m.has(ctx, sha); ok {
 			return m
 		}
@@ -95,11 +98,14 @@ func (m *mirror) workspaceStore(ctx context.Context, c fsm.Commit, depth int) *m
 
 // ensureInScope fetches the commit with at least the history that the context's scope asks for.
 func (m *mirror) ensureInScope(ctx context.Context, c fsm.Commit) error {
-	if m.usesShallow(ctx) {
-		m.shallow.listing.follow(c)
-		if err := m.shallow.ensureDepth(ctx, scopeOf(ctx).Depth, c.SHA); !cloneMayHelp(ctx, err) {
+	if !m.usesShallow(ctx) {
+		if err := m.ensureOrRepair(ctx, c); err == nil || !m.usesShallow(ctx) { // the fetch may find a defect
 			return err
 		}
+	}
+	m.shallow.listing.follow(c)
+	if err := m.shallow.ensureDepth(ctx, scopeOf(ctx).Depth, c.SHA); !cloneMayHelp(ctx, err) {
+		return err
 	}
 	return m.ensureOrRepair(ctx, c)
 }

@@ -244,16 +244,9 @@ func TestWarmContainerHasPackages(t *testing.T) {
 		t.Errorf("the job did not run in a warm container with its packages: %v\n%s", err, got)
 	}
 	// A warm container must not keep an expired image.
-	awaitTrue := func(what string, done func() bool) {
-		for deadline := time.Now().Add(testTimeout); !done(); time.Sleep(50 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("timed out waiting for %s", what)
-			}
-		}
-	}
-	awaitTrue("a new warm container", func() bool { return len(idleContainers(t, engineClient(t), n.node)) > 0 })
+	eventually(t, "a new warm container", func() bool { return len(idleContainers(t, engineClient(t), n.node)) > 0 })
 	n.dockerExecutor().ExpirePackageImages()
-	awaitTrue("the image to be removed", func() bool {
+	eventually(t, "the image to be removed", func() bool {
 		noError(t, n.ex.Sweep(t.Context(), keepNone))
 		return len(n.packageImages(t)) == 0
 	})

@@ -48,6 +48,8 @@ func (r *remote) remoteBase(ctx context.Context, opts pushOptions) api.PushBases
 	if len(commits) == 0 {
 		return api.PushBases{}
 	}
+	r.live.Set("waiting for the cluster to get the history from the repository's remote")
+	defer r.live.Clear()
 	offered, _ := r.client.CreatePushBase(ctx, api.NewPushBase{Repo: opts.repo, Commits: commits})
 	return offered
 }

@@ -81,7 +81,7 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 		return d.startSidecars(ctx, s, d.stepContainerSpecs(s, id))
 	}
 	var starting errgroup.Group
-	late := slices.ContainsFunc(s.t.Work.Spec.Services, outlastsSupervisor)
+	late := slices.ContainsFunc(s.t.Work.Spec.Services, precedesJob)
 	if !late {
 		starting.Go(startJob)
 	}
@@ -108,9 +108,11 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 	return r, nil
 }
 
-// outlastsSupervisor reports whether a supervisor could stop waiting for the begin request before the service is ready.
-func outlastsSupervisor(s pipeline.Service) bool {
-	return hasReadyCommand(s) && s.Ready.Timeout > supervise.AwaitTimeout*2/3
+// precedesJob reports whether a service must be ready before the job's container starts. That container could replace
+// the service's volumes (see checkOwnVolumes), and its supervisor waits only a limited time for the begin request.
+func precedesJob(s pipeline.Service) bool {
+	hasVolumes := s.Host != nil && len(s.Host.Volumes) > 0
+	return hasVolumes || hasReadyCommand(s) && s.Ready.Timeout > supervise.AwaitTimeout*2/3
 }
 
 // startServices starts the services concurrently, and then returns the result of awaitServices.

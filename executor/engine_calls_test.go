@@ -186,6 +186,28 @@ func TestJobStartsBesideItsServices(t *testing.T) {
 	}
 }
 
+// The job's container could replace the directory before the engine has mounted it in the service.
+func TestJobStartsAfterAServiceWithVolumes(t *testing.T) {
+	t.Parallel()
+	var starts atomic.Int64
+	root := t.TempDir()
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/start") && strings.Contains(r.URL.Path, "/containers/") {
+			starts.Add(1)
+		}
+		engine.ServeHTTP(w, r)
+	})
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host, c.Allow = host, &pipeline.Allowlist{"volumes=" + root} })
+	task := withVolumes(h.task(t, "echo not reached"), pipeline.Volume{Source: root, Target: "/cache"})
+	db := shellService("db", "sleep 600", &pipeline.Ready{Command: []string{"false"}, Timeout: time.Second})
+	db.Host = &pipeline.HostAccess{Volumes: []pipeline.Volume{{Source: root + "/db", Target: "/data"}}}
+	task.Work.Spec.Services = []pipeline.Service{db}
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, "service db was not ready")
+	if got := starts.Load(); got != 1 {
+		t.Errorf("%d containers have started, want only the service", got)
+	}
+}
+
 // engineProxy starts a proxy for the engine that passes each request to serve, and returns its address.
 func engineProxy(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
 	path := filepath.Join(t.TempDir(), "sock")

@@ -171,8 +171,8 @@ func (s *attemptSetup) volumeUses(h *pipeline.HostAccess) (uses []volumeUse) {
 }
 
 // checkOwnVolumes returns an error if a container could replace a volume of a container of its job that has not started
-// yet. Services start first, then the job's container, and then all step containers at once. The steps have not begun
-// by then, but an image can run code earlier, for example with LD_PRELOAD.
+// yet. Services with volumes start first, then the job's container, and then all step containers at once. The steps
+// have not begun by then, but an image can run code earlier, for example with LD_PRELOAD.
 func (s *attemptSetup) checkOwnVolumes(all []volumeUse) error {
 	job := s.t.Work.Spec
 	steps := make(map[string][]volumeUse) // by step container

@@ -53,11 +53,16 @@ func (s *State) SupportsCapabilities() bool { return s.version >= sinceOutputs }
 
 // grants returns the entries of the CapabilitiesSetting that applies to a repository.
 func (p policy) grants(repo string) []string {
+	return p.listSetting(repo, CapabilitiesSetting, noGrants)
+}
+
+// listSetting returns the entries of the setting that applies to a repository. The value none stands for no entries.
+func (p policy) listSetting(repo, name, none string) []string {
 	for _, scope := range SecretScopes(repo) {
-		setting, ok := p.settings.Get(nameKey(scope, CapabilitiesSetting))
+		setting, ok := p.settings.Get(nameKey(scope, name))
 		switch {
 		case !ok:
-		case setting.Value == noGrants:
+		case setting.Value == none:
 			return nil
 		default:
 			return strings.Split(setting.Value, ",")

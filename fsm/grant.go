@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -129,7 +128,7 @@ func (s *State) grantScopes(g *grant.Grant, b *Build, j *Job) {
 	if j.Spec.Reuse != nil {
 		g.ResultScopes = s.ResultScopes(b)
 	}
-	if len(j.Spec.Cache) == 0 && buildcache.Select(j.Spec.BuildCache, nil) == nil {
+	if len(j.Spec.Cache) == 0 && len(s.BuildCacheTools(j)) == 0 {
 		return
 	}
 	if usual := s.CacheScopes(b.Commit); usual[0] != g.CacheScopes[0] && b.Commit.Event != EventPullRequest {

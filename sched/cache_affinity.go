@@ -43,7 +43,7 @@ func (c *jobCaches) share(s *fsm.State, n *fsm.Node) float64 {
 }
 
 func usesCaches(s *fsm.State, j *fsm.Job) bool {
-	return len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || len(buildCacheTools(s, j.Repo, j.Spec)) > 0
+	return len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || len(s.BuildCacheTools(j)) > 0
 }
 
 // likelyCaches returns the archives that the job is likely to restore. The leader cannot compute the checksums in a
@@ -74,7 +74,7 @@ func likelyCaches(s *fsm.State, j *fsm.Job, p platform) (blobs []fsm.Blob) {
 	for _, id := range j.Spec.LayerCaches() {
 		find(cachekey.Layers(p.arch, id), nil)
 	}
-	if len(buildCacheTools(s, j.Repo, j.Spec)) > 0 { // the node that has saved the index also has the packs in use
+	if len(s.BuildCacheTools(j)) > 0 { // the node that has saved the index also has the packs in use
 		find("", []string{cachekey.ForBuildCache(p.arch, j.Spec).OwnIndexes})
 	}
 	return blobs

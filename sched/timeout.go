@@ -31,11 +31,11 @@ func timeout(j *fsm.Job) time.Duration {
 	return j.Spec.Timeout
 }
 
-func slack(j *fsm.Job) time.Duration {
+func slack(s *fsm.State, j *fsm.Job) time.Duration {
 	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return 0
 	}
-	declaresArchives := len(j.Spec.Cache)+len(j.Spec.BuildCache) > 0 || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints()
+	declaresArchives := len(j.Spec.Cache)+len(s.BuildCacheTools(j)) > 0 || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints()
 	if declaresArchives || j.Spec.BuildsImages() || j.Spec.RunsActions() {
 		return uploadSlack
 	}
@@ -49,16 +49,16 @@ type phase struct {
 }
 
 // limit returns how long the phase may take. 0 means no limit.
-func (p phase) limit(j *fsm.Job) time.Duration {
+func (p phase) limit(s *fsm.State, j *fsm.Job) time.Duration {
 	switch t := timeout(j); {
 	case !p.started:
 		return startTimeout
 	case t <= 0:
 		return 0
 	case j.Spec != nil && j.Spec.HasCleanup(): // the slack covers stopping the last cleanup step
-		return t + pipeline.CleanupTimeout + slack(j)
+		return t + pipeline.CleanupTimeout + slack(s, j)
 	default:
-		return t + slack(j)
+		return t + slack(s, j)
 	}
 }
 
@@ -91,7 +91,7 @@ func (tr *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Comman
 	for j := range s.AllPlaced() {
 		a, _ := j.Current()
 		p := phase{ref: j.Ref(a), started: !a.StartedAt.IsZero()}
-		limit := p.limit(j)
+		limit := p.limit(s, j)
 		if limit == 0 {
 			continue
 		}

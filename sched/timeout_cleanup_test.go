@@ -9,10 +9,11 @@ import (
 )
 
 func TestLeaderWaitsForCleanupSteps(t *testing.T) {
+	s := newFakeLog().state
 	j := &fsm.Job{Spec: &pipeline.Job{Timeout: time.Hour, Steps: make([]pipeline.Step, 1)}}
-	without := phase{started: true}.limit(j)
+	without := phase{started: true}.limit(s, j)
 	j.Spec.Steps[0].When.Cleanup.Canceled = true // a cancellation can arrive just before the timeout
-	if with := (phase{started: true}).limit(j); with != without+pipeline.CleanupTimeout {
+	if with := (phase{started: true}).limit(s, j); with != without+pipeline.CleanupTimeout {
 		t.Errorf("the limit is %s with a cleanup step, and %s without", with, without)
 	}
 }

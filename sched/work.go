@@ -21,7 +21,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	if j.Kind == fsm.KindRun {
 		w.Spec = sizedSpec(j)
 	}
-	addSettings(w, s)
+	addSettings(w, s, j)
 	w.Build = buildInfo(s, b, j)
 	for newest := range s.Builds(0) {
 		w.NewestBuild = newest.ID

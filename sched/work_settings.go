@@ -4,21 +4,20 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // addSettings adds the settings of the work's repository, because the node may not have the replicated state.
-func addSettings(w *link.Work, s *fsm.State) {
+func addSettings(w *link.Work, s *fsm.State, j *fsm.Job) {
 	values := settings.For(s, w.Commit.Repo)
 	w.CABundle, _ = values.Text(settings.CABundle)
 	if protocols, ok := values.List(settings.Protocols); ok {
 		w.Protocols = protocols
 	}
 	if w.Spec != nil {
-		if tools := buildCacheTools(s, w.Commit.Repo, w.Spec); !slices.Equal(tools, w.Spec.BuildCache) {
+		if tools := s.BuildCacheTools(j); !slices.Equal(tools, w.Spec.BuildCache) {
 			spec := *w.Spec
 			spec.BuildCache, w.Spec = tools, &spec
 		}
@@ -31,16 +30,4 @@ func addSettings(w *link.Work, s *fsm.State) {
 	if memory, ok := s.Setting(w.Commit.Repo, settings.DefaultMemory); ok {
 		w.DefaultMemory, _ = pipeline.ParseMemory(memory.Value)
 	}
-}
-
-// sinceBuildCache is the first state version in which all nodes have the build cache.
-const sinceBuildCache = 11
-
-// buildCacheTools returns the tools for which a job has a build cache.
-func buildCacheTools(s *fsm.State, repo string, spec *pipeline.Job) []string {
-	var inherited []string
-	if _, isSet := s.Setting(repo, settings.BuildCache); isSet && s.Version() >= sinceBuildCache {
-		inherited, _ = settings.For(s, repo).List(settings.BuildCache)
-	}
-	return buildcache.Select(spec.BuildCache, inherited)
 }

@@ -44,5 +44,9 @@ func TestBuildCacheOfAJob(t *testing.T) {
 		if place, _ := Plan(s, fleet, time.Now()); len(place) != 1 || (place[0].Node == "n2") != (c.want != "") {
 			t.Errorf("%+v: placed %+v", c, place)
 		}
+		j, _ := s.Job(fsm.JobID{Build: 1, Seq: 1})
+		if got := slack(s, j); (got == uploadSlack) != (c.want != "") {
+			t.Errorf("%+v: the job has %s to store its files", c, got)
+		}
 	}
 }

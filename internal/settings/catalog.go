@@ -32,7 +32,7 @@ const (
 	DefaultImage  = "default-image"
 	DefaultCPU    = "default-cpu"
 	DefaultMemory = "default-memory"
-	BuildCache    = "build-cache"
+	BuildCache    = buildcache.Setting
 	CABundle      = "ca-bundle"
 	QueueLimit    = fsm.QueueLimitSetting
 	ProtectedRefs = fsm.ProtectedRefsSetting

@@ -16,6 +16,8 @@ const (
 	Go = "go"
 	// None is the only entry of a list that turns the cache off. An empty list selects the repository's setting.
 	None = "none"
+	// Setting is the name of the setting that lists the tools of a repository's jobs.
+	Setting = "build-cache"
 )
 
 // Tools returns the names of all tools.

@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // A repository without earlier uploads has no bases. A client can then ask for one with the history that its checkout
@@ -17,6 +18,10 @@ import (
 
 // remoteBaseLifetime is how long a push may name a new base. No build refers to it yet, so it may be evicted afterwards.
 const remoteBaseLifetime = time.Hour
+
+// remoteBaseTimeout limits the creation and replication of a base. It is below the minute for which a node waits for the
+// response to a request that it has forwarded.
+const remoteBaseTimeout = 45 * time.Second
 
 // NewPushBase is a request for a base with history from a repository's remote.
 type NewPushBase struct {
@@ -43,12 +48,14 @@ func (h *pushHandler) createBase(ctx context.Context, in *struct{ Body NewPushBa
 	}
 	out := &struct{ Body PushBases }{PushBases{Chains: []PushChain{}}}
 	repo, ok := state.Repo(name)
-	if !ok || !hasTrustedURL(repo) || h.remoteBase == nil || !state.SupportsBundleBases() {
+	if !ok || !origin.HasTrustedURL(repo) || h.remoteBase == nil || !state.SupportsBundleBases() {
 		return out, nil
 	}
-	base, err := h.remoteBase(ctx, name, in.Body.Commits, h.bundleLimit)
+	limited, cancel := context.WithTimeout(ctx, remoteBaseTimeout)
+	defer cancel()
+	base, err := h.remoteBase(limited, name, in.Body.Commits, h.bundleLimit)
 	if base != nil { // now, because a client waits only briefly for the response to a small upload
-		base.Holders, err = h.replicate(ctx, *base)
+		base.Holders, err = h.replicate(limited, *base)
 	}
 	if err != nil {
 		h.log.Info("cannot create a base from the remote; the push will upload its history", "repo", name, "error", err)
@@ -62,10 +69,6 @@ func (h *pushHandler) createBase(ctx context.Context, in *struct{ Body NewPushBa
 	}
 	return out, nil
 }
-
-// hasTrustedURL reports whether an admin or a forge's webhook has supplied the repository's clone URL. A developer can
-// supply any other.
-func hasTrustedURL(r *fsm.Repo) bool { return r.CloneURL != "" && (r.AddedBy != "" || r.Forge != "") }
 
 // createdBases lists the bases that this node has created recently. After a change of leader, a push that names one
 // is asked for its whole history.

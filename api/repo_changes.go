@@ -342,7 +342,7 @@ func (h *repoChangeHandler) checkRepo(ctx context.Context, name, cloneURL string
 		}
 	}
 	for r := range state.Repos() {
-		if r.Name != name && hasTrustedURL(r) && origin.Same(cloneURL, r.CloneURL, r.Name) {
+		if r.Name != name && origin.HasTrustedURL(r) && origin.Same(cloneURL, r.CloneURL, r.Name) {
 			return problem(http.StatusConflict, CodeConflict,
 				"%.200q is the URL of repository %s: use that name, or rename it with `narwhal repo rename`", cloneURL, r.Name)
 		}

@@ -54,7 +54,7 @@ func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 		return NameMismatchError(c)
 	}
 	for r := range s.Repos() {
-		if (r.AddedBy != "" || r.Forge != "") && requested.matches(parse(r.CloneURL), r.Name) {
+		if HasTrustedURL(r) && requested.matches(parse(r.CloneURL), r.Name) {
 			return fmt.Errorf("%w: %.200q is the URL of %s; use that name", ErrMismatch, c.CloneURL, r.Name)
 		}
 	}
@@ -65,6 +65,10 @@ func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 	}
 	return nil
 }
+
+// HasTrustedURL reports whether an admin or a forge's webhook has supplied the repository's clone URL. A developer can
+// supply any other.
+func HasTrustedURL(r *fsm.Repo) bool { return r.CloneURL != "" && (r.AddedBy != "" || r.Forge != "") }
 
 // NameMismatchError returns the error for a new repository whose clone URL is rejected because its path differs from
 // the repository's name.

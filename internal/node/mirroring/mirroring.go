@@ -24,8 +24,6 @@ import (
 
 const (
 	startTimeout = 3 * time.Second
-	// baseTimeout is below the minute for which a node waits for the response to a request that it has forwarded.
-	baseTimeout = 45 * time.Second
 	// maxNodes limits the nodes that are tried, and those that the selected one may copy a mirror from.
 	maxNodes = 4
 )
@@ -91,8 +89,6 @@ func (s *Service) Start(ctx context.Context, repo, sha string) {
 // Base has a node store a bundle of at most limit bytes; see checkout.Mirrors.BundleBase. It returns nil if the remote
 // has none of the commits.
 func (s *Service) Base(ctx context.Context, repo string, commits []string, limit int64) (*fsm.Blob, error) {
-	ctx, cancel := context.WithTimeout(ctx, baseTimeout)
-	defer cancel()
 	base, _, err := onFirstNode(ctx, s, baseCall, s.serveBase, request{Repo: repo, Commits: commits, Limit: limit})
 	return base, err
 }

@@ -234,7 +234,7 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if _, err := io.Copy(w, f); err != nil {
-		h.log.Debug("sending artifact archive failed", "job", list.Job, "err", err)
+		h.log.Debug("sending artifact archive failed", "job", list.Job, "error", err)
 	}
 }
 
@@ -251,7 +251,7 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 		}
 		setDownloadHeaders(w, path.Base(listedPath(e.Path)), e.Size)
 		if _, err := io.Copy(w, content); err != nil {
-			h.log.Debug("sending artifact failed", "job", list.Job, "err", err)
+			h.log.Debug("sending artifact failed", "job", list.Job, "error", err)
 			panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated file as complete
 		}
 		return errArtifactSent

@@ -68,10 +68,10 @@ func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Length", "0")
 	w.WriteHeader(http.StatusAccepted)
 	if err := http.NewResponseController(w).Flush(); err != nil {
-		h.log.Warn("responding to the drill request failed", "err", err) // crash anyway
+		h.log.Warn("responding to the drill request failed", "error", err) // crash anyway
 	}
 	if err := h.crash(down); err != nil {
-		h.log.Error("crashing for a drill failed", "err", err)
+		h.log.Error("crashing for a drill failed", "error", err)
 	}
 }
 

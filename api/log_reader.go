@@ -222,7 +222,7 @@ func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) 
 	return func(yield func(joblog.Line, error) bool) {
 		reader, err := lr.sealed.Read(ctx, b, offset)
 		if err != nil {
-			lr.log.Debug("reading sealed log failed", "digest", b.Digest, "err", err)
+			lr.log.Debug("reading sealed log failed", "digest", b.Digest, "error", err)
 			switch {
 			case errors.Is(err, ErrBucket):
 				err = lr.asProblem(err)
@@ -306,7 +306,7 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 		"the log is on node %s, which is unreachable: try again when the node is back", lr.peers.nodeName(node))
 	resp, err := lr.peers.roundTrip(node, req)
 	if err != nil {
-		lr.log.Debug("reading log from peer failed", "node", node, "err", err)
+		lr.log.Debug("reading log from peer failed", "node", node, "error", err)
 		return unreachable
 	}
 	defer func() { _ = resp.Body.Close() }()

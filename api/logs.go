@@ -281,7 +281,7 @@ func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 	for line, err := range h.reader.localLines(r.Context(), logRef{job, attempt, offset, follow, epoch}) {
 		if err != nil {
 			if !errors.Is(err, context.Canceled) {
-				h.log.Warn("sending log to peer failed", "job", job, "attempt", attempt, "err", err)
+				h.log.Warn("sending log to peer failed", "job", job, "attempt", attempt, "error", err)
 			}
 			panic(http.ErrAbortHandler) // abort, so that the peer does not take the truncated log as complete
 		}

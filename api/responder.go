@@ -53,7 +53,7 @@ func (rs *responder) asProblem(err error) *Problem {
 	case errors.Is(err, fsm.ErrInvalid):
 		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	default:
-		rs.log.Error("request failed", "err", err)
+		rs.log.Error("request failed", "error", err)
 		return problem(http.StatusInternalServerError, CodeInternal, "internal error: see the log of the node for details")
 	}
 }

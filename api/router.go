@@ -242,7 +242,7 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, r
 			if r.Context().Err() != nil {
 				return // the client has disconnected
 			}
-			rt.log.Warn("forwarding request failed", "node", to, "path", r.URL.Path, "err", err)
+			rt.log.Warn("forwarding request failed", "node", to, "path", r.URL.Path, "error", err)
 			rt.reject(w, r,
 				problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 					"%snode %s is unreachable: try again", rolePrefix, rt.peers.nodeName(to)))

@@ -105,7 +105,7 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	session.Left, session.Stayed = true, time.Since(start).Round(time.Second)
 	if err := h.recordSession(context.WithoutCancel(r.Context()), session); err != nil {
 		h.log.Warn("recording the end of a shell session failed", "job", j.ID, "by", session.By, "stayed",
-			session.Stayed, "err", err)
+			session.Stayed, "error", err)
 	}
 }
 
@@ -148,7 +148,7 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	req.Header.Set("Upgrade", ShellProtocol)
 	resp, err := h.peers.roundTrip(a.Node, req)
 	if err != nil {
-		h.log.Debug("opening shell on peer failed", "node", a.Node, "err", err)
+		h.log.Debug("opening shell on peer failed", "node", a.Node, "error", err)
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 			"the job is on node %s, which is unreachable", h.peers.nodeName(a.Node))
 	}

@@ -264,7 +264,7 @@ func (c *Cluster) checkHosts(ctx context.Context, id Identity) error {
 		case errors.Is(err, ErrWrongCluster):
 			return fmt.Errorf("join %s: %w; omit --join, or move %s away to join that cluster", host, err, c.cfg.DataDir)
 		default:
-			c.log.Info("join host is unreachable; continuing without it", "host", host, "err", err)
+			c.log.Info("join host is unreachable; continuing without it", "host", host, "error", err)
 		}
 	}
 	return nil

@@ -90,7 +90,7 @@ func (c *Cluster) fastFailover(ctx context.Context) error {
 		select {
 		case leader := <-c.leaderClosed:
 			if err := c.campaign(ctx, raft.ServerID(leader)); err != nil {
-				c.log.Warn("cannot start an early election", "err", err)
+				c.log.Warn("cannot start an early election", "error", err)
 			}
 		case <-ctx.Done():
 			return nil

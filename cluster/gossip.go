@@ -78,7 +78,7 @@ func newGossip(cfg Config, id Identity, members *memberTable, self func() Member
 func (g *gossip) NodeMeta(int) []byte {
 	body, err := encodeMeta(g.clusterID, g.self())
 	if err != nil {
-		g.log.Error("cannot encode the gossip announcement", "err", err)
+		g.log.Error("cannot encode the gossip announcement", "error", err)
 	}
 	return body
 }
@@ -89,7 +89,7 @@ func (g *gossip) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	for _, p := range peers {
 		if err := g.check(p); err != nil {
-			g.log.Error("gossip merge rejected", "node", p.Name, "err", err)
+			g.log.Error("gossip merge rejected", "node", p.Name, "error", err)
 			return err
 		}
 	}
@@ -132,7 +132,7 @@ func (g *gossip) NotifyConflict(old, other *memberlist.Node) {
 func (g *gossip) record(n *memberlist.Node, state State) {
 	announced, err := decodeMeta(n.Meta)
 	if err != nil {
-		g.log.Warn("cannot decode a gossip announcement", "node", n.Name, "err", err)
+		g.log.Warn("cannot decode a gossip announcement", "node", n.Name, "error", err)
 		return
 	}
 	m := announced.member()
@@ -182,7 +182,7 @@ func (g *gossip) announceLoop(ctx context.Context) error {
 		select {
 		case <-g.selfChanged:
 			if err := g.announce(); err != nil {
-				g.log.Debug("gossip announcement failed", "err", err)
+				g.log.Debug("gossip announcement failed", "error", err)
 			}
 		case <-ctx.Done():
 			return nil
@@ -198,7 +198,7 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 		addrs := g.rejoinAddresses(ctx)
 		if len(addrs) > 0 {
 			if n, err := g.list.Join(addrs); n == 0 {
-				g.log.Debug("cannot contact missing members", "err", err)
+				g.log.Debug("cannot contact missing members", "error", err)
 			}
 		}
 		interval := rejoinInterval
@@ -241,7 +241,7 @@ func resolveJoinHosts(ctx context.Context, cfg Config, log *slog.Logger) (all []
 	for _, host := range cfg.Join {
 		addrs, err := cfg.Network.Resolve(ctx, host)
 		if err != nil {
-			log.Debug("cannot resolve a join host", "err", err)
+			log.Debug("cannot resolve a join host", "error", err)
 		}
 		all = append(all, addrs...)
 	}
@@ -254,7 +254,7 @@ func (g *gossip) saveLoop(ctx context.Context) error {
 	save := func() {
 		if known := g.members.knownAddresses(); !maps.Equal(known, saved) {
 			if err := savePeers(g.cfg.DataDir, known); err != nil {
-				g.log.Warn("cannot save member addresses", "err", err)
+				g.log.Warn("cannot save member addresses", "error", err)
 			}
 			saved = known
 		}
@@ -295,7 +295,7 @@ func loadPeers(dir string, log *slog.Logger) map[string]string {
 		err = json.Unmarshal(text, &known)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("cannot read member addresses", "err", err)
+		log.Warn("cannot read member addresses", "error", err)
 	}
 	if known == nil {
 		known = map[string]string{}

@@ -37,14 +37,14 @@ func (c *Cluster) serveJoins(ctx context.Context) error {
 			wrongTokens.Take(ip)
 			response = joinResponse{Refused: refusedToken}
 		} else if errors.Is(err, ErrProtocol) {
-			c.log.Warn("join rejected: incompatible version", "from", ip, "err", err)
+			c.log.Warn("join rejected: incompatible version", "from", ip, "error", err)
 			response = joinResponse{Refused: refusedProtocol, versionInfo: versionInfoOf(c.cfg.Offer)}
 		} else if err != nil {
-			c.log.Warn("join request failed", "from", ip, "err", err)
+			c.log.Warn("join request failed", "from", ip, "error", err)
 			return
 		}
 		if err := writeMessage(conn, response); err != nil {
-			c.log.Warn("cannot send the join response", "from", ip, "err", err)
+			c.log.Warn("cannot send the join response", "from", ip, "error", err)
 		}
 	})
 }

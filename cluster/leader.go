@@ -127,9 +127,9 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 		case time.Since(started) > maxRetry:
 			retry.Reset()
 		}
-		c.log.Error("leader task failed; transferring leadership", "err", err)
+		c.log.Error("leader task failed; transferring leadership", "error", err)
 		if err := c.transferLeadership(); err != nil {
-			c.log.Warn("leadership transfer failed", "err", err)
+			c.log.Warn("leadership transfer failed", "error", err)
 		}
 		if !retry.Wait(ctx) {
 			return ctx.Err()

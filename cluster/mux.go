@@ -115,7 +115,7 @@ func (m *mux) run(ctx context.Context) error {
 			break
 		}
 		if err != nil { // temporary, such as running out of file descriptors
-			m.log.Warn("cannot accept a connection", "err", err)
+			m.log.Warn("cannot accept a connection", "error", err)
 			retry.Wait(ctx)
 			continue
 		}
@@ -190,10 +190,10 @@ func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 func (m *mux) reject(raw net.Conn, err error) {
 	_ = raw.Close()
 	if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
-		m.log.Error("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
+		m.log.Error("connection rejected", "from", raw.RemoteAddr().String(), "error", err)
 		return
 	}
-	m.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
+	m.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "error", err)
 }
 
 // configFor selects the TLS configuration for a client. A client certificate is required unless alpnJoin or

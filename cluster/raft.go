@@ -137,7 +137,7 @@ func (s *checkedStore) reserve() error {
 	s.reservedAt = info.Size()
 	if err != nil { // disk full, quota exceeded, or not supported
 		s.log.Warn("cannot reserve disk space for the Raft log; its writes may fail if the disk fills up",
-			"file", s.file.Name(), "err", err)
+			"file", s.file.Name(), "error", err)
 	}
 	return nil
 }
@@ -245,7 +245,7 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	if err := s.greet(c, true); err != nil {
 		_ = c.Close()
 		if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
-			s.log.Error("Raft peer rejected", "addr", address, "err", err)
+			s.log.Error("Raft peer rejected", "addr", address, "error", err)
 		}
 		return nil, fmt.Errorf("Raft handshake with %s: %w", address, err)
 	}

@@ -48,7 +48,7 @@ func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
 			}
 			c.log.Info("changing the voter set", "what", string(step.Kind), "node", step.ID, "why", step.Reason)
 			if err := r.apply(ctx, step); err != nil {
-				c.log.Warn("voter change failed", "what", string(step.Kind), "node", step.ID, "err", err)
+				c.log.Warn("voter change failed", "what", string(step.Kind), "node", step.ID, "error", err)
 				r.excludedUntil[step.ID] = time.Now().Add(exclusionPeriod)
 				break
 			}
@@ -124,7 +124,7 @@ func (r *voterReconciler) updateProgress(ctx context.Context, ids []string, now 
 	wg.Wait()
 	for i, id := range ids {
 		if errs[i] != nil {
-			r.c.log.Debug("non-voter is not ready", "node", id, "err", errs[i])
+			r.c.log.Debug("non-voter is not ready", "node", id, "error", errs[i])
 			delete(r.caughtUp, id)
 			setIfAbsent(r.lagging, id, now)
 			continue

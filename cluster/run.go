@@ -167,7 +167,7 @@ func (c *Cluster) refreshView() {
 	}
 	if v.InConfig && !c.Identity().Logged {
 		if err := c.updateIdentity(func(id *Identity) { id.Logged = true }); err != nil {
-			c.log.Error("cannot record that this node stores the Raft log", "err", err)
+			c.log.Error("cannot record that this node stores the Raft log", "error", err)
 		}
 	}
 }
@@ -205,14 +205,14 @@ func (c *Cluster) awaitStop(ctx, inner context.Context) error {
 // Each step has a time limit.
 func (c *Cluster) announceStop() {
 	if err := c.transferLeadership(); err != nil {
-		c.log.Info("stopping without transferring leadership", "err", err)
+		c.log.Info("stopping without transferring leadership", "error", err)
 	}
 	c.stopping.Store(true)
 	if err := c.gossip.announce(); err != nil {
-		c.log.Debug("cannot announce the shutdown", "err", err)
+		c.log.Debug("cannot announce the shutdown", "error", err)
 	}
 	if err := c.gossip.list.Leave(gossipLeaveTimeout); err != nil {
-		c.log.Debug("cannot leave gossip", "err", err)
+		c.log.Debug("cannot leave gossip", "error", err)
 	}
 }
 

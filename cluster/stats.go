@@ -121,7 +121,7 @@ func (c *Cluster) fetchStats(ctx context.Context, nodeID string) (Stats, error) 
 func (c *Cluster) serveStats(ctx context.Context) error {
 	return serve(ctx, c.peerListener, func(conn net.Conn) {
 		if err := writeMessage(conn, c.Stats()); err != nil {
-			c.log.Debug("cannot send Raft status to a peer", "err", err)
+			c.log.Debug("cannot send Raft status to a peer", "error", err)
 		}
 	})
 }

@@ -95,7 +95,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	conn, err := t.mux.dial(ctx, addr, alpnGossip, "")
 	if err != nil {
 		if errors.Is(err, ErrWrongCluster) {
-			t.mux.log.Error("join host belongs to another cluster", "host", addr, "err", err) // memberlist does not report this error
+			t.mux.log.Error("join host belongs to another cluster", "host", addr, "error", err) // memberlist does not report this error
 		}
 		return nil, err
 	}

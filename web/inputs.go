@@ -31,7 +31,7 @@ func (p *Pages) declaredInputs(r *http.Request, b *fsm.Build) (all []declaredInp
 	defer cancel()
 	inputs, err := p.api.Inputs(ctx, b)
 	if err != nil {
-		p.log.Debug("read declared inputs", "build", b.ID, "err", err) // the page falls back to a single text area
+		p.log.Debug("read declared inputs", "build", b.ID, "error", err) // the page falls back to a single text area
 	}
 	for _, in := range inputs {
 		value, ok := b.Inputs[in.Name]

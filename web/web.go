@@ -219,7 +219,7 @@ func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v 
 		Data any
 	}{title, name, v, data})
 	if err != nil {
-		p.log.Error("render page", "page", name, "err", err)
+		p.log.Error("render page", "page", name, "error", err)
 		http.Error(w, "internal error; see the node's log", http.StatusInternalServerError)
 		return
 	}
@@ -232,7 +232,7 @@ func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v 
 func (p *Pages) renderPart(w http.ResponseWriter, part string, data any) {
 	var buf bytes.Buffer
 	if err := p.parsed.ExecuteTemplate(&buf, part, data); err != nil {
-		p.log.Error("render page fragment", "part", part, "err", err)
+		p.log.Error("render page fragment", "part", part, "error", err)
 		http.Error(w, "internal error; see the node's log", http.StatusInternalServerError)
 		return
 	}
@@ -249,7 +249,7 @@ func (p *Pages) Problem(w http.ResponseWriter, r *http.Request, problem *api.Pro
 func (p *Pages) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var problem *api.Problem
 	if !errors.As(err, &problem) {
-		p.log.Error("serve page", "err", err)
+		p.log.Error("serve page", "error", err)
 		problem = newProblem(http.StatusInternalServerError, api.CodeInternal, "internal error; see the node's log")
 	}
 	p.Problem(w, r, problem)

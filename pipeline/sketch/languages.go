@@ -2,23 +2,34 @@ package sketch
 
 import (
 	"encoding/json"
+	"go/version"
 	"slices"
 	"strings"
 )
+
+// latestGo is the image tag of the newest Go.
+const latestGo = "1"
 
 // detectGo returns a job if the root has a Go module.
 func detectGo(d dir) (job, bool) {
 	if !d.has("go.mod") {
 		return job{}, false
 	}
-	return job{
-		name: "go", comment: "Go: vet and test.", image: "golang:" + d.find("go.mod", `(?m)^go (\d{1,3}\.\d{1,3})`, "1"),
-		cache: []string{"/go/pkg/mod", "/root/.cache/go-build"}, key: "go-", lock: d.first("go.sum", "go.mod"),
+	release := d.find("go.mod", `(?m)^go (\d{1,3}\.\d{1,3})`, latestGo)
+	j := job{
+		name: "go", comment: "Go: vet and test.", image: "golang:" + release,
+		cache: []string{"/go/pkg/mod"}, key: "go-", lock: d.first("go.sum", "go.mod"),
 		steps: []step{
 			{name: "vet", commands: []string{"go vet ./..."}},
 			{name: "test", commands: []string{"go test ./..."}},
 		},
-	}, true
+	}
+	if release == latestGo || version.Compare("go"+release, "go1.24") >= 0 { // the first with GOCACHEPROG
+		j.buildCache = "go"
+	} else {
+		j.cache = append(j.cache, "/root/.cache/go-build")
+	}
+	return j, true
 }
 
 // detectNode returns a job if the root has a package.json. The lock file selects the package manager.

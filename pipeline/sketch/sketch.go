@@ -98,6 +98,7 @@ type job struct {
 	cache                []string // paths
 	key                  string   // cache key prefix, such as "go-"
 	lock                 string   // the file whose checksum completes the key
+	buildCache           string   // the tool for build_cache, if any
 	steps                []step
 }
 
@@ -110,6 +111,9 @@ type step struct {
 
 func (j job) write(b *strings.Builder) {
 	fmt.Fprintf(b, "  # %s\n  %s:\n    image: %s\n", j.comment, j.name, j.image)
+	if j.buildCache != "" {
+		fmt.Fprintf(b, "    build_cache: [%s]\n", j.buildCache)
+	}
 	if len(j.cache) > 0 {
 		fmt.Fprintf(b, "    cache:\n      - key: \"%s${checksum:%s}\"\n        restore_keys: [%s]\n        paths: [%s]\n",
 			j.key, j.lock, j.key, strings.Join(j.cache, ", "))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -74,7 +75,8 @@ func steps(ctx context.Context, b *bench) error {
 // Docker API. It measures two clusters: one pre-warms containers, which is the default, and the other does not. The
 // runs alternate. Each run waits until narwhal is idle, because pre-warming would slow down the next run.
 //
-// It then measures jobs with services, and bursts, on the cluster with the default settings.
+// It then measures jobs with services, and bursts, on the cluster with the default settings. Last, it measures jobs
+// that cannot reuse each other's network namespaces.
 func containers(ctx context.Context, warm *bench) (err error) {
 	n := envInt("N", 40)
 	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
@@ -88,38 +90,66 @@ func containers(ctx context.Context, warm *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	warmCount := map[*bench]int{warm: 1, cold: 0}
-	took := make(map[*bench][]float64)
-	var bare []float64
 	logf("running %d jobs on each cluster and %d bare containers, alternating", n, n)
-	for i := range n + 2 { // the first two rounds create mirrors, connections and networks
-		elapsed, err := bareContainer(ctx, docker, nil)
-		if err != nil {
-			return err
-		}
-		bare = append(bare, milliseconds(elapsed))
-		for _, b := range []*bench{warm, cold} {
-			files := map[string]string{"narwhal.yml": b.onFirstNode() + "steps: [{command: 'true'}]\n"}
-			elapsed, err := b.timeCommit(ctx, fmt.Sprintf("docker-%d-%d", i, warmCount[b]), files)
-			if err != nil {
-				return err
-			}
-			took[b] = append(took[b], milliseconds(elapsed))
-			if err := b.waitIdle(ctx, docker, warmCount[b]); err != nil {
-				return err
-			}
-		}
+	bare, took, err := timeOneStep(ctx, docker, n, "true", warmCluster{warm, 1}, warmCluster{cold, 0})
+	if err != nil {
+		return err
 	}
-	base := percentile(bare[2:], 50)
-	printMetric("bare_p50_ms", base)
-	printMetric("passed_p50_ms", percentile(took[warm][2:], 50))
-	printMetric("ratio_p50", percentile(took[warm][2:], 50)/base)
-	printMetric("made_then_p50_ms", percentile(took[cold][2:], 50))
-	printMetric("made_then_ratio_p50", percentile(took[cold][2:], 50)/base)
+	printMetric("bare_p50_ms", bare)
+	printMetric("passed_p50_ms", took[0])
+	printMetric("ratio_p50", took[0]/bare)
+	printMetric("made_then_p50_ms", took[1])
+	printMetric("made_then_ratio_p50", took[1]/bare)
 	if err := warm.serviceJobs(ctx, docker); err != nil {
 		return err
 	}
-	return warm.bursts(ctx, docker)
+	if err := warm.bursts(ctx, docker); err != nil {
+		return err
+	}
+	logf("running %d jobs that leave a socket and %d bare containers, alternating", n, n)
+	if bare, took, err = timeOneStep(ctx, docker, n, leaveSocket, warmCluster{cold, 0}); err != nil {
+		return err
+	}
+	printMetric("made_then_socket_ratio_p50", took[0]/bare)
+	return nil
+}
+
+// leaveSocket closes a connection on loopback. Its socket keeps later jobs out of the network namespace for a minute.
+const leaveSocket = "nc -l -p 9000 -e true & until nc 127.0.0.1 9000 </dev/null; do :; done"
+
+// warmCluster is a cluster with the number of containers that its first node pre-warms.
+type warmCluster struct {
+	*bench
+	containers int
+}
+
+// timeOneStep returns the median milliseconds of n bare containers, and of n jobs on each cluster that run command.
+func timeOneStep(ctx context.Context, docker *client.Client, n int, command string,
+	clusters ...warmCluster) (bare float64, jobs []float64, err error) {
+	const warmUp = 2 // rounds that create mirrors, connections and networks
+	var bareTimes []float64
+	jobTimes := make([][]float64, len(clusters))
+	for range n + warmUp {
+		elapsed, err := bareContainer(ctx, docker, nil)
+		if err != nil {
+			return 0, nil, err
+		}
+		bareTimes = append(bareTimes, milliseconds(elapsed))
+		for i, c := range clusters {
+			files := map[string]string{"narwhal.yml": fmt.Sprintf("%ssteps: [{command: %q}]\n", c.onFirstNode(), command)}
+			if elapsed, err = c.timeCommit(ctx, "docker-"+rand.Text(), files); err != nil {
+				return 0, nil, err
+			}
+			jobTimes[i] = append(jobTimes[i], milliseconds(elapsed))
+			if err := c.waitIdle(ctx, docker, c.containers); err != nil {
+				return 0, nil, err
+			}
+		}
+	}
+	for _, times := range jobTimes {
+		jobs = append(jobs, percentile(times[warmUp:], 50))
+	}
+	return percentile(bareTimes[warmUp:], 50), jobs, nil
 }
 
 // onFirstNode is containerHeader for jobs that run on the first node.

@@ -320,6 +320,20 @@ func TestManualBuildsWriteAnotherCacheScope(t *testing.T) {
 	}
 }
 
+func TestWithheldBuildCacheHasAReason(t *testing.T) {
+	for setting, want := range map[string]bool{"go": true, "none": false} {
+		env := newTrustEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+		env.must(setKey(env.restriction("main")))
+		env.must(Command{ChangeSettings: &ChangeSettings{Set: []SettingValue{{Name: "build-cache", Value: setting}}}})
+		withInputs := request(EventManual, mainRef, func(c *AddBuild) { c.Inputs, c.By = map[string]string{"a": "b"}, "bob" })
+		withheld := env.JobGrant(env.plan(withInputs, atHead, pipeline.Job{Name: "build"})).Withheld
+		if got := len(withheld) == 1 && strings.Contains(withheld[0].What, "caches"); got != want {
+			t.Errorf("build-cache %s: withheld %+v", setting, withheld)
+		}
+	}
+}
+
 func TestShellRestriction(t *testing.T) {
 	env, build := newTrustEnv(t), pipeline.Job{Name: "build"}
 	want := func(id BuildID, reason string) {

@@ -164,11 +164,12 @@ func (p *Pool) discardExpired(now time.Time) time.Duration {
 	defer p.mu.Unlock()
 	next := time.Hour
 	for _, ns := range p.byName {
-		switch expiry := p.expiry(ns); {
-		case ns.state != free:
-		case expiry.After(now):
+		if ns.state != free { // the fields of a new namespace are set without the lock
+			continue
+		}
+		if expiry := p.expiry(ns); expiry.After(now) {
 			next = min(next, expiry.Sub(now))
-		default:
+		} else {
 			ns.state = discarded
 		}
 	}

@@ -256,7 +256,8 @@ func TestUnsuitableWarmContainer(t *testing.T) {
 				t.Fatal(err)
 			}
 			expect(t, h.run(t, task), fsm.Passed, "", "")
-			if got := stepOutput(t, task); hasBegun(t, task) || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
+			got, waitsForServices := stepOutput(t, task), len(task.Work.Spec.Services) > 0
+			if hasBegun(t, task) != waitsForServices || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
 				t.Errorf("begun = %v, output = %q", hasBegun(t, task), got)
 			}
 			if _, err := c.ContainerInspect(t.Context(), id); err == nil {

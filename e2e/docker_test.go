@@ -135,7 +135,11 @@ jobs:
 
 func labelsAndLimits(t *testing.T, tc *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, tc), repository(t)
-	created := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
+	// No pre-warmed container has this image, so the job's container is created with its labels.
+	created := trigger(t, c, r, commit(t, r, "image: "+e.deriveImage(t, busyboxImage, nil, "ENV NEW=1")+`
+resources: {cpu: 250m, memory: 32Mi}
+steps: [{command: while test ! -e go; do sleep 0.1; done}]
+`))
 	j := awaitRunning(t, c, created.ID, "build")
 	info := e.container(t, j.ID)
 	want := map[string]string{
@@ -156,6 +160,11 @@ func labelsAndLimits(t *testing.T, tc *testcluster.Cluster, e engine) {
 	}
 	if host.Memory != 32<<20 || host.MemorySwap != 32<<20 || host.NanoCPUs != 250e6 || host.PidsLimit == nil || *host.PidsLimit <= 0 {
 		t.Errorf("limits %+v", host.Resources)
+	}
+	if host.NetworkMode.IsContainer() { // the job reuses a namespace
+		owner, err := e.api.ContainerInspect(deadline(t, waitTimeout), host.NetworkMode.ConnectedContainer())
+		must(t, err)
+		host = owner.HostConfig
 	}
 	if !strings.HasPrefix(string(host.NetworkMode), "narwhal-"+string(j.Node)+"-") || len(host.PortBindings) != 0 {
 		t.Errorf("network = %s, port bindings = %v", host.NetworkMode, host.PortBindings)

@@ -43,8 +43,8 @@ type engine struct {
 	creations *createCounter
 }
 
-// createCounter counts the containers that the engine creates during a test, by cluster and job. The engine's own
-// history is too short: it keeps a few hundred events for all tests together.
+// createCounter counts the containers that jobs get during a test, new or pre-warmed, by cluster and job. The engine's
+// own history is too short: it keeps a few hundred events for all tests together.
 type createCounter struct {
 	mu     sync.Mutex
 	counts map[[2]string]int
@@ -57,14 +57,16 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 	counter := &createCounter{counts: make(map[[2]string]int)}
 	ctx, cancel := context.WithCancel(context.Background())
 	messages, errc := api.Events(ctx, events.ListOptions{Since: eventTime(time.Now()), Filters: filters.NewArgs(
-		filters.Arg("type", string(events.ContainerEventType)), filters.Arg("event", string(events.ActionCreate)))})
+		filters.Arg("type", string(events.ContainerEventType)), filters.Arg("event", string(events.ActionCreate)),
+		filters.Arg("event", string(events.ActionRename)))})
 	var counting sync.WaitGroup
 	counting.Go(func() {
 		for {
 			select {
 			case e := <-messages:
 				counter.mu.Lock()
-				counter.counts[[2]string{e.Actor.Attributes["narwhal.cluster"], e.Actor.Attributes["narwhal.job"]}]++
+				labels := e.Actor.Attributes
+				counter.counts[[2]string{labels["narwhal.cluster"], testcluster.ContainerJob(labels["name"], labels)}]++
 				counter.mu.Unlock()
 			case err := <-errc:
 				counter.mu.Lock()
@@ -225,11 +227,13 @@ func (e engine) labelFilter(labels ...string) filters.Args {
 // containers returns a job's existing containers, in any state.
 func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectResponse {
 	t.Helper()
-	found, err := e.api.ContainerList(deadline(t, waitTimeout),
-		container.ListOptions{All: true, Filters: e.labelFilter("narwhal.job=" + id.String())})
+	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{All: true, Filters: e.labelFilter()})
 	must(t, err)
 	var all []container.InspectResponse
 	for _, c := range found {
+		if testcluster.ContainerJob(strings.Join(c.Names, ""), c.Labels) != id.String() {
+			continue
+		}
 		info, err := e.api.ContainerInspect(deadline(t, waitTimeout), c.ID)
 		if errdefs.IsNotFound(err) { // removed since it was listed
 			continue
@@ -259,7 +263,7 @@ func (e engine) container(t *testing.T, id fsm.JobID) container.InspectResponse 
 	return all[0]
 }
 
-// createdCount returns how many containers the engine has created for a job during the test.
+// createdCount returns how many containers a job has had during the test.
 func (e engine) createdCount(t *testing.T, id fsm.JobID) int {
 	t.Helper()
 	e.creations.mu.Lock()

@@ -136,9 +136,7 @@ steps:
 	wantStatus(t, b, fsm.Passed)
 	j := job(t, b, "build")
 	wantLogLines(t, c, j.ID, "served")
-	if left := e.containers(t, j.ID); len(left) != 0 {
-		t.Errorf("%d containers remain", len(left))
-	}
+	e.awaitNoContainers(t, j.ID)
 	bad := buildFile(t, c, inBusybox+"services: [{name: web, image: "+busyboxImage+", command: [sh, -c, 'echo no luck; exit 3'], ready: {port: 8080, timeout: 5m}}]\nsteps: [{command: echo never}]\n")
 	if j := job(t, bad, "build"); bad.Status == fsm.Passed || !strings.Contains(j.Reason, "web") {
 		t.Errorf("want a failure that names the service that exited: %s", summarize(bad))
@@ -172,9 +170,7 @@ steps:
 	wantStatus(t, b, fsm.Passed)
 	j := job(t, b, "build")
 	wantLogLines(t, c, j.ID, "from busybox", "12", "from debian")
-	if left := e.containers(t, j.ID); len(left) != 0 {
-		t.Errorf("%d containers remain", len(left))
-	}
+	e.awaitNoContainers(t, j.ID)
 }
 
 func conditions(t *testing.T, tc *testcluster.Cluster, _ engine) {

@@ -54,8 +54,8 @@ func TestShellInFailedJob(t *testing.T) {
 		return len(sockets) > 0, err
 	})
 	warm := runFailing("")
-	if created := e.containers(t, warm); len(created) > 0 {
-		t.Errorf("job %s did not use the pre-warmed container: %s", warm, created[0].Name)
+	if kept := e.container(t, warm); kept.Config.Labels["narwhal.role"] != "warm" {
+		t.Errorf("job %s did not use the pre-warmed container: %s", warm, kept.Name)
 	}
 	inspect(warm)
 	must(t, runner.Stop())

@@ -97,10 +97,12 @@ func (s *Services) removeContainers(ctx context.Context, node fsm.NodeID) error 
 
 // leftovers describes the containers of jobs. An idle cluster must have none.
 func (s *Services) leftovers(ctx context.Context) ([]string, error) {
-	found, err := s.containers(ctx, "narwhal.job")
+	found, err := s.containers(ctx, "narwhal.role")
 	var leftovers []string
 	for _, c := range found {
-		leftovers = append(leftovers, fmt.Sprintf("container %.12s of job %s", c.ID, c.Labels["narwhal.job"]))
+		if job := testcluster.ContainerJob(strings.Join(c.Names, ""), c.Labels); job != "" {
+			leftovers = append(leftovers, fmt.Sprintf("container %.12s of job %s", c.ID, job))
+		}
 	}
 	return leftovers, err
 }

@@ -54,7 +54,7 @@ func (p *Pool) run(ctx context.Context) {
 			p.cfg.Log.Warn("cannot release network namespaces; retrying", "error", err)
 			wait = retryDelay
 		}
-		for _, ns := range p.reserve() {
+		if ns := p.reserve(); ns != nil {
 			creations.Go(func() error { p.add(ctx, ns); return nil })
 		}
 		select {
@@ -69,20 +69,28 @@ func (p *Pool) run(ctx context.Context) {
 	}
 }
 
-// reserve adds the namespaces that are wanted, if there is room. They have no holders yet.
-func (p *Pool) reserve() (added []*Namespace) {
+// reserve adds a namespace without a holder if one is wanted and there is room, and otherwise returns nil. Holders are
+// created one at a time, and not soon after a failure, because the engine is then probably busy with starting jobs.
+func (p *Pool) reserve() *Namespace {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for ; p.wanted > 0; p.wanted-- {
-		if len(p.byName) < p.Limit && !p.disabled && !p.unsupported && !p.closed {
-			suffix := strings.ToLower(rand.Text()[:16])
-			name := fmt.Sprintf("narwhal-%s-%s-%s", p.cfg.Scope.Node, label.RoleNetns, suffix)
-			ns := &Namespace{name: name, state: creating}
-			p.byName[ns.name] = ns
-			added = append(added, ns)
+	off := p.disabled || p.unsupported || p.closed
+	if off || len(p.byName) >= p.Limit || time.Since(p.failedAt) < idleTimeout {
+		p.wanted = 0
+	}
+	if p.wanted == 0 {
+		return nil
+	}
+	for _, ns := range p.byName {
+		if ns.state == creating {
+			return nil
 		}
 	}
-	return added
+	p.wanted--
+	suffix := strings.ToLower(rand.Text()[:16])
+	ns := &Namespace{name: fmt.Sprintf("narwhal-%s-%s-%s", p.cfg.Scope.Node, label.RoleNetns, suffix), state: creating}
+	p.byName[ns.name] = ns
+	return ns
 }
 
 // add starts the holder of a reserved namespace.
@@ -95,7 +103,7 @@ func (p *Pool) add(ctx context.Context, ns *Namespace) {
 	defer p.mu.Unlock()
 	ns.state, ns.freeSince = free, time.Now()
 	if err != nil {
-		ns.state = discarded
+		ns.state, p.failedAt = discarded, time.Now()
 		p.unsupported = p.unsupported || errors.Is(err, errNotVisible)
 		p.cfg.Log.Info("cannot create a network namespace for reuse", "error", err)
 	}

@@ -87,6 +87,7 @@ type Pool struct {
 	mu          sync.Mutex
 	byName      map[string]*Namespace
 	latestJob   time.Time // the latest call of Take for a job
+	failedAt    time.Time // the latest failure to create a holder
 	wanted      int       // number of holders to create
 	disabled    bool      // see SetEnabled
 	unsupported bool      // narwhal cannot examine a holder on this host

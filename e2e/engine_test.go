@@ -281,9 +281,13 @@ func eventTime(at time.Time) string { return fmt.Sprintf("%d.%09d", at.Unix(), a
 func mountSource(t *testing.T, c container.InspectResponse, destination string) string {
 	t.Helper()
 	for _, m := range c.Mounts {
-		if m.Destination == destination {
-			return m.Source
+		if m.Destination != destination {
+			continue
 		}
+		if c.Config.Labels["narwhal.role"] == "warm" { // the source was moved when the job took the container
+			return fmt.Sprintf("/proc/%d/root%s", c.State.Pid, destination)
+		}
+		return m.Source
 	}
 	t.Fatalf("container %.12s has no mount at %s: %+v", c.ID, destination, c.Mounts)
 	return ""

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -47,7 +48,7 @@ func (p *Pool) CloseAndWait() {
 
 // run is the pool's loop. Holders are created in the background, so that they do not delay the reuse of others.
 func (p *Pool) run(ctx context.Context) {
-	var creations errgroup.Group
+	var creations sync.WaitGroup
 	for ctx.Err() == nil {
 		wait, err := p.reconcile(p.cfg.Detach(ctx))
 		if err != nil && ctx.Err() == nil {
@@ -55,7 +56,7 @@ func (p *Pool) run(ctx context.Context) {
 			wait = retryDelay
 		}
 		if ns := p.reserve(); ns != nil {
-			creations.Go(func() error { p.add(ctx, ns); return nil })
+			creations.Go(func() { p.add(ctx, ns) })
 		}
 		select {
 		case <-ctx.Done():
@@ -63,7 +64,7 @@ func (p *Pool) run(ctx context.Context) {
 		case <-time.After(wait):
 		}
 	}
-	_ = creations.Wait() // they return no error
+	creations.Wait()
 	if _, err := p.reconcile(p.cfg.Detach(ctx)); err != nil {
 		p.cfg.Log.Warn("cannot remove namespace holders; leaving them to the next start", "error", err)
 	}

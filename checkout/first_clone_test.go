@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestEmptyMirrorIsCloned(t *testing.T) {
@@ -138,6 +139,44 @@ func TestShallowJobFindsDefectAfterClone(t *testing.T) {
 	if mirrorOf(t, s, good).usesShallow(WithScope(t.Context(), Scope{Depth: 1})) {
 		t.Error("jobs with a depth still use the shallow store")
 	}
+}
+
+// addDefectiveBranch creates a branch whose history git rejects.
+func addDefectiveBranch(t *testing.T, o *origin) {
+	rejected := writeRawCommit(t, o.dir, treeEntry("100644", ".git", writeRawObject(t, o.dir, "blob", "x")))
+	o.git("update-ref", "refs/heads/defective", rejected)
+}
+
+// The shallow store has the commit from its plan, but not the job's depth.
+func TestMirrorBecomesPartialBeforeCheckout(t *testing.T) {
+	t.Parallel()
+	o, s := newOrigin(t), open(t)
+	c := o.commitAt(o.chain("refs/heads/main", 5), "refs/heads/main")
+	startPlan(t, s, c, 1)
+	runJob(t, s, c, 1, Scope{})
+	addDefectiveBranch(t, o)
+
+	ctx, dir := WithScope(t.Context(), Scope{Depth: 3}), t.TempDir()
+	if err := s.EnsureFor(ctx, c, 2); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Refresh(ctx, c, 2); !errors.Is(err, ErrCorrupt) {
+		t.Fatalf("Refresh: got %v, want ErrCorrupt", err)
+	}
+	if err := s.Checkout(ctx, c, pipeline.Clone{Depth: 3}, dir); err != nil {
+		t.Fatal(err)
+	}
+	wantGit(t, dir, "3", "rev-list", "--count", "HEAD")
+}
+
+func TestShallowJobFindsDefectOfAnotherBranch(t *testing.T) {
+	t.Parallel()
+	o, s := newOrigin(t), open(t)
+	ensure(t, s, o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main"))
+	addDefectiveBranch(t, o)
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "2"}), "refs/heads/main")
+	o.git("tag", "v1", c.SHA)
+	wantGit(t, runJob(t, s, c, 1, Scope{Depth: 1}), "v1", "tag")
 }
 
 // Git may be built with reftable as its default, and readRefs finds no refs in such a clone. The wrapper imitates that.

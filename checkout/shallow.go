@@ -90,16 +90,22 @@ func (m *mirror) storeWith(ctx context.Context, sha string) *mirror {
 
 // workspaceStore returns the store for a workspace with the given clone.depth.
 func (m *mirror) workspaceStore(ctx context.Context, c fsm.Commit, depth int) *mirror {
-	if depth <= 0 {
+	if depth <= 0 || m.storeWith(ctx, c.SHA) == m {
 		return m
 	}
-	return m.storeWith(ctx, c.SHA)
+	// The mirror may have become partial after it supplied the commit.
+	if lacking, _ := m.shallow.lackingDepth(ctx, depth, []string{c.SHA}); len(lacking) > 0 {
+		if ok, _ := m.has(ctx, c.SHA); ok {
+			return m
+		}
+	}
+	return m.shallow
 }
 
 // ensureInScope fetches the commit with at least the history that the context's scope asks for.
 func (m *mirror) ensureInScope(ctx context.Context, c fsm.Commit) error {
 	if !m.usesShallow(ctx) {
-		if err := m.ensureOrRepair(ctx, c); err == nil || !m.usesShallow(ctx) { // the fetch may find a defect
+		if err := m.ensureOrRepair(ctx, c); !m.usesShallow(ctx) { // the fetch may find a defect
 			return err
 		}
 	}

@@ -122,8 +122,10 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	var warmID string // a pre-warmed container
 	await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
 		found, err := listWarm(ctx)
-		if len(found) > 0 {
-			warmID = found[0].ID
+		for _, warm := range found {
+			if warm.ID != jobContainer.ID { // a container keeps its labels when a job takes it
+				warmID = warm.ID
+			}
 		}
 		return warmID != "", err
 	})

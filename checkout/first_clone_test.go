@@ -179,6 +179,42 @@ func TestShallowJobFindsDefectOfAnotherBranch(t *testing.T) {
 	wantGit(t, runJob(t, s, c, 1, Scope{Depth: 1}), "v1", "tag")
 }
 
+func TestJobGetsTheHistoryOfAShallowRemote(t *testing.T) {
+	t.Parallel()
+	o := newOrigin(t)
+	c := o.commitAt(o.chain("refs/heads/main", 6), "refs/heads/main")
+	write(t, filepath.Join(o.dir, "shallow"), o.git("rev-parse", c.SHA+"~2")+"\n", 0o644)
+	for _, depth := range []int{0, 50} {
+		s := open(t)
+		startPlan(t, s, c, 1)
+		wantGit(t, runJob(t, s, c, 1, Scope{Depth: depth}), "3", "rev-list", "--count", "HEAD")
+	}
+}
+
+// Git names a pack after its contents, and keeps an existing file of that name.
+func TestTruncatedPacksAreFetchedAgain(t *testing.T) {
+	t.Parallel()
+	o, dir := newOrigin(t), t.TempDir()
+	c := o.commitAt(o.chain("refs/heads/main", 6), "refs/heads/main")
+	o.git("tag", "--annotate", "--message=m", "v1", c.SHA+"~1")
+	addDefectiveBranch(t, o)
+	for range 2 {
+		s, err := Open(Config{Dir: dir, Protocols: []string{"file"}}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantGit(t, runJob(t, s, c, 1, Scope{Depth: 3}), "v1", "tag")
+		packs := mirrorOf(t, s, c).shallow.packs()
+		err = s.Close()
+		for _, pack := range packs {
+			err = errors.Join(err, os.Chmod(pack+".pack", 0o644), os.Truncate(pack+".pack", 40))
+		}
+		if err != nil || len(packs) == 0 {
+			t.Fatalf("truncate %d packs: %v", len(packs), err)
+		}
+	}
+}
+
 // Git may be built with reftable as its default, and readRefs finds no refs in such a clone. The wrapper imitates that.
 func TestCloneStoresRefsAsFiles(t *testing.T) {
 	program, err := exec.LookPath("git")

@@ -27,9 +27,9 @@ type transfer struct {
 // receivePack runs a git command that adds a pack to the mirror, and deletes the pack if git rejects it. The caller holds
 // the write lock.
 func (m *mirror) receivePack(ctx context.Context, inv invocation, args ...string) error {
-	before, err := m.listPacks()
+	before, err := m.keepUsablePacks()
 	if err != nil {
-		return fmt.Errorf("list packs: %w", err)
+		return fmt.Errorf("check packs: %w", err)
 	}
 	t := &transfer{checkedPacks: before, done: make(chan struct{})}
 	m.transfer.Store(t)

@@ -1,10 +1,13 @@
 package checkout
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -80,4 +83,41 @@ func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 	m.packsMu.Lock()
 	defer m.packsMu.Unlock()
 	return m.movePacksFrom(filepath.Join(fresh.objects(), "pack"))
+}
+
+// keepUsablePacks deletes the packs that do not match their indexes, and returns the others. Git cannot read such a
+// pack, but would keep it in place of a new one with the same name. The caller holds the write lock.
+func (m *mirror) keepUsablePacks() ([]string, error) {
+	all, err := m.listPacks()
+	usable := slices.DeleteFunc(slices.Clone(all), m.mismatchesIndex)
+	if err != nil || len(usable) == len(all) {
+		return all, err
+	}
+	m.log.Warn("deleting damaged packs (check the disk for errors)", "repo", m.Repo, "dir", m.dir)
+	return usable, m.deletePacksExcept(usable)
+}
+
+// mismatchesIndex compares the checksum at the end of a pack with the copy in its index; see packFile. It returns false
+// if a file cannot be read, because that may be temporary.
+func (m *mirror) mismatchesIndex(pack string) bool {
+	size := len(emptyTree[m.Hash]) / 2
+	checksum, packErr := readTail(pack+".pack", size)
+	trailer, indexErr := readTail(pack+".idx", 2*size)
+	return packErr == nil && indexErr == nil && !bytes.Equal(checksum, trailer[:size])
+}
+
+// readTail returns the last n bytes of a file. If the file is shorter, zeros precede its contents.
+func readTail(path string, n int) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, err
+	}
+	tail, present := make([]byte, n), min(size, int64(n))
+	_, err = f.ReadAt(tail[int64(n)-present:], size-present)
+	return tail, err
 }

@@ -194,10 +194,11 @@ func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (st
 	return packRefs(known, overrides), nil
 }
 
-// shallow returns the commits whose parents are omitted, because of clone.depth or because the
-// commit was pushed from a shallow clone. With clone.depth it also returns the visible commits.
+// shallow returns the commits whose parents are omitted, because of clone.depth, or because the
+// commit is from a shallow clone or a shallow remote. With clone.depth it also returns the visible commits.
 func (w *workspace) shallow(ctx context.Context) (boundary []string, visible map[string]bool, err error) {
-	if w.clone.Depth <= 0 {
+	partial := w.mirror.isPartial()
+	if w.clone.Depth <= 0 && !partial {
 		return w.pushed.shallow, nil, nil
 	}
 	level, visible := []string{w.commit.SHA}, map[string]bool{w.commit.SHA: true}
@@ -205,10 +206,15 @@ func (w *workspace) shallow(ctx context.Context) (boundary []string, visible map
 		var next []string
 		for _, sha := range level {
 			parents, err := w.mirror.parents(ctx, sha)
+			var missing []string
+			if err == nil && partial {
+				missing, err = w.mirror.missingObjects(ctx, parents)
+			}
 			if err != nil {
 				return nil, nil, err
 			}
-			if len(parents) > 0 && (depth == w.clone.Depth || slices.Contains(w.pushed.shallow, sha)) {
+			omitted := depth == w.clone.Depth || len(missing) > 0 || slices.Contains(w.pushed.shallow, sha)
+			if len(parents) > 0 && omitted {
 				boundary = append(boundary, sha)
 				continue
 			}

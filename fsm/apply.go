@@ -55,6 +55,7 @@ type txn struct {
 	remotes       *iradix.Txn[*Remote]
 	heads         *iradix.Txn[*Head]
 	apiTokens     *iradix.Txn[*APIToken]
+	workerTokens  *iradix.Txn[*WorkerToken]
 	targets       *iradix.Txn[*NotificationTarget]
 	notifications *iradix.Txn[*Notification]
 	repos         *iradix.Txn[*Repo]
@@ -97,6 +98,7 @@ func begin(s *State, index uint64) *txn {
 		remotes:       s.remotes.Txn(),
 		heads:         s.heads.Txn(),
 		apiTokens:     s.apiTokens.Txn(),
+		workerTokens:  s.workerTokens.Txn(),
 		targets:       s.targets.Txn(),
 		notifications: s.notifications.Txn(),
 		repos:         s.repos.Txn(),
@@ -131,6 +133,7 @@ func (tx *txn) commit() *State {
 	s.remotes = tx.remotes.CommitOnly()
 	s.heads = tx.heads.CommitOnly()
 	s.apiTokens = tx.apiTokens.CommitOnly()
+	s.workerTokens = tx.workerTokens.CommitOnly()
 	s.targets = tx.targets.CommitOnly()
 	s.notifications = tx.notifications.CommitOnly()
 	s.repos = tx.repos.CommitOnly()
@@ -191,6 +194,8 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.removeNode(c.RemoveNode)}
 	case c.RemoveDeadNode != nil:
 		return Result{Err: tx.removeDeadNode(c.RemoveDeadNode)}
+	case c.ChangeWorkerToken != nil:
+		return Result{Err: tx.changeWorkerToken(c.ChangeWorkerToken)}
 	case c.SetLeaseBound != nil:
 		return Result{Err: tx.setLeaseBound(c.SetLeaseBound)}
 	case c.SetSinks != nil:

@@ -47,6 +47,10 @@ func (tx *txn) assignJob(c *AssignJob) error {
 		N: c.N, Node: c.Node, Incarnation: c.Incarnation, Token: Token{Epoch: tx.epoch, Index: tx.index},
 		Status: Assigned, AssignedAt: tx.now, Resources: j.Sized,
 	})
+	if n.Worker != nil {
+		next.Attempts[c.N-1].WorkerName = n.Name
+		tx.recordWorkerJob(n, j)
+	}
 	tx.reserve(c.Node, j.Request(), 1)
 	tx.putJob(&next)
 	tx.emitJob(tx.startBuild(&next), &next)

@@ -17,6 +17,13 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		return ErrNodeRemoved
 	}
 	next := c.Node
+	old, known := tx.nodes.Get(id)
+	if next.Worker != nil || next.ID.IsWorker() {
+		var err error
+		if next, err = tx.registerWorker(next, old); err != nil {
+			return err
+		}
+	}
 	next.JoinedAt = tx.now
 	if tx.version < sinceTrust {
 		next.ReservedFor = nil
@@ -25,7 +32,7 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		next.Allow = nil
 	}
 	next.Drained, next.DrainedBy, next.DrainUntil, next.Reserved, next.Placed = false, "", time.Time{}, pipeline.Resources{}, 0
-	if old, ok := tx.nodes.Get(id); ok {
+	if known {
 		if c.Node.Incarnation < old.Incarnation {
 			return ErrNodeChanged // a late message from an earlier incarnation
 		}
@@ -47,7 +54,7 @@ func (tx *txn) drainNode(c *DrainNode) error {
 	if c.Drain {
 		next.DrainedBy, next.DrainUntil = c.By, c.Until
 	}
-	if next.Drained != old.Drained {
+	if next.Drained != old.Drained && (old.Worker == nil || c.By != ByCluster) { // workers come and go all the time
 		tx.audit(AuditEvent{Did: drainOrResume(c.Drain), By: c.By, On: string(c.Node)})
 	}
 	tx.nodes.Insert([]byte(c.Node), &next)
@@ -65,7 +72,9 @@ func (tx *txn) removeNode(c *RemoveNode) error {
 	}
 	tx.nodes.Delete([]byte(c.Node))
 	tx.resizeQueued()
-	tx.audit(AuditEvent{Did: AuditNodeRemoved, On: string(c.Node)})
+	if n.Worker == nil {
+		tx.audit(AuditEvent{Did: AuditNodeRemoved, On: string(c.Node)})
+	}
 	return nil
 }
 
@@ -105,5 +114,8 @@ func (tx *txn) reserve(id NodeID, r pipeline.Resources, sign int64) {
 	next.Reserved.Memory += sign * r.Memory
 	next.Reserved.Disk += sign * r.Disk
 	next.Placed += int(sign)
+	if next.Worker != nil {
+		next.Worker = next.Worker.withPlaced(next.Placed, tx.now)
+	}
 	tx.nodes.Insert([]byte(id), &next)
 }

@@ -146,14 +146,26 @@ func (tx *txn) moveRefs(from, to *Repo) {
 	})
 }
 
+// renameInScope returns a copy of scope, which must contain from, with to in its place.
+func renameInScope(scope []string, from, to string) []string {
+	others := slices.DeleteFunc(slices.Clone(scope), func(name string) bool { return name == from })
+	return slices.Insert(others, slices.Index(scope, from), to)
+}
+
 // moveScopes updates the tokens and outgoing webhooks that name the repository. Patterns do not change.
 func (tx *txn) moveScopes(from, to string) {
 	for _, old := range collect(tx.apiTokens, nil) {
-		if i := slices.Index(old.Repos, from); i >= 0 {
+		if slices.Contains(old.Repos, from) {
 			token := *old
-			token.Repos = slices.DeleteFunc(slices.Clone(old.Repos), func(name string) bool { return name == from })
-			token.Repos = slices.Insert(token.Repos, i, to)
+			token.Repos = renameInScope(old.Repos, from, to)
 			tx.apiTokens.Insert(token.Digest, &token)
+		}
+	}
+	for _, old := range collect(tx.workerTokens, nil) {
+		if slices.Contains(old.Repos, from) {
+			token := *old
+			token.Repos = renameInScope(old.Repos, from, to)
+			tx.putWorkerToken(&token)
 		}
 	}
 	for _, old := range collect(tx.targets, nil) {

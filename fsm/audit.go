@@ -60,6 +60,8 @@ const (
 	AuditScheduleSkipped    AuditAction = "schedule_skipped"
 	AuditTokenCreated       AuditAction = "token_created"
 	AuditTokenRevoked       AuditAction = "token_revoked"
+	AuditWorkerTokenCreated AuditAction = "worker_token_created"
+	AuditWorkerTokenRevoked AuditAction = "worker_token_revoked"
 	AuditForgeSet           AuditAction = "forge_set"
 	AuditForgeRemoved       AuditAction = "forge_removed"
 	AuditWebhookSet         AuditAction = "webhook_set"

@@ -91,6 +91,8 @@ type Command struct {
 
 	SetJobToken *JobToken `cbor:"320,keyasint,omitempty" since:"11"`
 
+	ChangeWorkerToken *ChangeWorkerToken `cbor:"330,keyasint,omitempty" since:"11"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`

@@ -139,7 +139,9 @@ type Attempt struct {
 	N           int    `json:"n"` // starts at 1
 	Node        NodeID `json:"node"`
 	Incarnation uint64 `json:"incarnation"` // the node's incarnation at assignment
-	Token       Token  `json:"token"`
+	// WorkerName is set if Node is a worker, because workers leave the state when they stop.
+	WorkerName string `json:"worker_name,omitempty" since:"11"`
+	Token      Token  `json:"token"`
 
 	Status   Status       `json:"status"`
 	Cause    Cause        `json:"cause,omitempty"`

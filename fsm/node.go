@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Node is a member that runs jobs.
+// Node is a member that runs jobs, or a worker.
 type Node struct {
 	ID          NodeID             `json:"id"`
 	Name        string             `json:"name"`
@@ -26,6 +26,10 @@ type Node struct {
 	ReservedFor []string `json:"reserved_for,omitempty" since:"8" optional:"true"`
 	// Allow lists the capabilities that jobs may use on the node. The leader stores it once the state version has it.
 	Allow pipeline.Allowlist `json:"allow,omitempty" since:"9" optional:"true"`
+	// PlanOnly is true if the node gets no jobs except plan jobs.
+	PlanOnly bool `json:"plan_only,omitempty" since:"11"`
+	// Worker is nil for a member of the cluster.
+	Worker *Worker `json:"worker,omitempty" since:"11"`
 
 	Reserved pipeline.Resources `json:"reserved"` // total requests of the jobs placed on it
 	Placed   int                `json:"placed"`   // number of placed jobs, including plan jobs
@@ -61,6 +65,9 @@ func (n *Node) Matches(want map[string]string) bool {
 func (n *Node) SameRegistration(o *Node) bool {
 	if n.Name != o.Name || n.Incarnation != o.Incarnation || n.Capacity != o.Capacity ||
 		n.Executor != o.Executor || n.Version != o.Version || len(n.Labels) != len(o.Labels) {
+		return false
+	}
+	if n.PlanOnly != o.PlanOnly || !sameWorker(n.Worker, o.Worker) {
 		return false
 	}
 	return n.Matches(o.Labels) && slices.Equal(n.ReservedFor, o.ReservedFor) && slices.Equal(n.Allow, o.Allow)

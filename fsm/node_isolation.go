@@ -1,7 +1,7 @@
 package fsm
 
 // This file decides which jobs may use their labels to leave containers. A job on a process node runs as narwhal's
-// user, and can therefore read every secret of the cluster.
+// user, and can therefore read every secret of the cluster. A worker has none, so its token alone decides.
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 // If the cluster has Docker nodes, only labels in the repository's own files select such a node. Labels that a fork or
 // another job has chosen do not.
 func (s *State) IsolationRefusal(n *Node, j *Job) string {
-	if n.Executor != "process" {
+	if n.Executor != "process" || n.Worker != nil {
 		return ""
 	}
 	b, _ := s.Build(j.ID.Build)
@@ -20,7 +20,7 @@ func (s *State) IsolationRefusal(n *Node, j *Job) string {
 }
 
 func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
-	return n.Executor == "process" && tx.version >= sinceOutcomes &&
+	return n.Executor == "process" && n.Worker == nil && tx.version >= sinceOutcomes &&
 		tx.policy().isolationRefusal(tx.buildOf(j), j, tx.Nodes(), tx.jobs.Get) != ""
 }
 

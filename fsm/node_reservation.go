@@ -40,21 +40,23 @@ func CheckReservation(pattern string) error {
 func (s *State) SupportsReservations() bool { return s.version >= sinceTrust }
 
 // Reservation returns the entry of n.ReservedFor that admits a job, or else the rule that keeps the job off the node.
-// Both are empty if the node is not reserved.
+// Both are empty if the node is not reserved. The rule can also be Node.PlanOnly, or the token of a worker.
 func (s *State) Reservation(n *Node, j *Job) (pattern, refusal string) {
-	if len(n.ReservedFor) == 0 {
+	if !n.limitsJobs() {
 		return "", ""
 	}
 	b, _ := s.Build(j.ID.Build)
 	return s.policy().reservation(n, b, j)
 }
 
+func (n *Node) limitsJobs() bool { return len(n.ReservedFor) > 0 || n.PlanOnly || n.Worker != nil }
+
 // admits reports whether n allows a job's capabilities, and whether its executor and its reservation allow the job.
 func (tx *txn) admits(n *Node, j *Job) bool {
 	if !n.Allows(j) || tx.refusesWithoutIsolation(n, j) {
 		return false
 	}
-	if len(n.ReservedFor) == 0 {
+	if !n.limitsJobs() {
 		return true
 	}
 	_, refusal := tx.policy().reservation(n, tx.buildOf(j), j)
@@ -66,6 +68,14 @@ func (tx *txn) nodesAdmitting(j *Job) iter.Seq[*Node] {
 }
 
 func (p policy) reservation(n *Node, b *Build, j *Job) (pattern, refusal string) {
+	switch {
+	case n.Worker != nil:
+		return "", p.workerRefusal(n, b, j)
+	case n.PlanOnly && j.Kind != KindPlan:
+		return "", "it runs only plan jobs (--plan-only)"
+	case len(n.ReservedFor) == 0:
+		return "", ""
+	}
 	var reason string // from the entry that came closest
 	for _, entry := range n.ReservedFor {
 		repos, environment, _ := strings.Cut(entry, ":")

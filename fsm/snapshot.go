@@ -62,6 +62,8 @@ type snapshotHeader struct {
 	Settings int `json:"settings,omitempty"`
 	Results  int `json:"results,omitempty"`
 
+	WorkerTokens int `json:"worker_tokens,omitempty"`
+
 	ACME *acmeState `json:"acme,omitempty"`
 
 	IssuerKeys []IssuerKey `json:"issuer_keys,omitempty"`
@@ -118,6 +120,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
 		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(), Results: s.results.Len(),
+		WorkerTokens: s.workerTokens.Len(),
 	})
 	for _, write := range s.sections() {
 		if err == nil {
@@ -150,6 +153,7 @@ func (s *State) sections() []func(*cbor.Encoder) error {
 		section(s.repos),
 		section(s.settings),
 		section(s.results),
+		section(s.workerTokens),
 	}
 }
 
@@ -291,6 +295,9 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 	}
 	if err == nil {
 		err = readItems(decode, h.Results, func(r *JobResult) { tx.results.Insert(r.key(), r) })
+	}
+	if err == nil {
+		err = readItems(decode, h.WorkerTokens, tx.putWorkerToken)
 	}
 	return err
 }

@@ -67,6 +67,7 @@ type State struct {
 	remotes       *iradix.Tree[*Remote]             // by repository
 	heads         *iradix.Tree[*Head]               // by repository and ref
 	apiTokens     *iradix.Tree[*APIToken]           // by SHA-256
+	workerTokens  *iradix.Tree[*WorkerToken]        // by ID
 	targets       *iradix.Tree[*NotificationTarget] // by name
 	notifications *iradix.Tree[*Notification]       // by target and Seq
 	repos         *iradix.Tree[*Repo]               // by name
@@ -120,6 +121,7 @@ func NewWithHistory(builds int) *State {
 		remotes:       iradix.New[*Remote](),
 		heads:         iradix.New[*Head](),
 		apiTokens:     iradix.New[*APIToken](),
+		workerTokens:  iradix.New[*WorkerToken](),
 		targets:       iradix.New[*NotificationTarget](),
 		notifications: iradix.New[*Notification](),
 		repos:         iradix.New[*Repo](),

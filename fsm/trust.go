@@ -34,14 +34,16 @@ type policy struct {
 	secrets  *iradix.Node[*Secret]
 	settings *iradix.Node[*Setting]
 	version  uint
+
+	workerTokens *iradix.Node[*WorkerToken]
 }
 
 func (s *State) policy() policy {
-	return policy{s.repos.Root(), s.secrets.Root(), s.settings.Root(), s.version}
+	return policy{s.repos.Root(), s.secrets.Root(), s.settings.Root(), s.version, s.workerTokens.Root()}
 }
 
 func (tx *txn) policy() policy {
-	return policy{tx.repos.Root(), tx.secrets.Root(), tx.settings.Root(), tx.version}
+	return policy{tx.repos.Root(), tx.secrets.Root(), tx.settings.Root(), tx.version, tx.workerTokens.Root()}
 }
 
 // Trust returns the trust level of a build under the current settings. A build is not TrustProtected until it is

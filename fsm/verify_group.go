@@ -83,7 +83,7 @@ func (s *State) verifyStores() error {
 			return fmt.Errorf("secret %s of %q is stored under the wrong key", v.Name, v.Repo)
 		}
 	}
-	if err := errors.Join(s.verifyCaches(), s.verifyResults(), s.verifyHeads(), s.verifyAPITokens()); err != nil {
+	if err := errors.Join(s.verifyCaches(), s.verifyResults(), s.verifyHeads(), s.verifyAPITokens(), s.verifyWorkerTokens()); err != nil {
 		return err
 	}
 	builds := make(map[string]BuildID)

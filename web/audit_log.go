@@ -28,6 +28,7 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditProviderSet: "set sign-in provider", fsm.AuditProviderRemoved: "removed sign-in provider",
 	fsm.AuditRuleAdded: "allowed sign-in:", fsm.AuditRuleRemoved: "removed the sign-in rule",
 	fsm.AuditTokenCreated: "created token", fsm.AuditTokenRevoked: "revoked token",
+	fsm.AuditWorkerTokenCreated: "created worker token", fsm.AuditWorkerTokenRevoked: "revoked worker token",
 	fsm.AuditForgeSet: "set the credentials of forge", fsm.AuditForgeRemoved: "removed the credentials of forge",
 	fsm.AuditJobStatusesOn: "turned on job statuses for forge", fsm.AuditJobStatusesOff: "turned off job statuses for forge",
 	fsm.AuditWebhookSet: "set webhook", fsm.AuditWebhookRemoved: "removed webhook",

@@ -170,6 +170,11 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/tokens":               clusterAdmin,
 	"DELETE " + prefix + "/tokens/{name}":      clusterAdmin,
 
+	// Workers.
+	"GET " + prefix + "/worker-tokens":           clusterAdmin,
+	"POST " + prefix + "/worker-tokens":          clusterAdmin,
+	"DELETE " + prefix + "/worker-tokens/{name}": clusterAdmin,
+
 	// Sign-in through providers, and people's sessions. The handlers limit a person to their own sessions.
 	"GET /login/{provider}":                     noAuth,
 	"GET /login/{provider}/callback":            noAuth, // authenticated by the flow's cookie and the provider's code

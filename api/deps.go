@@ -252,6 +252,9 @@ type Deps struct {
 	ACME http.Handler
 	// CA, if not nil, returns the certificate of the cluster's current CA in DER format.
 	CA func() []byte
+	// GatewayPin returns the part of a worker token that identifies the cluster. Without it, worker tokens cannot be
+	// created.
+	GatewayPin func() string
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Rooms opens shells in the jobs on this node. It is nil if the node runs no jobs.

@@ -153,6 +153,11 @@ func (s *Server) addClusterRoutes() {
 	}
 	nodes.register(s.reg)
 	nodes.registerRemoval(s.reg)
+	workerTokens := &workerTokenHandler{
+		responder: s.responder, auth: deps.Auth, proposer: s.proposals, state: deps.State, now: config.Now,
+		address: s.address, pin: deps.GatewayPin,
+	}
+	workerTokens.register(s.reg)
 	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}
 	keys.register(s.reg)
 	issuer := &issuerHandler{sealer: deps.Sealer, proposer: s.proposals, state: deps.State, now: config.Now}

@@ -109,13 +109,9 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	caller := callerOf(ctx)
 	secret, digest := h.auth.NewToken(caller, in.Key)
 	token := fsm.APIToken{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
-	if in.Body.ExpiresIn != "" {
-		d, err := time.ParseDuration(in.Body.ExpiresIn)
-		if err != nil || d <= 0 {
-			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
-				"expires_in %.40q: must be a positive duration such as 720h", in.Body.ExpiresIn)
-		}
-		token.Expires = h.now().Add(d).UTC()
+	var err error
+	if token.Expires, err = expiryOf(in.Body.ExpiresIn, h.now()); err != nil {
+		return nil, err
 	}
 	result, err := h.proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: token}})
 	switch {
@@ -133,6 +129,19 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 			"the Idempotency-Key was already used for token %s, which has a different role or scope: use a new key", stored.Name)
 	}
 	return &createdTokenOutput{Index: result.Index, Body: CreatedToken{tokenView(stored), secret}}, nil
+}
+
+// expiryOf returns the time at which a new token expires, or the zero time if expiresIn is empty.
+func expiryOf(expiresIn string, now time.Time) (time.Time, error) {
+	if expiresIn == "" {
+		return time.Time{}, nil
+	}
+	d, err := time.ParseDuration(expiresIn)
+	if err != nil || d <= 0 {
+		return time.Time{}, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"expires_in %.40q: must be a positive duration such as 720h", expiresIn)
+	}
+	return now.Add(d).UTC(), nil
 }
 
 func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {

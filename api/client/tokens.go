@@ -21,14 +21,17 @@ type tokenPage struct {
 
 // CreateToken creates an API token. key is an idempotency key from NewKey.
 func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (api.CreatedToken, error) {
-	var out api.CreatedToken
+	return createToken[api.CreatedToken](ctx, c, "/tokens", t, key)
+}
+
+func createToken[Created, New any](ctx context.Context, c *Client, path string, t New, key string) (Created, error) {
+	var out Created
 	body, size, err := jsonBody(t)
 	if err != nil {
 		return out, err
 	}
 	err = c.call(ctx, &request{
-		method: http.MethodPost, path: prefix + "/tokens", key: key, contentType: "application/json", body: body,
-		size: size,
+		method: http.MethodPost, path: prefix + path, key: key, contentType: "application/json", body: body, size: size,
 	}, &out)
 	return out, err
 }

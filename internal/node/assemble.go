@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
@@ -245,6 +246,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.Doctor = n.newDoctor()
 	deps.Forges = connector.New(n.forges, n.cfg.Intake.Lookup)
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
+	deps.GatewayPin = func() string { return tunnel.NewKey(n.cluster.Identity().APISecret).Pin() }
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}
 	deps.Leaver = leave

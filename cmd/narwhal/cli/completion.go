@@ -30,6 +30,7 @@ var nameCompleters = map[string]completer{
 	"secret restrict": completeSecrets, "environment set": completeEnvironments, "environment rm": completeEnvironments,
 	"secret set": completeSecrets, "secret rm": completeSecrets, "token revoke": completeTokens,
 	"webhook set": completeWebhooks, "webhook test": completeWebhooks, "webhook rm": completeWebhooks,
+	"token rm": completeWorkerTokens,
 }
 
 // flagCompleters maps flag names to the completers for their values.

@@ -54,13 +54,12 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 	cmd.Flags().DurationVar(&expires, "expires", 0, "how long the token is valid (default: until it is revoked)")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		t.Name, t.Role = args[0], fsm.Role(role)
-		switch {
-		case !fsm.RoleAdmin.Allows(t.Role):
+		if !fsm.RoleAdmin.Allows(t.Role) {
 			return exit.Misuse("--role %q: want reader, developer or admin", role)
-		case expires < 0:
-			return exit.Misuse("--expires %s: want more than 0", expires)
-		case expires > 0:
-			t.ExpiresIn = expires.String()
+		}
+		var err error
+		if t.ExpiresIn, err = expiresIn(expires); err != nil {
+			return err
 		}
 		created, err := r.client.CreateToken(ctx, t, client.NewKey())
 		if err != nil {
@@ -70,6 +69,17 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 			created.Name, created.Role, tokenScope(created.Repos), validity(created.Expires), created.Name)
 		return r.print(created, func(w io.Writer) { fmt.Fprintln(w, created.Secret) })
 	}))
+}
+
+// expiresIn converts the value of --expires for the API.
+func expiresIn(d time.Duration) (string, error) {
+	switch {
+	case d < 0:
+		return "", exit.Misuse("--expires %s: want more than 0", d)
+	case d == 0:
+		return "", nil
+	}
+	return d.String(), nil
 }
 
 func tokenList() *cobra.Command {

@@ -29,8 +29,11 @@ type Token struct {
 func NewToken(apiSecret []byte) (text string, digest []byte) {
 	t := Token{Pin: NewKey(apiSecret).Pin(), Secret: make([]byte, secretSize)}
 	_, _ = rand.Read(t.Secret) // never returns an error
-	return tokenPrefix + "-" + t.Pin + "-" + encode(t.Secret), t.Digest()
+	return t.Text(), t.Digest()
 }
+
+// Text returns the token in the form that ParseToken reads.
+func (t Token) Text() string { return tokenPrefix + "-" + t.Pin + "-" + encode(t.Secret) }
 
 // ParseToken parses the text of a token. Its error does not contain the text.
 func ParseToken(text string) (Token, error) {

@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/replica"
@@ -124,7 +125,7 @@ func (n *Node) Deps() api.Deps {
 		Inputs: n.readInputs, PipelineFile: n.pipelineFile, Opener: Box(n.World.T), CA: func() []byte { return []byte("certificate") },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		Refs: n.listRemote, ReadCommit: n.readCommit, Backups: backups{n},
-		AnnounceCommit: func() { n.Announcements.Add(1) },
+		AnnounceCommit: func() { n.Announcements.Add(1) }, GatewayPin: tunnel.NewKey(nil).Pin,
 	}
 }
 

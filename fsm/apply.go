@@ -196,6 +196,10 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.removeDeadNode(c.RemoveDeadNode)}
 	case c.ChangeWorkerToken != nil:
 		return Result{Err: tx.changeWorkerToken(c.ChangeWorkerToken)}
+	case c.SetPools != nil:
+		return Result{Err: tx.setPools(c.SetPools)}
+	case c.ChangePool != nil:
+		return Result{Err: tx.changePool(c.ChangePool)}
 	case c.SetLeaseBound != nil:
 		return Result{Err: tx.setLeaseBound(c.SetLeaseBound)}
 	case c.SetSinks != nil:

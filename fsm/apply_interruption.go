@@ -23,6 +23,9 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 		tx.signIn.deleteSessions(func(*Session, *Person) bool { return true })
 		tx.dropDerivedFiles()
 		tx.interruptBuilds()
+		for _, p := range tx.pools { // a machine may have run a job of another trust level since
+			tx.replaceMachines(p)
+		}
 	}
 }
 

@@ -53,7 +53,7 @@ func (tx *txn) nodesForSizing(j *Job) (nodes []*Node) {
 	if j.Spec.AutoMemory {
 		fixed.Memory = 1
 	}
-	all := collect(tx.nodes, nil)
+	all := slices.Collect(tx.withPools(slices.Values(collect(tx.nodes, nil))))
 	// As in package sched, labels that match a Docker node select no process node.
 	needsDocker := hasNode(slices.Values(all), "docker", j.Spec.Labels)
 	var drained []*Node

@@ -93,6 +93,9 @@ type Command struct {
 
 	ChangeWorkerToken *ChangeWorkerToken `cbor:"330,keyasint,omitempty" since:"11"`
 
+	SetPools   *SetPools   `cbor:"340,keyasint,omitempty" since:"11"`
+	ChangePool *ChangePool `cbor:"341,keyasint,omitempty" since:"11"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`

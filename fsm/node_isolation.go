@@ -16,12 +16,12 @@ func (s *State) IsolationRefusal(n *Node, j *Job) string {
 		return ""
 	}
 	b, _ := s.Build(j.ID.Build)
-	return s.policy().isolationRefusal(b, j, s.Nodes(), s.jobs.Get)
+	return s.policy().isolationRefusal(b, j, s.withPools(s.Nodes()), s.jobs.Get)
 }
 
 func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
 	return n.Executor == "process" && n.Worker == nil && tx.version >= sinceOutcomes &&
-		tx.policy().isolationRefusal(tx.buildOf(j), j, tx.Nodes(), tx.jobs.Get) != ""
+		tx.policy().isolationRefusal(tx.buildOf(j), j, tx.withPools(tx.Nodes()), tx.jobs.Get) != ""
 }
 
 func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs func([]byte) (*Job, bool)) string {

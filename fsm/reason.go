@@ -36,5 +36,6 @@ const (
 	ReasonDenied      ReasonCode = "denied"       // a rule forbids the job to run
 	ReasonFits        ReasonCode = "fits"         // the job fits; it is next, or other jobs are ahead of it
 
+	ReasonPool       ReasonCode = "pool"       // a pool is to provide a machine, or cannot
 	ReasonDownstream ReasonCode = "downstream" // a trigger job is starting its build, or waiting for it
 )

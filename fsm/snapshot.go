@@ -81,6 +81,7 @@ type snapshotHeader struct {
 
 	ResumedAt time.Time `json:"resumed_at,omitzero"`
 	Backups   *Backups  `json:"backups,omitempty"`
+	Pools     []*Pool   `json:"pools,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -113,7 +114,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
 		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme, ResumedAt: s.resumedAt,
-		Backups: s.backups, IssuerKeys: s.issuerKeys,
+		Backups: s.backups, IssuerKeys: s.issuerKeys, Pools: s.pools,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
@@ -228,7 +229,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo
 	tx.rotation, tx.issuerKeys = h.KeyRotation, h.IssuerKeys
-	tx.manifest, tx.acme, tx.backups = h.Manifest, h.ACME, h.Backups
+	tx.manifest, tx.acme, tx.backups, tx.pools = h.Manifest, h.ACME, h.Backups, h.Pools
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)
 	}

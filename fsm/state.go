@@ -50,6 +50,8 @@ type State struct {
 
 	backups *Backups // nil before the first scheduled backup
 
+	pools []*Pool // replaced, never modified
+
 	changedBuilds []BuildID // builds whose timelines the last entry extended
 
 	builds *iradix.Tree[*Build]     // by BuildID

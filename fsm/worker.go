@@ -26,6 +26,8 @@ type Worker struct {
 	// Apply sets the remaining fields.
 	HadJob    bool      `json:"had_job,omitempty"`
 	IdleSince time.Time `json:"idle_since,omitzero"` // when it joined or its last job ended; zero while it has one
+
+	expected *WorkerToken // replaces Token for a worker that does not exist yet; see Pool.Node
 }
 
 // Registration returns the node that a worker of this token becomes if it describes itself as claimed. Of the claims,
@@ -108,6 +110,9 @@ func (p policy) tokenRefusal(t *WorkerToken, b *Build, j *Job) string {
 
 // workerRefusal returns the rule that keeps a job off a worker, or "".
 func (p policy) workerRefusal(n *Node, b *Build, j *Job) string {
+	if n.Worker.expected != nil {
+		return p.tokenRefusal(n.Worker.expected, b, j)
+	}
 	token, ok := p.workerTokens.Get([]byte(n.Worker.Token))
 	switch {
 	case !ok:

@@ -222,5 +222,5 @@ func (s *State) verifyWorkerTokens() error {
 			return fmt.Errorf("the ID of node %s does not match its kind", n.ID)
 		}
 	}
-	return nil
+	return s.verifyPools()
 }

@@ -191,7 +191,7 @@ var mayImport = map[string]string{
 
 	// Jobs
 	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
-		internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
+		internal/lib/display internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,18 +36,19 @@ func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	return true
 }
 
-// fitsSomeNode reports whether any node could run the job when idle. A trigger job needs no node.
+// fitsSomeNode reports whether any node or pool could run the job when idle. A trigger job needs no node.
 func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
 	if j.IsTrigger() {
 		return true
 	}
 	sel := newSelector(s)
+	suits := func(n *fsm.Node) bool { return sel.allows(j, n) && fits(j.Request(), n.Capacity) }
 	for n := range s.Nodes() {
-		if sel.allows(j, n) && fits(j.Request(), n.Capacity) {
+		if suits(n) {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(poolNodes(s), suits)
 }
 
 // groupReason returns the reason for a queued job that is waiting for a slot in its concurrency group. It returns

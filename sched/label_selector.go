@@ -6,7 +6,7 @@ import "github.com/codepr/narwhal/fsm"
 //
 // A process node runs jobs on its host and ignores their image. If the cluster has Docker nodes, a job therefore
 // selects a process node only with labels that no Docker node has. Docker nodes count while they are down or drained,
-// until they leave the cluster.
+// until they leave the cluster. A pool of Docker workers counts even if it has no machines.
 type selector struct {
 	state  *fsm.State
 	docker []*fsm.Node
@@ -15,6 +15,11 @@ type selector struct {
 func newSelector(s *fsm.State) selector {
 	sel := selector{state: s}
 	for n := range s.Nodes() {
+		if n.Executor == "docker" {
+			sel.docker = append(sel.docker, n)
+		}
+	}
+	for _, n := range poolNodes(s) {
 		if n.Executor == "docker" {
 			sel.docker = append(sel.docker, n)
 		}

@@ -35,7 +35,7 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	if j.IsTrigger() {
 		return []fsm.Reason{triggerReason(s, j)}
 	}
-	var out []fsm.Reason
+	out := poolReasons(s, now, j)
 	for n := range s.Nodes() {
 		r := nodeReason(s, fleet[n.ID], n, j)
 		if holder := reserved()[n.ID]; holder != nil && holder.ID != j.ID && r.Code == fsm.ReasonFits {

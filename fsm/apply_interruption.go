@@ -26,6 +26,7 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 		for _, p := range tx.pools { // a machine may have run a job of another trust level since
 			tx.replaceMachines(p)
 		}
+		tx.revokeUnboundWorkerTokens()
 	}
 }
 

@@ -55,7 +55,11 @@ func (tx *txn) drainNode(c *DrainNode) error {
 		next.DrainedBy, next.DrainUntil = c.By, c.Until
 	}
 	if next.Drained != old.Drained && (old.Worker == nil || c.By != ByCluster) { // workers come and go all the time
-		tx.audit(AuditEvent{Did: drainOrResume(c.Drain), By: c.By, On: string(c.Node)})
+		target := string(c.Node)
+		if old.Worker != nil { // the event outlasts the record with its name
+			target = fmt.Sprintf("%s (%s)", old.Name, c.Node)
+		}
+		tx.audit(AuditEvent{Did: drainOrResume(c.Drain), By: c.By, On: target})
 	}
 	tx.nodes.Insert([]byte(c.Node), &next)
 	tx.resizeQueued()

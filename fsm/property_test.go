@@ -31,6 +31,7 @@ func TestRandomLogs(t *testing.T) {
 			}
 			checkVerdicts(t, a)
 			checkInterrupted(t, a)
+			checkWorkers(t, a)
 			for id, line := range ended {
 				if now, ok := a.Build(id); ok && buildLine(now) != line {
 					t.Fatalf("ended build %d changed: %s, was %s", id, buildLine(now), line)
@@ -86,6 +87,11 @@ func drawEntry(t *rapid.T, s *State, at time.Time) []Command {
 			c = drawCommand(t, s)
 		}
 		entry[i] = c
+	}
+	if s.version >= sinceWorkers && rapid.IntRange(0, 3).Draw(t, "workers") == 0 {
+		entry = append(entry, drawWorkerCommands(t)...)
+	}
+	for i := range entry {
 		entry[i].At = at
 	}
 	return entry

@@ -11,7 +11,8 @@ import (
 // sinceRemovedNodes is the state version that records removed nodes.
 const sinceRemovedNodes = 7
 
-// maxRemovedNodes limits the record of removed nodes. Above it, the oldest IDs are forgotten.
+// maxRemovedNodes limits the record of removed nodes. Above it, the oldest ID is forgotten. Those of workers go
+// first, because a removed member still has the cluster's keys.
 const maxRemovedNodes = 256
 
 // ErrNodeRemoved is returned when a node registers after RemoveDeadNode has removed it.
@@ -59,8 +60,12 @@ func (tx *txn) removeDeadNode(c *RemoveDeadNode) error {
 		_ = tx.loseAttempt(&LoseAttempt{Ref: ref, Message: "its node was removed from the cluster"})
 	}
 	tx.nodes.Delete([]byte(c.Node))
-	kept := tx.removedNodes[max(0, len(tx.removedNodes)+1-maxRemovedNodes):]
-	tx.removedNodes = append(slices.Clone(kept), c.Node)
+	kept := slices.Clone(tx.removedNodes)
+	if len(kept) >= maxRemovedNodes {
+		oldest := max(0, slices.IndexFunc(kept, NodeID.IsWorker))
+		kept = slices.Delete(kept, oldest, oldest+1)
+	}
+	tx.removedNodes = append(kept, c.Node)
 	target := string(c.Node)
 	if c.Name != "" {
 		target = fmt.Sprintf("%s (%s)", c.Name, c.Node)

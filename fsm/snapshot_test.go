@@ -75,7 +75,7 @@ func TestSnapshotOfVersion11IsRead(t *testing.T) {
 }
 
 // Snapshot version 12 is state version 11. This snapshot has a job that was retried within its build, pending changes, a
-// rollback and a build in which nothing ran.
+// rollback, a build in which nothing ran, two workers with their tokens, a pool, and a node that only plans.
 func TestSnapshotOfVersion12IsRead(t *testing.T) {
 	restoreAndRun(t, "v12", "snapshot")
 }

@@ -206,6 +206,16 @@ func (tx *txn) revokeWorkerToken(id, by string) {
 	}
 }
 
+// revokeUnboundWorkerTokens revokes the tokens with several trust levels after a restore. The backup may be older than
+// the job that has bound one of them to the lowest level.
+func (tx *txn) revokeUnboundWorkerTokens() {
+	for _, t := range collect(tx.workerTokens, nil) {
+		if len(t.Trust) > 1 && t.Pool == "" { // a pool replaces its machines
+			tx.revokeWorkerToken(t.ID(), ByCluster)
+		}
+	}
+}
+
 func (s *State) verifyWorkerTokens() error {
 	names := make(map[string]bool)
 	for t := range s.WorkerTokens() {

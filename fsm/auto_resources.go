@@ -18,8 +18,12 @@ func (tx *txn) autoResources(j *Job) *pipeline.Resources {
 	if !j.isAutoSized() {
 		return nil
 	}
+	return tx.resourcesWithin(j, tx.capacitiesForSizing(j))
+}
+
+// resourcesWithin returns the reservation of an automatically sized job that may run on nodes of these capacities.
+func (tx *txn) resourcesWithin(j *Job, capacities []pipeline.Resources) *pipeline.Resources {
 	want, used := j.Spec.Resources, tx.recordedUsage(j)
-	nodes := tx.nodesForSizing(j)
 	if j.Spec.AutoMemory {
 		want.Memory = cmp.Or(used.Memory, want.Memory)
 		for i := range j.Attempts { // other builds may have replaced this job's samples
@@ -27,56 +31,98 @@ func (tx *txn) autoResources(j *Job) *pipeline.Resources {
 				want.Memory = max(want.Memory, memoryAfterOOM(j, a))
 			}
 		}
-		if len(nodes) > 0 {
-			largest := slices.MaxFunc(nodes, func(a, b *Node) int { return cmp.Compare(a.Capacity.Memory, b.Capacity.Memory) })
-			want.Memory = min(want.Memory, largest.Capacity.Memory)
+		if len(capacities) > 0 {
+			want.Memory = min(want.Memory, capacities[0].Memory)
 		}
 	}
 	if j.Spec.AutoCPU {
 		want.CPU = cmp.Or(used.CPU, want.CPU)
-		for _, n := range nodes { // the CPU is not a limit, so it must not keep the job off a node
-			if n.Capacity.Memory >= want.Memory {
-				want.CPU = min(want.CPU, n.Capacity.CPU)
+		for _, capacity := range capacities { // the CPU is not a limit, so it must not keep the job off a node
+			if capacity.Memory >= want.Memory {
+				want.CPU = min(want.CPU, capacity.CPU)
 			}
 		}
 	}
 	return &want
 }
 
-// nodesForSizing returns the nodes that could run a job if its automatic values were small enough. Drained nodes are
-// included only if there are no others.
-func (tx *txn) nodesForSizing(j *Job) (nodes []*Node) {
-	fixed := j.Spec.Resources
+// smallestRequest returns a job's request with the lowest automatic values.
+func (j *Job) smallestRequest() pipeline.Resources {
+	r := j.Spec.Resources
 	if j.Spec.AutoCPU {
-		fixed.CPU = 1
+		r.CPU = 1
 	}
 	if j.Spec.AutoMemory {
-		fixed.Memory = 1
+		r.Memory = 1
 	}
-	all := slices.Collect(tx.withPools(slices.Values(collect(tx.nodes, nil))))
-	// As in package sched, labels that match a Docker node select no process node.
-	needsDocker := hasNode(slices.Values(all), "docker", j.Spec.Labels)
-	var drained []*Node
-	for _, n := range all {
-		idle := Node{Capacity: n.Capacity}
-		switch {
-		case !tx.admits(n, j) || !n.Matches(j.Spec.Labels) || !idle.Fits(fixed) || needsDocker && n.Executor == "process":
-		case n.Drained:
-			drained = append(drained, n)
-		default:
-			nodes = append(nodes, n)
-		}
-	}
-	if len(nodes) == 0 {
-		return drained
-	}
-	return nodes
+	return r
 }
 
-// resizeQueued chooses the reservations of the queued jobs again, after a node has changed.
+// capacitiesForSizing returns the CPU and memory of the nodes that could run a job if its automatic values were small
+// enough. Drained nodes and spent workers are included only if there are no others. The result is sorted by memory,
+// largest first, and omits a capacity if an earlier one has no more CPU.
+func (tx *txn) capacitiesForSizing(j *Job) []pipeline.Resources {
+	var ready, others []pipeline.Resources
+	for _, n := range tx.nodesForSizing(j) {
+		if n.Drained || n.Spent() {
+			others = append(others, n.Capacity)
+		} else {
+			ready = append(ready, n.Capacity)
+		}
+	}
+	if len(ready) == 0 {
+		ready = others
+	}
+	slices.SortFunc(ready, func(a, b pipeline.Resources) int { return cmp.Compare(b.Memory, a.Memory) })
+	var capacities []pipeline.Resources
+	for _, c := range ready {
+		if len(capacities) == 0 || c.CPU < capacities[len(capacities)-1].CPU {
+			capacities = append(capacities, c)
+		}
+	}
+	return capacities
+}
+
+// nodesForSizing returns the nodes that may run a job, and have the capacity for its smallest request.
+func (tx *txn) nodesForSizing(j *Job) []*Node {
+	p, b := tx.policy(), tx.buildOf(j)
+	all := slices.Collect(tx.withPools(slices.Values(collect(tx.nodes, nil))))
+	offMembers := p.prefersDocker(slices.Values(all), j.Spec.Labels, b, j, false)
+	offWorkers := p.prefersDocker(slices.Values(all), j.Spec.Labels, b, j, true)
+	return slices.DeleteFunc(all, func(n *Node) bool {
+		if n.Executor == "process" && (n.Worker == nil && offMembers || offWorkers) {
+			return true
+		}
+		idle := Node{Capacity: n.Capacity}
+		if !idle.Fits(j.smallestRequest()) || !n.Matches(j.Spec.Labels) {
+			return true
+		}
+		return !n.Allows(j) || tx.refusesWithoutIsolation(n, j) || !p.isFor(n, b, j)
+	})
+}
+
+// resizeQueued chooses the reservations of the queued jobs again, after a node has changed. It visits the nodes only
+// once for jobs that may run on the same ones.
 func (tx *txn) resizeQueued() {
-	for _, j := range collect(tx.queued, nil) {
-		if sized := tx.autoResources(j); sized != nil && *sized != j.Request() {
+	type class struct {
+		key      string
+		smallest pipeline.Resources
+	}
+	known := make(map[class][]pipeline.Resources)
+	var jobs []*Job
+	each(tx.queued.Root(), nil, func(j *Job) {
+		if j.isAutoSized() {
+			jobs = append(jobs, j)
+		}
+	})
+	for _, j := range jobs {
+		c := class{tx.policy().placementKey(tx.buildOf(j), j), j.smallestRequest()}
+		capacities, ok := known[c]
+		if !ok {
+			capacities = tx.capacitiesForSizing(j)
+			known[c] = capacities
+		}
+		if sized := tx.resourcesWithin(j, capacities); *sized != j.Request() {
 			next := *j
 			next.Sized = sized
 			tx.putJob(&next)

@@ -9,14 +9,46 @@ import (
 )
 
 // IsolationRefusal returns the rule that keeps a job off a node without containers although its labels match, or "".
-// If the cluster has Docker nodes, only labels in the repository's own files select such a node. Labels that a fork or
-// another job has chosen do not.
+// Such a node ignores the job's image, so it gets no job that is meant for a Docker node. If the cluster has Docker
+// nodes, only labels in the repository's own files select a member. Labels that a fork or another job has chosen do not.
+//
+// The result is the same for all workers without containers.
 func (s *State) IsolationRefusal(n *Node, j *Job) string {
-	if n.Executor != "process" || n.Worker != nil {
+	if n.Executor != "process" || j.Kind != KindRun {
 		return ""
 	}
 	b, _ := s.Build(j.ID.Build)
-	return s.policy().isolationRefusal(b, j, s.withPools(s.Nodes()), s.jobs.Get)
+	p, nodes, isWorker := s.policy(), s.withPools(s.Nodes()), n.Worker != nil
+	if !isWorker {
+		if refusal := p.isolationRefusal(b, j, nodes, s.jobs.Get); refusal != "" {
+			return refusal
+		}
+	}
+	const rule = "runs jobs without a container, so it accepts only jobs that select it with a label that no Docker "
+	switch {
+	case !p.prefersDocker(nodes, j.Spec.Labels, b, j, isWorker):
+		return ""
+	case isWorker:
+		return rule + "node or worker has"
+	}
+	return rule + "node has, such as node=" + n.Name
+}
+
+// prefersDocker reports whether the labels select a Docker node or worker that keeps j off the process members, or off
+// the process workers. It does so also while it is down, drained or spent, until it leaves the cluster.
+//
+// A worker's executor is only its own claim, so it affects only the jobs that it may get. A Docker member that runs
+// jobs keeps even those that its reservation excludes off the other members, because they hold the cluster's keys.
+func (p policy) prefersDocker(nodes iter.Seq[*Node], labels map[string]string, b *Build, j *Job, toWorkers bool) bool {
+	for n := range nodes {
+		if n.Executor != "docker" || !n.Matches(labels) {
+			continue
+		}
+		if runsJobsAsMember := n.Worker == nil && !n.PlanOnly; runsJobsAsMember && !toWorkers || p.isFor(n, b, j) {
+			return true
+		}
+	}
+	return false
 }
 
 func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
@@ -24,9 +56,11 @@ func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
 		tx.policy().isolationRefusal(tx.buildOf(j), j, tx.withPools(tx.Nodes()), tx.jobs.Get) != ""
 }
 
+// isolationRefusal returns the rule that keeps a fork's job or a generated job off the process members, or "". For a
+// fork, every Docker node and worker counts, even one that does not admit the job.
 func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs func([]byte) (*Job, bool)) string {
 	fork := p.trust(b) == TrustFork
-	if j.Kind != KindRun || !fork && j.Parent == 0 || !hasNode(nodes, "docker", nil) {
+	if j.Kind != KindRun || !fork && j.Parent == 0 || !hasNode(nodes, func(n *Node) bool { return n.Executor == "docker" }) {
 		return ""
 	}
 	const rule = "runs jobs without a container, "
@@ -38,8 +72,12 @@ func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs f
 		origin, _ = jobs(JobID{Build: b.ID, Seq: origin.Parent}.key()) // Verify checks that it exists
 	}
 	origin = origin.declared() // a placeholder lacks the labels that depend on outputs
-	switch labels := origin.Spec.Labels; {
-	case hasNode(nodes, "process", labels) && !hasNode(nodes, "docker", labels):
+	labels := origin.Spec.Labels
+	isSelectedMember := func(n *Node) bool {
+		return n.Executor == "process" && n.Worker == nil && !n.PlanOnly && n.Matches(labels)
+	}
+	switch {
+	case hasNode(nodes, isSelectedMember) && !p.prefersDocker(nodes, labels, b, j, false):
 		return ""
 	case origin.Spec.Deferred != nil:
 		return fmt.Sprintf(rule+"so labels from outputs cannot select it; "+
@@ -49,10 +87,9 @@ func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs f
 		"give job %s, which generated this job, a label that only such nodes have", origin.Name)
 }
 
-// hasNode reports whether a node with the given executor has all the labels.
-func hasNode(nodes iter.Seq[*Node], executor string, labels map[string]string) bool {
+func hasNode(nodes iter.Seq[*Node], match func(*Node) bool) bool {
 	for n := range nodes {
-		if n.Executor == executor && n.Matches(labels) {
+		if match(n) {
 			return true
 		}
 	}

@@ -63,6 +63,16 @@ func (tx *txn) admits(n *Node, j *Job) bool {
 	return refusal == ""
 }
 
+// isFor reports whether the reservation or the token of n includes a job. It ignores that a worker is spent.
+func (p policy) isFor(n *Node, b *Build, j *Job) bool {
+	if n.Worker != nil {
+		token, ok := p.tokenOf(n.Worker)
+		return ok && p.tokenRefusal(token, b, j) == ""
+	}
+	_, refusal := p.reservation(n, b, j)
+	return refusal == ""
+}
+
 func (tx *txn) nodesAdmitting(j *Job) iter.Seq[*Node] {
 	return slices.Values(slices.DeleteFunc(slices.Collect(tx.Nodes()), func(n *Node) bool { return !tx.admits(n, j) }))
 }

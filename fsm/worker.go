@@ -108,12 +108,16 @@ func (p policy) tokenRefusal(t *WorkerToken, b *Build, j *Job) string {
 	return fmt.Sprintf("its token %s does not have the trust level %s", t.Name, level)
 }
 
+func (p policy) tokenOf(w *Worker) (*WorkerToken, bool) {
+	if w.expected != nil {
+		return w.expected, true
+	}
+	return p.workerTokens.Get([]byte(w.Token))
+}
+
 // workerRefusal returns the rule that keeps a job off a worker, or "".
 func (p policy) workerRefusal(n *Node, b *Build, j *Job) string {
-	if n.Worker.expected != nil {
-		return p.tokenRefusal(n.Worker.expected, b, j)
-	}
-	token, ok := p.workerTokens.Get([]byte(n.Worker.Token))
+	token, ok := p.tokenOf(n.Worker)
 	switch {
 	case !ok:
 		return "its token was revoked"

@@ -20,9 +20,6 @@ type platform struct{ os, arch string }
 
 // share returns the fraction of the bytes of the job's caches that the node holds.
 func (c *jobCaches) share(s *fsm.State, n *fsm.Node) float64 {
-	if c.job.Kind != fsm.KindRun || !usesCaches(s, c.job) {
-		return 0
-	}
 	p := platform{n.Labels["os"], n.Labels["arch"]}
 	blobs, ok := c.blobs[p]
 	if !ok {

@@ -8,18 +8,19 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// capabilityReason returns a reason if the node's --allow lacks something that the job needs.
-func capabilityReason(n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
+// missingCapability describes what a job needs and the node's Allow lacks, and how to add it.
+func missingCapability(s *fsm.State, n *fsm.Node, j *fsm.Job) string {
 	missing := n.Allow.Missing(j.Spec)
-	if len(missing) == 0 {
-		return fsm.Reason{}, false
-	}
-	fix := fmt.Sprintf("restart it with `narwhal node %s`", fsm.AllowFlags(missing))
+	fix := fmt.Sprintf("restart it with `narwhal %s %s`", kindOf(n), fsm.AllowFlags(missing))
 	if n.Executor == "process" && missing.NeedsContainers() != "" {
-		fix = "it runs jobs without containers, so use a Docker node with " + fsm.AllowFlags(missing)
+		fix = fmt.Sprintf("it runs jobs without containers, so use a Docker %s with %s", kindOf(n), fsm.AllowFlags(missing))
+	} else if n.Worker != nil {
+		if token, ok := s.WorkerToken(n.Worker.Token); ok && len(token.Allow.Missing(j.Spec)) > 0 {
+			return fmt.Sprintf("its token %s does not allow %s: use a token and a worker with %s",
+				token.Name, strings.Join(token.Allow.Missing(j.Spec), ", "), fsm.AllowFlags(missing))
+		}
 	}
-	message := fmt.Sprintf("does not allow %s: %s", strings.Join(missing, ", "), fix)
-	return fsm.Reason{Code: fsm.ReasonCapability, Never: true, Message: message}, true
+	return fmt.Sprintf("does not allow %s: %s", strings.Join(missing, ", "), fix)
 }
 
 // storeAllowlist stores the node's Allow as soon as the state version has it. During a rolling upgrade, the node was

@@ -89,6 +89,7 @@ func (d *Dispatcher) Lead(ctx context.Context) error {
 	d.mu.Unlock()
 	t := newTerm(leases, now)
 	t.streams.Go(func() { t.runPauseDetector(d.cfg.Now) })
+	t.streams.Go(func() { t.wakeSessions(d.cfg.States) })
 	ctx, cancel := context.WithCancel(ctx)
 	t.streams.Go(func() { d.recordLeaseBound(ctx, t) })
 	if d.cfg.Knock != nil {
@@ -126,6 +127,22 @@ const (
 	rejectBackoff     = time.Second
 )
 
+// pauseAfter returns how long the loop waits after a round that took d. In a large cluster, the state changes faster than
+// rounds complete. The pause makes one round handle several changes, and leaves the CPU to Raft and the streams.
+func pauseAfter(d time.Duration) time.Duration {
+	const negligible, longest = time.Millisecond, 25 * time.Millisecond
+	if d < negligible {
+		return 0
+	}
+	return min(4*d, longest)
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	if d > 0 {
+		backoff.Sleep(ctx, d)
+	}
+}
+
 // loop runs a scheduling round whenever the state or the set of live nodes changes, or a deadline passes.
 func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 	timer := time.NewTimer(0)
@@ -137,6 +154,7 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 		fleetChanged := t.fleetChanged() // before deciding, so that no change is missed
 		now := d.cfg.Now()
 		commands, due := t.decide(state, departed, now)
+		pause := pauseAfter(d.cfg.Now().Sub(now))
 		if len(commands) > 0 {
 			accepted, err := d.propose(ctx, commands)
 			if err != nil {
@@ -146,8 +164,9 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 				rejected = 0
 			}
 			if rejected >= maxRejectedRounds {
-				backoff.Sleep(ctx, rejectBackoff)
+				pause = rejectBackoff
 			}
+			sleep(ctx, pause)
 			continue
 		}
 		wait := maxIdleWait
@@ -155,6 +174,7 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 			wait = min(wait, due.Sub(now))
 		}
 		timer.Reset(wait)
+		sleep(ctx, pause)
 		select {
 		case <-stateChanged:
 		case <-membersChanged:
@@ -187,6 +207,7 @@ func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (accep
 
 func (t *term) decide(s *fsm.State, departed []fsm.NodeID, now time.Time) (commands []fsm.Command, due time.Time) {
 	t.mu.Lock()
+	t.leases.deleteRemoved(s, now)
 	fleet, lost, due := t.leases.Fleet(now), t.leases.Lost(s, now), t.leases.Next(now)
 	t.mu.Unlock()
 	overdue, nextTimeout := t.timeouts.Overdue(s, now)

@@ -35,6 +35,9 @@ func (t *term) addGitPeers(s *fsm.State, node fsm.NodeID, next *link.Wanted) {
 
 // addGitUser records that a node is about to fetch a repository. The caller holds t.mu.
 func (t *term) addGitUser(repo string, node fsm.NodeID) {
+	if node.IsWorker() {
+		return
+	}
 	users := slices.DeleteFunc(t.gitUsers[repo], func(id fsm.NodeID) bool { return id == node })
 	t.gitUsers[repo] = slices.Insert(users[:min(len(users), maxGitPeers)], 0, node)
 }
@@ -51,7 +54,8 @@ func (d *Dispatcher) ExpectMirror(repo string, node fsm.NodeID) {
 
 // gitPeers returns the connected nodes from which node may get a build's commit. The node that planned the build has it.
 // Next come those that were last given a job of the repository, which have its newest commits but may not have reported
-// their mirror yet. Last come the others with a mirror. The caller holds t.mu.
+// their mirror yet. Last come the others with a mirror. A worker is never a peer: it is not trusted, and opens
+// no port. The caller holds t.mu.
 func (t *term) gitPeers(s *fsm.State, build fsm.BuildID, repo string, node fsm.NodeID) (peers []fsm.NodeID) {
 	add := func(ids ...fsm.NodeID) {
 		for _, id := range ids {
@@ -66,7 +70,7 @@ func (t *term) gitPeers(s *fsm.State, build fsm.BuildID, repo string, node fsm.N
 		if len(peers) == maxGitPeers {
 			break
 		}
-		if lease.mirrors[repo] {
+		if !id.IsWorker() && lease.mirrors[repo] {
 			add(id)
 		}
 	}

@@ -2,7 +2,6 @@ package sched
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +17,8 @@ type groupSlots map[string]*fsm.Slots
 //
 // A job reserves no slot if no node can ever run it, if it is not queued yet, or if it is waiting for a retry. An
 // older commit whose earlier jobs took longer can therefore run after a newer one.
-func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
+func (g groupSlots) admit(sel *selector, j *fsm.Job) bool {
+	s := sel.state
 	c, ok := j.Group()
 	if !ok {
 		return s.WorkflowWait(j) == ""
@@ -29,36 +29,22 @@ func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 		slots = &taken
 		g[c.Group] = slots
 	}
-	if !slots.Admits(j) || !fitsSomeNode(s, j) {
+	if !slots.Admits(j) || !sel.fitsSomeNode(j) {
 		return false
 	}
 	slots.Add(j)
 	return true
 }
 
-// fitsSomeNode reports whether any node or pool could run the job when idle. A trigger job needs no node.
-func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
-	if j.IsTrigger() {
-		return true
-	}
-	sel := newSelector(s)
-	suits := func(n *fsm.Node) bool { return sel.allows(j, n) && fits(j.Request(), n.Capacity) }
-	for n := range s.Nodes() {
-		if suits(n) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(poolNodes(s), suits)
-}
-
 // groupReason returns the reason for a queued job that is waiting for a slot in its concurrency group. It returns
 // false if the job is not waiting for one.
-func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
+func groupReason(sel *selector, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
+	s := sel.state
 	if message := s.WorkflowWait(j); message != "" {
 		return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
 	}
 	c, ok := j.Group()
-	if !ok || !fitsSomeNode(s, j) {
+	if !ok || !sel.fitsSomeNode(j) {
 		return fsm.Reason{}, false
 	}
 	groups := make(groupSlots)
@@ -70,7 +56,7 @@ func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		if !grouped || oc.Group != c.Group {
 			continue
 		}
-		if admitted := groups.admit(s, o); o.ID == j.ID {
+		if admitted := groups.admit(sel, o); o.ID == j.ID {
 			if admitted {
 				return fsm.Reason{}, false
 			}

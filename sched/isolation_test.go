@@ -100,7 +100,7 @@ func (c isolationCase) check(t *testing.T) {
 		t.Errorf("placements %+v, want admitted = %v", placed, want)
 	}
 	host, _ := s.Node("host")
-	if why := nodeReason(s, fleet["host"], host, j); why.Never == want ||
+	if why := nodeReason(newSelector(s).classOf(j), fleet["host"], host, j); why.Never == want ||
 		!strings.Contains(why.Message, c.reason) {
 		t.Errorf("reason %+v, want admitted = %v and %q", why, want, c.reason)
 	}

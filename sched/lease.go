@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -75,13 +74,43 @@ func (l *Leases) hostDeadline(n *lease) time.Time { return n.hostSeen.Add(l.lost
 // ToProbe returns the silent, disconnected nodes that are still within the restart grace period. Their hosts should
 // be probed.
 func (l *Leases) ToProbe(now time.Time) (out []fsm.NodeID) {
-	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
+	for _, id := range l.silentFor(l.lost/2, now) {
 		n := l.nodes[id]
 		if silent := now.Sub(n.lastSeen); !n.connected && silent > l.lost/2 && silent < l.restart {
 			out = append(out, id)
 		}
 	}
 	return out
+}
+
+// silentFor returns the nodes that have been silent for at least d, sorted by ID.
+func (l *Leases) silentFor(d time.Duration, now time.Time) (ids []fsm.NodeID) {
+	for id, n := range l.nodes {
+		if now.Sub(n.lastSeen) >= d {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// deleteRemoved deletes the expired leases of nodes that have left the state.
+func (l *Leases) deleteRemoved(s *fsm.State, now time.Time) {
+	for id, n := range l.nodes {
+		if n.connected || now.Sub(n.lastSeen) < l.lost || now.Before(n.stoppedBy) {
+			continue
+		}
+		if _, ok := s.Node(id); !ok {
+			delete(l.nodes, id)
+		}
+	}
+}
+
+// changesPresence reports whether a heartbeat may change whether its node gets jobs. That includes every late one,
+// because a concurrent round may read the clock later and find the node suspect.
+func (l *Leases) changesPresence(id fsm.NodeID, b *link.Beat, now time.Time) bool {
+	n, ok := l.nodes[id]
+	return ok && (now.Sub(n.lastSeen) >= l.suspect/2 || n.full != b.Load.DiskFull)
 }
 
 // Inherit continues the timeouts in the previous leader's report. A node that was already silent keeps only the rest
@@ -163,12 +192,9 @@ func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 // its node must have stopped it, regardless of which leader last renewed the node's lease.
 func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	var out []fsm.LoseAttempt
-	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
+	for _, id := range l.silentFor(l.lost, now) {
 		n := l.nodes[id]
 		silent, mayRun := now.Sub(n.lastSeen), now.Sub(n.renewed) < l.lost || now.Before(n.stoppedBy)
-		if silent < l.lost {
-			continue
-		}
 		restarting := silent < l.restart && n.hostSeen.After(n.lastSeen) && now.Before(l.hostDeadline(n))
 		for j := range s.Placed(id) {
 			a, _ := j.Current()

@@ -1,12 +1,10 @@
 package sched
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 // Presence is what the leader knows about a node in addition to the replicated state.
@@ -24,6 +22,12 @@ type Presence struct {
 // happens to a node without the Raft log that was offline when the version was raised.
 func (p Presence) outdated(s *fsm.State) bool {
 	return p.StateVersion != 0 && p.StateVersion < s.Version()
+}
+
+// available reports whether the node is connected and accepts jobs.
+func (p Presence) available(s *fsm.State, n *fsm.Node) bool {
+	live := p.Connected && p.Incarnation == n.Incarnation
+	return live && !n.Drained && !p.Full && !p.outdated(s) && !p.awaitsReservation(n)
 }
 
 // Fleet holds the presence of each node. It exists only in the leader's memory.
@@ -50,8 +54,8 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 	if s.QueuedCount() == 0 {
 		return nil, time.Time{}
 	}
-	jobs, due := placementOrder(s, now)
-	placeJobs(candidates(s, fleet), jobs, now, func(j *fsm.Job, c *candidate) {
+	r, due := newRound(newSelector(s), fleet, now)
+	r.placeJobs(func(j *fsm.Job, c *candidate) {
 		place = append(place, fsm.AssignJob{
 			Job: j.ID, N: len(j.Attempts) + 1, Node: c.node.ID, Incarnation: c.node.Incarnation,
 		})
@@ -59,271 +63,152 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 	return place, due
 }
 
+// round is the state of one call of Plan. A node only loses room during a round. The round therefore ends when no node
+// is open, and does not search again for a class of jobs for which a search has failed.
+type round struct {
+	sel   *selector
+	now   time.Time
+	queue queue
+	nodes []*candidate
+	open  []*candidate // the nodes that may still have room for a job of the queue
+
+	noRoom, noReservation map[*jobClass]bool
+}
+
+// newRound also returns the time at which the next retry becomes due.
+func newRound(sel *selector, fleet Fleet, now time.Time) (r *round, due time.Time) {
+	r = &round{
+		sel: sel, now: now, nodes: candidates(sel, fleet),
+		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool),
+	}
+	r.queue, due = readQueue(sel, now)
+	for _, c := range r.nodes {
+		if r.queue.hasPlans && c.node.Worker == nil {
+			c.plans = freePlanSlots(sel.state, c.node)
+		}
+		if r.isOpen(c) {
+			r.open = append(r.open, c)
+		}
+	}
+	return r, due
+}
+
+func (r *round) isOpen(c *candidate) bool {
+	return c.plans > 0 || r.queue.hasRuns && c.hasRoom(r.queue.smallest)
+}
+
+// closeIfFull removes a node that has changed from r.open, unless it still has room.
+func (r *round) closeIfFull(c *candidate) {
+	if i := slices.Index(r.open, c); i >= 0 && !r.isOpen(c) {
+		r.open = slices.Delete(r.open, i, i+1)
+	}
+}
+
 // placeJobs assigns jobs to nodes in order and calls placed for each assignment. It first reserves a node for the
 // job that has waited longest. Otherwise that job could starve: while its repository has running jobs, the jobs of
 // other repositories always come first.
-func placeJobs(nodes []*candidate, jobs []*fsm.Job, now time.Time, placed func(j *fsm.Job, c *candidate)) {
-	if len(nodes) == 0 {
+func (r *round) placeJobs(placed func(j *fsm.Job, c *candidate)) {
+	if len(r.open) == 0 {
 		return
 	}
-	if j := longestWaiting(nodes, jobs); j != nil && choose(nodes, j) == nil {
-		reserveNode(nodes, j, now)
+	jobs := placementOrder(r.sel.state, r.queue.jobs)
+	oldest := r.longestWaiting(jobs)
+	var reserved bool
+	if oldest != nil {
+		class := r.sel.classOf(oldest)
+		reserved = r.choose(class, oldest) == nil && r.reserveNode(class, oldest)
 	}
 	for _, j := range jobs {
-		best := choose(nodes, j)
-		if best == nil {
-			reserveNode(nodes, j, now)
+		if len(r.open) == 0 {
+			return
+		}
+		if reserved && j == oldest {
 			continue
 		}
-		best.assign(j)
+		class := r.sel.classOf(j)
+		best := r.choose(class, j)
+		if best == nil {
+			r.reserveNode(class, j)
+			continue
+		}
+		best.assign(r.sel.state, j)
+		r.closeIfFull(best)
 		placed(j, best)
 	}
 }
 
 // longestWaiting returns the job that has waited longest among the highest-priority jobs that fit some idle node.
-func longestWaiting(nodes []*candidate, jobs []*fsm.Job) (first *fsm.Job) {
+func (r *round) longestWaiting(jobs []*fsm.Job) (first *fsm.Job) {
+	var since time.Time
+	fitsNone := make(map[*jobClass]bool)
 	for _, j := range jobs {
 		switch {
 		case j.Kind == fsm.KindPlan:
 			continue
 		case first != nil && j.Priority < first.Priority:
 			return first
-		case first != nil && !waitingSince(j).Before(waitingSince(first)):
+		case first != nil && !waitingSince(j).Before(since):
 			continue
 		}
-		if slices.ContainsFunc(nodes, func(c *candidate) bool { return c.fitsWhenIdle(j) }) {
-			first = j
+		class := r.sel.classOf(j)
+		if !fitsNone[class] && slices.ContainsFunc(r.nodes, func(c *candidate) bool { return class.fitsIdle(c.index) }) {
+			first, since = j, waitingSince(j)
+		} else {
+			fitsNone[class] = true
 		}
 	}
 	return first
 }
 
-// candidate is a node that can receive jobs in this round, with its remaining resources.
-type candidate struct {
-	node        *fsm.Node
-	presence    Presence
-	sel         selector
-	free        pipeline.Resources
-	plans       int
-	reservedFor *fsm.Job // the starving job for which the node is reserved
-}
-
-func candidates(s *fsm.State, fleet Fleet) []*candidate {
-	var out []*candidate
-	sel := newSelector(s)
-	for n := range s.Nodes() {
-		p := fleet[n.ID]
-		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full || p.outdated(s) || p.awaitsReservation(n) {
-			continue
-		}
-		c := &candidate{node: n, presence: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}
-		if s.Version() < 5 && !fits(pipeline.Resources{}, c.free) {
-			c.plans = plansPerNode // before state version 5, Apply rejects plans on an overcommitted node
-		}
-		out = append(out, c)
-	}
-	return out
-}
-
-func plansOn(s *fsm.State, node fsm.NodeID) int {
-	n := 0
-	for j := range s.Placed(node) {
-		if j.Kind == fsm.KindPlan {
-			n++
-		}
-	}
-	return n
-}
-
-// placementOrder returns the jobs that may start now. They are sorted by priority, then round-robin across
-// repositories, then by age. The jobs that a repository already runs count against it in the round-robin. Within a
-// concurrency group, only age decides.
-func placementOrder(s *fsm.State, now time.Time) (jobs []*fsm.Job, due time.Time) {
-	perRepo := make(map[string]int)
-	for j := range s.AllPlaced() {
-		perRepo[j.Repo]++
-	}
-	type rankedJob struct {
-		job *fsm.Job
-		n   int
-	}
-	var order []rankedJob
-	groups := make(groupSlots)
-	for j := range s.Queued() {
-		if inBackoff(j, now) {
-			due = earliest(due, j.NotBefore)
-			continue
-		}
-		if !groups.admit(s, j) || j.IsTrigger() { // a trigger job takes a slot, but no node; see Triggers
-			continue
-		}
-		order = append(order, rankedJob{job: j, n: perRepo[j.Repo]})
-		perRepo[j.Repo]++
-	}
-	slices.SortStableFunc(order, func(a, b rankedJob) int {
-		return cmp.Or(cmp.Compare(b.job.Priority, a.job.Priority), cmp.Compare(a.n, b.n))
-	})
-	jobs = make([]*fsm.Job, len(order))
-	for i := range order {
-		jobs[i] = order[i].job
-	}
-	return jobs, due
-}
-
 // choose returns the best node that has room for the job, or nil.
-func choose(nodes []*candidate, j *fsm.Job) *candidate {
+func (r *round) choose(class *jobClass, j *fsm.Job) *candidate {
+	if r.noRoom[class] {
+		return nil
+	}
 	var best *candidate
 	var bestScore float64
-	var images []string // computed only once a node has room
-	var holder fsm.NodeID
-	var holderBonus float64
-	caches := jobCaches{job: j}
-	for _, c := range nodes {
-		if !c.accepts(j) {
+	var prefers preferences // computed only once a node has room
+	for _, c := range r.open {
+		if !c.accepts(j) || !class.fitsIdle(c.index) {
 			continue
 		}
-		if images == nil && j.Spec != nil {
-			images = normalizedImages(j.Spec)
-		}
 		if best == nil {
-			holder, holderBonus = commitHolder(c.sel.state, j)
+			prefers = newPreferences(r.sel.state, j)
 		}
-		score := c.score(j, images) - cacheBonus*caches.share(c.sel.state, c.node)
-		if c.node.ID == holder {
-			score -= holderBonus
-		}
-		if best == nil || score < bestScore {
+		if score := prefers.score(c); best == nil || score < bestScore {
 			best, bestScore = c, score
 		}
 	}
+	r.noRoom[class] = best == nil
 	return best
 }
 
-func (c *candidate) accepts(j *fsm.Job) bool {
-	if j.Kind == fsm.KindPlan {
-		return c.plans < plansPerNode && admits(c.sel.state, c.node, j)
-	}
-	if c.reservedFor != nil && c.reservedFor.ID != j.ID {
+// reserveNode reserves a node for a job that has waited longer than starveAfter, and reports whether it did. It picks
+// the node that is closest to having room. Later jobs in this round cannot use that node, so small jobs cannot starve a
+// large one.
+func (r *round) reserveNode(class *jobClass, j *fsm.Job) bool {
+	if j.Kind == fsm.KindPlan || r.noReservation[class] {
 		return false
 	}
-	return fits(j.Request(), c.free) && c.sel.allows(j, c.node)
-}
-
-func fits(r, free pipeline.Resources) bool {
-	return r.CPU <= free.CPU && r.Memory <= free.Memory && r.Disk <= free.Disk
-}
-
-// score rates a node for a job; lower is better. It is the node's load after placement, adjusted for a local mirror,
-// local images and earlier failures of the job on that node.
-func (c *candidate) score(j *fsm.Job, images []string) float64 {
-	var load float64
-	if j.Kind == fsm.KindPlan {
-		load = float64(c.plans) / plansPerNode
-	} else {
-		load = max(fraction(c.node.Capacity.CPU-c.free.CPU+j.Request().CPU, c.node.Capacity.CPU),
-			fraction(c.node.Capacity.Memory-c.free.Memory+j.Request().Memory, c.node.Capacity.Memory))
-	}
-	if c.presence.Have[j.Repo] {
-		load -= repoBonus
-	}
-	for _, name := range images {
-		if c.presence.Images[name] {
-			load -= imageBonus / float64(len(images))
-		}
-	}
-	for _, a := range j.Attempts {
-		if a.Node == c.node.ID && nodeSpecific(a.Cause) {
-			load += failedHerePenalty
-		}
-	}
-	return load
-}
-
-// nodeSpecific reports whether an attempt that ended with this cause may succeed on another node: the node was lost,
-// or its disk, network or container engine failed.
-func nodeSpecific(c fsm.Cause) bool {
-	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
-}
-
-func fraction(used, total int64) float64 {
-	if total <= 0 {
-		return 1
-	}
-	return float64(used) / float64(total)
-}
-
-func (c *candidate) assign(j *fsm.Job) {
-	if j.Kind == fsm.KindPlan {
-		c.plans++
-		return
-	}
-	r := j.Request()
-	c.free.CPU -= r.CPU
-	c.free.Memory -= r.Memory
-	c.free.Disk -= r.Disk
-	if c.reservedFor != nil && c.reservedFor.ID == j.ID {
-		c.reservedFor = nil
-	}
-}
-
-// reserveNode reserves a node for a job that has waited longer than starveAfter. It picks the node that is closest
-// to having room. Later jobs in this round cannot use that node, so small jobs cannot starve a large one.
-func reserveNode(nodes []*candidate, j *fsm.Job, now time.Time) {
-	if waited := now.Sub(waitingSince(j)); j.Kind == fsm.KindPlan || waited < starveAfter && waited > -maxClockSkew {
-		return
+	if waited := r.now.Sub(waitingSince(j)); waited < starveAfter && waited > -maxClockSkew {
+		return false
 	}
 	var best *candidate
 	var bestShortfall float64
-	for _, c := range nodes {
-		if c.reservedFor != nil && c.reservedFor.ID == j.ID {
-			return
-		}
-		if c.reservedFor != nil || !c.fitsWhenIdle(j) {
+	request := j.Request()
+	for _, c := range r.nodes {
+		if c.reservedFor != nil || c.closed {
 			continue
 		}
-		if shortfall := c.shortfall(j.Request()); best == nil || shortfall < bestShortfall {
+		if shortfall := c.shortfall(request); (best == nil || shortfall < bestShortfall) && class.fitsIdle(c.index) {
 			best, bestShortfall = c, shortfall
 		}
 	}
-	if best != nil {
-		best.reservedFor = j
+	if best == nil {
+		r.noReservation[class] = true
+		return false
 	}
-}
-
-// fitsWhenIdle reports whether the node could run the job if it had no other jobs.
-func (c *candidate) fitsWhenIdle(j *fsm.Job) bool {
-	return c.sel.allows(j, c.node) && fits(j.Request(), c.node.Capacity)
-}
-
-// shortfall returns the largest fraction of any of the node's resources that must be freed before r fits.
-func (c *candidate) shortfall(r pipeline.Resources) float64 {
-	capacity := c.node.Capacity
-	most := max(fraction(r.CPU-c.free.CPU, capacity.CPU), fraction(r.Memory-c.free.Memory, capacity.Memory))
-	if r.Disk > 0 {
-		most = max(most, fraction(r.Disk-c.free.Disk, capacity.Disk))
-	}
-	return most
-}
-
-// maxClockSkew is how far the leader's clock may be behind the state's time because of normal skew between leaders.
-// A larger difference means that a clock was set back. Delays stored in the state are then ignored, because they
-// would last until the clock has caught up.
-const maxClockSkew = time.Minute
-
-// inBackoff reports whether the job is still waiting for its retry delay.
-func inBackoff(j *fsm.Job, now time.Time) bool {
-	last, _ := j.Current() // the delay counts from the end of this attempt
-	return j.NotBefore.After(now) && last.EndedAt.Sub(now) < maxClockSkew
-}
-
-// waitingSince returns when the job began to wait for its next attempt.
-func waitingSince(j *fsm.Job) time.Time {
-	since := j.QueuedAt
-	if a, ok := j.Current(); ok && a.EndedAt.After(since) {
-		since = a.EndedAt
-	}
-	if j.NotBefore.After(since) {
-		since = j.NotBefore
-	}
-	return since
+	best.reservedFor = j
+	r.closeIfFull(best)
+	return true
 }

@@ -14,8 +14,10 @@ import (
 // Startable returns the queued jobs that wait only for a node, in the order of their placement, without plan jobs.
 // allows reports whether a node may run one of them, regardless of its free resources.
 func Startable(s *fsm.State, now time.Time) (jobs []*fsm.Job, allows func(*fsm.Job, *fsm.Node) bool) {
-	jobs, _ = placementOrder(s, now)
-	return slices.DeleteFunc(jobs, func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan }), newSelector(s).allows
+	sel := newSelector(s)
+	q, _ := readQueue(sel, now)
+	jobs = slices.DeleteFunc(placementOrder(s, q.jobs), func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan })
+	return jobs, func(j *fsm.Job, n *fsm.Node) bool { return sel.classOf(j).allowedOn(n) }
 }
 
 // Available returns the nodes that can be given jobs now. It returns link.ErrNotLeader on other nodes.
@@ -29,8 +31,10 @@ func (d *Dispatcher) Available() (map[fsm.NodeID]bool, error) {
 	fleet := t.leases.Fleet(d.cfg.Now())
 	t.mu.Unlock()
 	available := make(map[fsm.NodeID]bool)
-	for _, c := range candidates(s, fleet) {
-		available[c.node.ID] = true
+	for n := range s.Nodes() {
+		if fleet[n.ID].available(s, n) {
+			available[n.ID] = true
+		}
 	}
 	return available, nil
 }
@@ -47,7 +51,8 @@ func poolNodes(s *fsm.State) (nodes []*fsm.Node) {
 
 // poolReasons returns the status of each pool whose machines could run a job. If there is no such pool, it returns the
 // rule that excludes each one.
-func poolReasons(s *fsm.State, now time.Time, j *fsm.Job) (reasons []fsm.Reason) {
+func poolReasons(class *jobClass, now time.Time, j *fsm.Job) (reasons []fsm.Reason) {
+	s := class.sel.state
 	if j.Kind != fsm.KindRun {
 		return nil
 	}
@@ -57,7 +62,7 @@ func poolReasons(s *fsm.State, now time.Time, j *fsm.Job) (reasons []fsm.Reason)
 		if n == nil {
 			continue
 		}
-		if r := nodeReason(s, Presence{}, n, j); r.Never {
+		if r := nodeReason(class, Presence{}, n, j); r.Never {
 			r.Message = fmt.Sprintf("pool %s: %s", p.Spec.Name, poolRefusal(r, n, j))
 			refusals = append(refusals, r)
 			continue

@@ -108,16 +108,25 @@ func (env *scriptEnv) line(f []string) string {
 	case "node":
 		// node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1]
 		// [executor=docker]: a node connects. start is its incarnation, have lists its mirrors, and full=1 means
-		// that its disk is full.
+		// that its disk is full. planonly=1 sets --plan-only, and reserve=PATTERN sets --reserve-for.
 		n := fsm.Node{
 			ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"],
 			Labels: labels(opt["labels"]), Capacity: resources(opt),
+			PlanOnly: opt["planonly"] != "", ReservedFor: commaList(opt["reserve"]),
 		}
 		env.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: n}})
 		env.leases.Hello(&link.Hello{
 			Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","),
 			DiskFull: opt["full"] != "",
 		}, env.now)
+	case "token": // token NAME trust=LEVEL,… [repos=R,…] [labels=k:v,…] [allow=C,…] [ephemeral=1] [single=1]
+		env.token(f[1], opt)
+	case "machines": // machines POOL NAME,… trust=LEVEL: adds a pool, and machines with a token of their name each
+		env.machines(f[1], commaList(f[2]), opt)
+	case "workers": // workers TOKEN ID,… [cpu=MILLI] [mem=MIB] [executor=process] [allow=C,…]: workers connect
+		env.workers(f[1], commaList(f[2]), opt)
+	case "remove": // remove ID: removes a node from the state
+		env.apply(fsm.Command{RemoveNode: &fsm.RemoveNode{Node: fsm.NodeID(f[1])}})
 	case "beat", "gone": // beat ID [images=I,…] [full=1]: a heartbeat; gone ID: the node's stream ends
 		if f[0] == "beat" {
 			b := &link.Beat{Load: link.Load{DiskFull: opt["full"] != ""}}
@@ -141,7 +150,8 @@ func (env *scriptEnv) line(f []string) string {
 	case "jobs":
 		// jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I]
 		// [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: adds a planned
-		// build. once=1 sets on_node_loss: fail.
+		// build. once=1 sets on_node_loss: fail, docker=1 sets docker: true, auto=1 sets resources: auto, and
+		// event=fork makes it a fork's.
 		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
 		// finish JOB: the current attempt passes; lose JOB: it is lost; start JOB: it starts; fail JOB: its image
@@ -178,6 +188,11 @@ func (env *scriptEnv) line(f []string) string {
 		env.leases = NewLeases(env.state, 6*time.Second, 15*time.Second, env.now)
 		env.leases.Inherit(report, env.now)
 		env.calendar, env.timeouts, env.evictions = NewCalendar(), NewTimeoutTracker(), NewEvictions()
+	case "size": // size JOB: prints the job's request
+		id, err := fsm.ParseJobID(f[1])
+		env.check(err)
+		j, _ := env.state.Job(id)
+		return fmt.Sprintf("%s requests %s CPU and %s\n", id, formatCPU(j.Request().CPU), formatBytes(j.Request().Memory))
 	case "why": // why JOB: prints the reasons why the job is not starting
 		return env.why(f[1])
 	default:
@@ -263,7 +278,11 @@ func (env *scriptEnv) why(job string) string {
 		if r.Never {
 			never = " (never)"
 		}
-		fmt.Fprintf(&out, "%s %s: %s%s\n", r.Node, r.Code, r.Message, never)
+		name := string(r.Node)
+		if r.Node.IsWorker() {
+			name = r.Name
+		}
+		fmt.Fprintf(&out, "%s %s: %s%s\n", name, r.Code, r.Message, never)
 	}
 	return out.String()
 }
@@ -273,6 +292,9 @@ func (env *scriptEnv) push(repo string, event fsm.Event) fsm.BuildID {
 		event = fsm.EventPush
 	}
 	c := fsm.Commit{Repo: repo, SHA: strconv.FormatUint(env.index, 16), Event: event, Ref: "refs/heads/main"}
+	if event == "fork" {
+		asFork(&c)
+	}
 	env.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 	b, _ := env.state.BuildByKey(c.Key())
 	return b.ID
@@ -292,9 +314,14 @@ func (env *scriptEnv) jobs(repo string, names []string, opt map[string]string) {
 			Image:    opt["image"], Services: services(opt["services"]), When: pipeline.When{Manual: opt["manual"] != ""},
 			Concurrency: concurrency(opt["group"]), Timeout: timeout})
 	}
-	if opt["once"] != "" { // on_node_loss: fail
-		for i := range p.Jobs {
-			p.Jobs[i].OnNodeLoss = pipeline.NodeLossFail
+	for i := range p.Jobs {
+		j := &p.Jobs[i]
+		j.AutoCPU, j.AutoMemory = opt["auto"] != "", opt["auto"] != ""
+		if opt["once"] != "" {
+			j.OnNodeLoss = pipeline.NodeLossFail
+		}
+		if opt["docker"] != "" {
+			j.Host = &pipeline.HostAccess{Docker: true}
 		}
 	}
 	if opt["cron"] != "" {

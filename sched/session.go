@@ -29,6 +29,8 @@ type session struct {
 	end    context.CancelCauseFunc // only the first cause is kept
 	down   chan *link.Down         // heartbeat responses and acks to send
 
+	jobsChanged chan struct{} // see term.watch
+
 	// Set from the hello message.
 	node  *fsm.Node
 	hello *link.Hello
@@ -51,7 +53,7 @@ func (d *Dispatcher) Serve(ctx context.Context, _ fsm.NodeID, stream link.Stream
 	ctx, end := context.WithCancelCause(ctx)
 	s := &session{
 		d: d, term: t, stream: stream, end: end,
-		down: make(chan *link.Down, 2*reportsInFlight),
+		down: make(chan *link.Down, 2*reportsInFlight), jobsChanged: make(chan struct{}, 1),
 	}
 	t.streams.Go(func() { end(s.run(ctx)) })
 	select {
@@ -278,7 +280,7 @@ func (s *session) queue(ctx context.Context, d *link.Down) {
 func (s *session) send(ctx context.Context) error {
 	tracker := NewAssignmentTracker(s.hello)
 	for {
-		state, newer := s.d.cfg.States.Watch()
+		state, _ := s.term.watch(s.d.cfg.States)
 		next, more := tracker.Next(state)
 		s.term.addGitPeers(state, s.node.ID, next)
 		d := &link.Down{Desired: next}
@@ -292,7 +294,7 @@ func (s *session) send(ctx context.Context) error {
 			continue
 		}
 		select {
-		case <-newer:
+		case <-s.jobsChanged:
 		case next := <-s.down:
 			if err := s.stream.Send(next); err != nil {
 				return fmt.Errorf("send to node %s: %w", s.node.ID, err)

@@ -15,6 +15,8 @@ type term struct {
 	done    chan struct{}  // closed when leadership ends
 	streams sync.WaitGroup // counts each Serve and the goroutines it starts
 
+	placed placedJobs
+
 	mu        sync.Mutex
 	leases    *Leases
 	pause     *PauseDetector
@@ -108,13 +110,18 @@ func (t *term) runPauseDetector(now func() time.Time) {
 func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (response *link.Down, respond bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// Most heartbeats only delay the node's deadlines, which the loop computes again when it reaches the earliest.
+	if t.leases.changesPresence(id, b, now) {
+		t.wake()
+	}
 	t.leases.Beat(id, b, now)
 	t.load[id] = b.Load
-	t.wake() // a suspect node may be live again
 	lost, granted := t.leases.grant(id)
-	return &link.Down{
-		Beat: b.Seq, Silent: t.leases.Silent(now), Lost: lost, Interval: t.leases.suspect / 3,
-	}, t.pause.Tick(now) && granted
+	response = &link.Down{Beat: b.Seq, Lost: lost, Interval: t.leases.suspect / 3}
+	if !id.IsWorker() { // a worker never becomes the leader
+		response.Silent = t.leases.Silent(now)
+	}
+	return response, t.pause.Tick(now) && granted
 }
 
 func (t *term) loads() map[fsm.NodeID]link.Load {

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -78,7 +79,13 @@ func (p phase) timeoutCommand(j *fsm.Job) fsm.Command {
 //
 // It takes the time as an argument. It is not safe for concurrent use.
 type TimeoutTracker struct {
-	since map[phase]time.Time // when this leader first saw each phase
+	phases map[phase]*timedPhase
+	calls  uint64 // of Overdue
+}
+
+type timedPhase struct {
+	deadline time.Time // counts from when this leader first saw the phase; zero if there is no limit
+	lastSeen uint64    // the value of calls
 }
 
 // NewTimeoutTracker returns a TimeoutTracker that has seen no attempts.
@@ -87,26 +94,28 @@ func NewTimeoutTracker() *TimeoutTracker { return &TimeoutTracker{} }
 // Overdue returns the commands that end the attempts that have exceeded their limit. next is the earliest remaining
 // deadline, or zero if there is none.
 func (tr *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Command, next time.Time) {
-	since := make(map[phase]time.Time, len(tr.since))
+	if tr.phases == nil {
+		tr.phases = make(map[phase]*timedPhase)
+	}
+	tr.calls++
 	for j := range s.AllPlaced() {
 		a, _ := j.Current()
 		p := phase{ref: j.Ref(a), started: !a.StartedAt.IsZero()}
-		limit := p.limit(s, j)
-		if limit == 0 {
-			continue
+		timed := tr.phases[p]
+		if timed == nil {
+			timed = &timedPhase{}
+			if limit := p.limit(s, j); limit != 0 {
+				timed.deadline = now.Add(limit)
+			}
+			tr.phases[p] = timed
 		}
-		start, ok := tr.since[p]
-		if !ok {
-			start = now
+		timed.lastSeen = tr.calls
+		if timed.deadline.IsZero() || timed.deadline.After(now) {
+			next = earliest(next, timed.deadline)
+		} else {
+			end = append(end, p.timeoutCommand(j))
 		}
-		since[p] = start
-		deadline := start.Add(limit)
-		if deadline.After(now) {
-			next = earliest(next, deadline)
-			continue
-		}
-		end = append(end, p.timeoutCommand(j))
 	}
-	tr.since = since
+	maps.DeleteFunc(tr.phases, func(_ phase, timed *timedPhase) bool { return timed.lastSeen != tr.calls })
 	return end, next
 }

@@ -18,9 +18,9 @@ func Triggers(s *fsm.State) (jobs []*fsm.Job) {
 		return nil
 	}
 	jobs = jobs[:0]
-	groups := make(groupSlots)
+	groups, sel := make(groupSlots), newSelector(s)
 	for j := range s.Queued() {
-		if !inBackoff(j, s.Now()) && groups.admit(s, j) && j.IsTrigger() {
+		if !inBackoff(j, s.Now()) && groups.admit(sel, j) && j.IsTrigger() {
 			jobs = append(jobs, j)
 		}
 	}

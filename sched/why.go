@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,22 +12,25 @@ import (
 )
 
 // Why returns, for each job, the reasons why it is not starting. A reason concerns either the job itself or one
-// node. Why uses the same rules as Plan, and simulates one round of Plan for all jobs.
+// node. Workers of one token or pool that have the same reason share it. Why uses the same rules as Plan, and simulates
+// one round of Plan for all jobs.
 func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Reason {
-	reserved := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return reservedNodes(s, fleet, now) })
+	sel := newSelector(s)
+	reserved := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return reservedNodes(sel, fleet, now) })
 	out := make([][]fsm.Reason, len(jobs))
 	for i, j := range jobs {
-		out[i] = jobReasons(s, fleet, now, j, reserved)
+		out[i] = jobReasons(sel, fleet, now, j, reserved)
 	}
 	return out
 }
 
 // jobReasons returns the reasons for one job. reserved returns the nodes that are reserved, and for which job.
-func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
+func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, reserved func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
+	s := sel.state
 	if r, done := statusReason(s, now, j); done {
 		return []fsm.Reason{r}
 	}
-	if r, waiting := groupReason(s, now, j); waiting {
+	if r, waiting := groupReason(sel, now, j); waiting {
 		return []fsm.Reason{r}
 	}
 	if b, ok := s.Build(j.ID.Build); ok && s.Refusal(b, j) != "" { // the rules have changed since the job was queued
@@ -35,19 +39,22 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	if j.IsTrigger() {
 		return []fsm.Reason{triggerReason(s, j)}
 	}
-	out := poolReasons(s, now, j)
-	for n := range s.Nodes() {
-		r := nodeReason(s, fleet[n.ID], n, j)
-		if holder := reserved()[n.ID]; holder != nil && holder.ID != j.ID && r.Code == fsm.ReasonFits {
-			r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("reserved for job %s, which has waited longer", holder.ID)
-		}
-		r.Node, r.Name = n.ID, n.Name
-		out = append(out, r)
-	}
-	if len(out) == 0 {
+	class := sel.classOf(j)
+	pools, out := poolReasons(class, now, j), make([]fsm.Reason, len(sel.nodes))
+	if len(pools)+len(out) == 0 {
 		return []fsm.Reason{{Code: fsm.ReasonNoNodes, Message: "the cluster has no nodes that run jobs: start one with `narwhal node`"}}
 	}
-	return append(out, unschedulableSummary(out)...)
+	for i, n := range sel.nodes {
+		r := nodeReason(class, fleet[n.ID], n, j)
+		if r.Code == fsm.ReasonFits {
+			if holder := reserved()[n.ID]; holder != nil && holder.ID != j.ID {
+				r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("reserved for job %s, which has waited longer", holder.ID)
+			}
+		}
+		r.Node, r.Name = n.ID, n.Name
+		out[i] = r
+	}
+	return slices.Concat(pools, mergeWorkers(sel, out), unschedulableSummary(sel, j, slices.Concat(pools, out)))
 }
 
 // statusReason returns the reason for a job that is not waiting for a node, such as a job that has ended or is
@@ -116,23 +123,27 @@ func pendingNeeds(s *fsm.State, j *fsm.Job) []string {
 	return out
 }
 
-func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
-	if _, refusal := s.Reservation(n, j); refusal != "" {
+func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
+	s := class.sel.state
+	if refusal := lastingRefusal(s, n, j); refusal != "" {
 		return fsm.Reason{Code: fsm.ReasonReservedFor, Never: true, Message: refusal}
 	}
 	if j.Kind == fsm.KindRun {
-		if r, ok := permanentReason(s, n, j); ok {
+		if r, ok := permanentReason(class, n, j); ok {
 			return r
 		}
 	}
 	switch free, want := n.Free(), j.Request(); {
+	case n.Spent(): // another worker may replace it, so waiting can help
+		return fsm.Reason{Code: fsm.ReasonBusy, Message: "is ephemeral, and has been given its one job"}
 	case n.Drained:
 		return fsm.Reason{Code: fsm.ReasonDrained, Message: "drained by " + n.DrainedBy}
 	case !p.Connected || p.Incarnation != n.Incarnation:
 		return fsm.Reason{Code: fsm.ReasonSilent, Message: "no heartbeat"}
 	case p.outdated(s):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
-			"runs narwhal %s, which does not support the cluster's state version %d: upgrade this node", n.Version, s.Version())}
+			"runs narwhal %s, which does not support the cluster's state version %d: upgrade this %s",
+			n.Version, s.Version(), kindOf(n))}
 	case p.awaitsReservation(n):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: "has --reserve-for, so it runs no jobs until all nodes are upgraded"}
 	case p.Full:
@@ -151,59 +162,61 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 
 // permanentReason returns a reason that waiting cannot fix: the node lacks a label or a capability, or its total
 // capacity is too small.
-func permanentReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
-	for _, k := range sortedKeys(j.Spec.Labels) {
-		if want := j.Spec.Labels[k]; n.Labels[k] != want {
-			has := "the node does not have this label"
-			if v, ok := n.Labels[k]; ok {
-				has = "the node has " + v
-			}
-			return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf("requires label %s=%s; %s", k, want, has)}, true
-		}
+func permanentReason(class *jobClass, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
+	never := func(code fsm.ReasonCode, message string) (fsm.Reason, bool) {
+		return fsm.Reason{Code: code, Never: true, Message: message}, true
 	}
-	if refusal := s.IsolationRefusal(n, j); refusal != "" {
-		return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: refusal}, true
+	if !n.Matches(j.Spec.Labels) {
+		return never(fsm.ReasonLabels, missingLabel(n, j))
 	}
-	if n.Executor == "process" && !newSelector(s).selects(j.Spec.Labels, n) {
-		return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf(
-			"runs jobs without a container, so it accepts only jobs that select it with a label that no Docker node has, "+
-				"such as node=%s", n.Name)}, true
+	if refusal := class.isolationRefusal(n); refusal != "" {
+		return never(fsm.ReasonLabels, refusal)
 	}
-	if r, missing := capabilityReason(n, j); missing {
-		return r, true
+	if !n.Allows(j) {
+		return never(fsm.ReasonCapability, missingCapability(class.sel.state, n, j))
 	}
 	switch want, capacity := j.Request(), n.Capacity; {
 	case want.CPU > capacity.CPU:
-		return fsm.Reason{Code: fsm.ReasonCPU, Never: true, Message: exceedsCapacity("CPU", want.CPU, capacity.CPU, formatCPU)}, true
+		return never(fsm.ReasonCPU, exceedsCapacity(n, "CPU", want.CPU, capacity.CPU, formatCPU))
 	case want.Memory > capacity.Memory:
-		return fsm.Reason{Code: fsm.ReasonMemory, Never: true, Message: exceedsCapacity("memory", want.Memory, capacity.Memory, formatBytes)}, true
+		return never(fsm.ReasonMemory, exceedsCapacity(n, "memory", want.Memory, capacity.Memory, formatBytes))
 	case want.Disk > capacity.Disk:
-		return fsm.Reason{Code: fsm.ReasonDisk, Never: true, Message: exceedsCapacity("disk", want.Disk, capacity.Disk, formatBytes)}, true
+		return never(fsm.ReasonDisk, exceedsCapacity(n, "disk", want.Disk, capacity.Disk, formatBytes))
 	}
 	return fsm.Reason{}, false
 }
 
+// missingLabel describes the first label of a job that the node lacks.
+func missingLabel(n *fsm.Node, j *fsm.Job) string {
+	names := sortedKeys(j.Spec.Labels)
+	name := names[slices.IndexFunc(names, func(name string) bool { return n.Labels[name] != j.Spec.Labels[name] })]
+	has := "the " + kindOf(n) + " does not have this label"
+	if value, ok := n.Labels[name]; ok {
+		has = "the " + kindOf(n) + " has " + value
+	} else if n.Worker != nil {
+		has = "its token does not have this label"
+	}
+	return fmt.Sprintf("requires label %s=%s; %s", name, j.Spec.Labels[name], has)
+}
+
 // unschedulableSummary returns a summary reason if no node can ever run the job.
-func unschedulableSummary(nodes []fsm.Reason) []fsm.Reason {
-	for _, r := range nodes {
-		if !r.Never {
-			return nil
-		}
+func unschedulableSummary(sel *selector, j *fsm.Job, reasons []fsm.Reason) []fsm.Reason {
+	if slices.ContainsFunc(reasons, func(r fsm.Reason) bool { return !r.Never }) {
+		return nil
 	}
 	message := "no node in this cluster can run the job, even when idle: change its labels or resources, or add a node"
-	if slices.ContainsFunc(nodes, func(r fsm.Reason) bool { return r.Code == fsm.ReasonCapability }) {
+	if slices.ContainsFunc(reasons, func(r fsm.Reason) bool { return r.Code == fsm.ReasonCapability }) {
 		message = "no suitable node allows the job's capabilities: restart one with --allow, or add one"
 	}
-	return []fsm.Reason{{Code: fsm.ReasonNoNodes, Never: true, Message: message}}
+	return []fsm.Reason{{Code: fsm.ReasonNoNodes, Never: true, Message: cmp.Or(workerSummary(sel, j, reasons), message)}}
 }
 
 // reservedNodes replays Plan's round and returns the nodes that it reserves, and for which job.
-func reservedNodes(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
-	nodes := candidates(s, fleet)
-	jobs, _ := placementOrder(s, now)
-	placeJobs(nodes, jobs, now, func(*fsm.Job, *candidate) {})
+func reservedNodes(sel *selector, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
+	r, _ := newRound(sel, fleet, now)
+	r.placeJobs(func(*fsm.Job, *candidate) {})
 	out := make(map[fsm.NodeID]*fsm.Job)
-	for _, c := range nodes {
+	for _, c := range r.nodes {
 		if c.reservedFor != nil {
 			out[c.node.ID] = c.reservedFor
 		}
@@ -215,8 +228,8 @@ func notEnoughFree(resource string, want, free int64, format func(int64) string)
 	return fmt.Sprintf("requires %s %s; only %s is free", format(want), resource, format(free))
 }
 
-func exceedsCapacity(resource string, want, capacity int64, format func(int64) string) string {
-	return fmt.Sprintf("requires %s %s; the node has only %s in total", format(want), resource, format(capacity))
+func exceedsCapacity(n *fsm.Node, resource string, want, capacity int64, format func(int64) string) string {
+	return fmt.Sprintf("requires %s %s; the %s has only %s in total", format(want), resource, kindOf(n), format(capacity))
 }
 
 func formatCPU(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }

@@ -1,0 +1,161 @@
+package sched
+
+import (
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// candidate is a node that can receive jobs in this round, with its remaining resources.
+type candidate struct {
+	node         *fsm.Node
+	index        int // in selector.nodes
+	have, images map[string]bool
+	free         pipeline.Resources
+	plans        int      // free slots for plan jobs; 0 if none is queued
+	reservedFor  *fsm.Job // the starving job for which the node is reserved
+	closed       bool     // it gets no more jobs in this round, except plan jobs
+}
+
+func candidates(sel *selector, fleet Fleet) []*candidate {
+	all := make([]candidate, len(sel.nodes))
+	out := make([]*candidate, 0, len(all))
+	for i, n := range sel.nodes {
+		p := fleet[n.ID]
+		if !p.available(sel.state, n) || n.Spent() {
+			continue
+		}
+		all[i] = candidate{node: n, index: i, have: p.Have, images: p.Images, free: n.Free(), closed: n.PlanOnly}
+		out = append(out, &all[i])
+	}
+	return out
+}
+
+func freePlanSlots(s *fsm.State, n *fsm.Node) int {
+	if s.Version() < 5 && !n.Fits(pipeline.Resources{}) {
+		return 0 // before state version 5, Apply rejects plans on an overcommitted node
+	}
+	return plansPerNode - plansOn(s, n.ID)
+}
+
+func plansOn(s *fsm.State, node fsm.NodeID) int {
+	n := 0
+	for j := range s.Placed(node) {
+		if j.Kind == fsm.KindPlan {
+			n++
+		}
+	}
+	return n
+}
+
+// accepts reports whether the node has room for a job. The job's class decides whether it may run there.
+func (c *candidate) accepts(j *fsm.Job) bool {
+	if j.Kind == fsm.KindPlan {
+		return c.plans > 0
+	}
+	return c.hasRoom(j.Request())
+}
+
+func (c *candidate) hasRoom(r pipeline.Resources) bool {
+	return !c.closed && c.reservedFor == nil && fits(r, c.free)
+}
+
+func fits(r, free pipeline.Resources) bool {
+	return r.CPU <= free.CPU && r.Memory <= free.Memory && r.Disk <= free.Disk
+}
+
+func (c *candidate) assign(s *fsm.State, j *fsm.Job) {
+	if j.Kind == fsm.KindPlan {
+		c.plans--
+		return
+	}
+	r := j.Request()
+	c.free.CPU -= r.CPU
+	c.free.Memory -= r.Memory
+	c.free.Disk -= r.Disk
+	if w := c.node.Worker; w != nil {
+		// The first job binds a token with several trust levels to its own, which only the next round sees.
+		token, _ := s.WorkerToken(w.Token)
+		c.closed = w.Ephemeral || len(token.Trust) > 1
+	}
+}
+
+// shortfall returns the largest fraction of any of the node's resources that must be freed before r fits.
+func (c *candidate) shortfall(r pipeline.Resources) float64 {
+	capacity := &c.node.Capacity
+	most := max(fraction(r.CPU-c.free.CPU, capacity.CPU), fraction(r.Memory-c.free.Memory, capacity.Memory))
+	if r.Disk > 0 {
+		most = max(most, fraction(r.Disk-c.free.Disk, capacity.Disk))
+	}
+	return most
+}
+
+func fraction(used, total int64) float64 {
+	if total <= 0 {
+		return 1
+	}
+	return float64(used) / float64(total)
+}
+
+// preferences holds the properties of a job that make one node better for it than another.
+type preferences struct {
+	state       *fsm.State
+	job         *fsm.Job
+	images      []string
+	caches      *jobCaches // nil if the job uses none
+	holder      fsm.NodeID // see commitHolder
+	holderBonus float64
+}
+
+func newPreferences(s *fsm.State, j *fsm.Job) preferences {
+	p := preferences{state: s, job: j}
+	if j.Spec != nil {
+		p.images = normalizedImages(j.Spec)
+	}
+	if j.Kind == fsm.KindRun && usesCaches(s, j) {
+		p.caches = &jobCaches{job: j}
+	}
+	p.holder, p.holderBonus = commitHolder(s, j)
+	return p
+}
+
+// score rates a node for the job; lower is better. It is the node's load after placement, adjusted for a local mirror,
+// local images and caches, and earlier failures of the job on that node.
+func (p *preferences) score(c *candidate) float64 {
+	j := p.job
+	load := c.loadWith(j)
+	if c.have[j.Repo] {
+		load -= repoBonus
+	}
+	for _, name := range p.images {
+		if c.images[name] {
+			load -= imageBonus / float64(len(p.images))
+		}
+	}
+	for i := range j.Attempts {
+		if a := &j.Attempts[i]; a.Node == c.node.ID && nodeSpecific(a.Cause) {
+			load += failedHerePenalty
+		}
+	}
+	if p.caches != nil {
+		load -= cacheBonus * p.caches.share(p.state, c.node)
+	}
+	if c.node.ID == p.holder {
+		load -= p.holderBonus
+	}
+	return load
+}
+
+func (c *candidate) loadWith(j *fsm.Job) float64 {
+	if j.Kind == fsm.KindPlan {
+		return float64(plansPerNode-c.plans) / plansPerNode
+	}
+	r, capacity := j.Request(), &c.node.Capacity
+	return max(fraction(capacity.CPU-c.free.CPU+r.CPU, capacity.CPU),
+		fraction(capacity.Memory-c.free.Memory+r.Memory, capacity.Memory))
+}
+
+// nodeSpecific reports whether an attempt that ended with this cause may succeed on another node: the node was lost,
+// or its disk, network or container engine failed.
+func nodeSpecific(c fsm.Cause) bool {
+	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
+}

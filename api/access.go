@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/identity"
 )
 
@@ -42,6 +43,8 @@ var routeAccess = map[string]access.Requirement{
 	"POST /hooks/gitea":         noAuth,
 	"POST " + appWebhookPath:    noAuth,
 	"POST /commit":              noAuth,
+
+	"GET " + tunnel.ConnectPath: noAuth, // authenticated by mutual TLS after the upgrade
 
 	// The keys of the jobs' ID tokens.
 	"GET " + identity.DiscoveryPath:   noAuth,

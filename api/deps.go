@@ -291,6 +291,8 @@ type Deps struct {
 	Handoff http.Handler
 	// Git, if not nil, serves the routes under GitPath.
 	Git http.Handler
+	// WorkerGateway, if not nil, accepts the connections of workers. It authenticates them itself.
+	WorkerGateway http.Handler
 	// PeerRoutes, if not nil, holds the routes that other packages serve to nodes. Only NodeHandler uses it, and tries
 	// it first. If it is nil, the Server itself serves the routes for files, caches, results, seals and audit events.
 	PeerRoutes *http.ServeMux

@@ -128,7 +128,7 @@ func (lr *logReader) writtenLines(
 // explainEnd returns the final error of a read for which no source was conclusive, or nil if the log is complete. err is
 // the best error of the sources, and unread is the number of bytes that the log is known to have beyond those read.
 func (lr *logReader) explainEnd(job fsm.JobID, a fsm.Attempt, unread int64, ownerRead bool, err error) error {
-	lostWithoutReplica := errors.Is(err, errNoLog) && !a.StartedAt.IsZero() && lr.state.State().NodeRemoved(a.Node)
+	lostWithoutReplica := errors.Is(err, errNoLog) && !a.StartedAt.IsZero() && lr.isGone(a.Node)
 	// If the node never reported a start and no replica exists, it probably wrote no log to wait for.
 	p, failed := errors.AsType[*Problem](err)
 	lostBeforeStart := failed && p.Code == CodeNodeUnreachable && a.StartedAt.IsZero() && a.Cause == fsm.CauseNodeLost
@@ -178,14 +178,14 @@ type logSource struct {
 
 // sources returns the places that may have a log, best first. It includes every live node, because any of them may
 // have the newest replica. The attempt's node comes last if gossip reports it as down, and is omitted if it was also
-// removed from the cluster.
+// removed from the cluster. A worker is asked only while the attempt runs, because a node then has the whole log.
 func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
 	var list []logSource
 	if a.Log != nil {
 		list = append(list, logSource{sealed: a.Log})
 	}
 	var others []fsm.NodeID
-	offline := true
+	offline := !a.Node.IsWorker() || a.Status.Terminal()
 	for _, m := range lr.cluster.Members() {
 		switch {
 		case !m.Alive:
@@ -201,10 +201,15 @@ func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
 	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
 		list = append(list, logSource{node: id})
 	}
-	if offline && !lr.state.State().NodeRemoved(a.Node) {
+	if offline && !lr.isGone(a.Node) {
 		list = append(list, logSource{node: a.Node})
 	}
 	return list
+}
+
+// isGone reports whether a node will not supply the log of an ended attempt.
+func (lr *logReader) isGone(node fsm.NodeID) bool {
+	return node.IsWorker() || lr.state.State().NodeRemoved(node)
 }
 
 func (lr *logReader) read(ctx context.Context, from logSource, ref logRef) iter.Seq2[joblog.Line, error] {

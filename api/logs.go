@@ -51,7 +51,7 @@ func (h *logHandler) register(reg *registrar) {
 	}, onReplica, h.readLog)
 	h.registerSearch(reg)
 	h.registerCause(reg)
-	reg.peer.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", h.sendLog)
+	reg.peer.HandleFunc(peerLogPattern, h.sendLog)
 }
 
 // logParams documents the parameters that parseLogRequest reads, except format.

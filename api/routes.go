@@ -18,6 +18,7 @@ func (s *Server) addRoutes() {
 	s.addSettingsRoutes()
 	s.addClusterRoutes()
 	s.addDelegatedRoutes()
+	s.addWorkerGateway()
 	s.addLookupRoutes()
 	s.addDeprecatedPeerRoutes()
 	s.reg.servePipelineSchema()

@@ -62,7 +62,7 @@ func (h *shellHandler) register(reg *registrar) {
 		},
 		Responses: map[string]*huma.Response{"101": {Description: "Switched to the shell protocol"}},
 	}, onReplica, h.enterJob)
-	reg.peer.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", h.servePeerShell)
+	reg.peer.HandleFunc(peerShellPattern, h.servePeerShell)
 	handlePeer(reg, shellSessionCall, h.serveRecordSession)
 }
 

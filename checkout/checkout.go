@@ -25,6 +25,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -78,6 +79,9 @@ type Config struct {
 	Bundles BundleSource
 	// Peers reaches the nodes in a Scope. If it is nil, all objects come from the remote.
 	Peers PeerTransport
+	// Relay, if not nil, replaces the remotes of builds, except for submodules and LFS files. It returns a connection to
+	// UploadPack on one of the nodes in a Scope.
+	Relay func(ctx context.Context, url string, nodes []fsm.NodeID) (io.ReadWriteCloser, error)
 	// Home is the path of a local git checkout that is the source of all pushed commits, or empty if there is none.
 	// The LFS files of pushed commits are copied from it.
 	Home string

@@ -44,7 +44,7 @@ func (m *mirror) tryDirectFetch(ctx context.Context) bool {
 
 // mayFetchDirect reports whether to try a direct request. failed is the time of the last failure.
 func (m *mirror) mayFetchDirect(failed time.Time) bool {
-	return m.remote.isHTTP() && !m.git.usesProxy() && time.Since(failed) >= directFetchPause
+	return m.remote.isHTTP() && m.git.relay == nil && !m.git.usesProxy() && time.Since(failed) >= directFetchPause
 }
 
 // abandonDirectFetch logs the error of a direct request. It sets failed if the next request would probably fail too.

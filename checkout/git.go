@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/gitversion"
 )
 
@@ -91,6 +93,7 @@ type git struct {
 	timeout time.Duration
 	creds   func(url string) (user, secret string, ok bool)
 	http    *httpClients
+	relay   func(ctx context.Context, url string, nodes []fsm.NodeID) (io.ReadWriteCloser, error)
 }
 
 func newGit(program gitversion.Git, home string, cfg Config) git {
@@ -106,7 +109,7 @@ func newGit(program gitversion.Git, home string, cfg Config) git {
 	)
 	return git{
 		program: program, home: home, env: env, timeout: cfg.Timeout, creds: cfg.Credentials,
-		allowed: strings.Join(cfg.Protocols, ":"), http: &httpClients{},
+		allowed: strings.Join(cfg.Protocols, ":"), http: &httpClients{}, relay: cfg.Relay,
 	}
 }
 
@@ -115,9 +118,10 @@ type invocation struct {
 	gitDir   string // --git-dir, always explicit
 	workTree string // --work-tree and the working directory; may be empty
 	remote   *remote
-	login    string // USER:TOKEN of the repository, which replaces the credentials of the node
-	lfs      bool   // git-lfs runs, and gets the credentials from a helper
-	lfsBasic bool   // git-lfs sends the credentials without waiting for 401
+	login    string   // USER:TOKEN of the repository, which replaces the credentials of the node
+	lfs      bool     // git-lfs runs, and gets the credentials from a helper
+	lfsBasic bool     // git-lfs sends the credentials without waiting for 401
+	relay    *os.File // the connection behind relayURL
 	stdin    io.Reader
 	protocol string // if set, overrides GIT_ALLOW_PROTOCOL
 	config   [][2]string
@@ -171,6 +175,9 @@ func (g git) command(inv invocation, args []string) (cmd *exec.Cmd, secrets []st
 	}
 	cmd = &exec.Cmd{Path: g.program.Path, Args: append(append([]string{"git"}, full...), args...), Dir: dir, Env: env}
 	cmd.SysProcAttr = newProcessGroup()
+	if inv.relay != nil {
+		cmd.ExtraFiles = []*os.File{inv.relay}
+	}
 	return cmd, secrets
 }
 
@@ -178,7 +185,14 @@ func (g git) command(inv invocation, args []string) (cmd *exec.Cmd, secrets []st
 func (g git) runOnce(ctx context.Context, inv invocation, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	inv, cleanup, err := g.withAccess(ctx, inv)
+	var cleanup func()
+	var err error
+	if !isAnonymous(ctx) && g.relays(inv, args) {
+		args = slices.Clone(args)
+		inv, cleanup, err = g.withRelay(ctx, inv, args)
+	} else {
+		inv, cleanup, err = g.withAccess(ctx, inv)
+	}
 	if err != nil {
 		return err
 	}

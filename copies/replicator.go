@@ -139,6 +139,12 @@ func (r *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, en
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, ok := r.logs[ref]
+	if ok && e.owner != owner { // a worker has sent its log here after the failure of another node
+		if e.owner == r.cfg.Self {
+			return e
+		}
+		ok = owner != r.cfg.Self
+	}
 	if !ok {
 		e = &entry{ref: ref, path: path, owner: owner, sent: -1}
 		if owner == r.cfg.Self {

@@ -59,6 +59,9 @@ func (at *archiveTransfer) uploadLoop(ctx context.Context) error {
 
 // upload copies a cache to a second node or to the bucket, and records the new holder.
 func (at *archiveTransfer) upload(ctx context.Context, e fsm.CacheEntry) error {
+	if at.node.IsWorker() { // its Caches.Save has made the copies
+		return nil
+	}
 	second, err := at.blobs.Copy(ctx, e.Blob)
 	index, ok := at.caches.(holderRecorder)
 	if err != nil || second == "" || !ok {

@@ -30,10 +30,6 @@ const (
 	resumeFile = "checkpoint"
 )
 
-// checkpointKeyName returns the name under which a checkpoint's key is sealed. It has no repository, so that the key
-// stays valid after a rename.
-func checkpointKeyName(b fsm.Blob) string { return "checkpoint/" + b.Digest }
-
 // waitForRun waits for the job to end, and stores its checkpoints while it runs. If the job failed, it also waits until
 // the remaining ones are stored, because a retry may need them. For a job with actions or a build cache, it serves the
 // requests for caches and artifacts.
@@ -166,7 +162,7 @@ func (s *checkpointSaver) store(ctx context.Context, f *os.File) (b fsm.Blob, se
 	if err != nil {
 		return b, nil, err
 	}
-	sealed, err = s.seal("", checkpointKeyName(b), key)
+	sealed, err = s.seal("", checkpoint.KeyName(b.Digest), key)
 	return b, sealed, err
 }
 
@@ -215,7 +211,7 @@ func (unreachableError) Cause() fsm.Cause { return fsm.CauseNodeLost }
 
 // stageCheckpoint decrypts a checkpoint into the job's input directory.
 func (r *Runner) stageCheckpoint(ctx context.Context, t *executor.Task, c fsm.Checkpoint) error {
-	key, err := r.cfg.Unseal("", checkpointKeyName(c.Blob), c.Key)
+	key, err := r.cfg.Unseal("", checkpoint.KeyName(c.Blob.Digest), c.Key)
 	if err != nil {
 		return errors.New("it cannot be decrypted; the cluster key may have been rotated since it was saved")
 	}

@@ -12,6 +12,7 @@ import (
 func hostCommands() []*cobra.Command {
 	return []*cobra.Command{
 		help.LinuxOnly("node", "Run a node, which bootstraps or joins a cluster"),
+		help.LinuxOnly("worker", "Run jobs for a cluster without being a member"),
 		help.LinuxOnly("agent", "Relay incoming webhooks to RabbitMQ"),
 		help.LinuxOnly("recover", "Recover a cluster that has lost its majority"),
 		help.LinuxOnly("run", "Run the pipeline locally, without a cluster"),

@@ -116,6 +116,8 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.Worker.ReservedFor, "reserve-for", nil,
 		"run only the jobs that match this `pattern`, and none from forks: a repository (acme/api), a group (acme/**) "+
 			"or a protected environment (acme/api:production); repeatable")
+	f.BoolVar(&c.Worker.PlanOnly, "plan-only", false,
+		"run only plan jobs, which read pipeline files, and leave all steps to other nodes and to workers")
 	c.allow.Register(f)
 	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
 	f.StringVar(&c.sizes.memory, "memory", "",

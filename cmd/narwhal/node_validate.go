@@ -296,6 +296,9 @@ func (c *nodeFlags) checkReservations() error {
 			return fmt.Errorf("--reserve-for %.80q: %w", pattern, err)
 		}
 	}
+	if c.voterOnly && c.Worker.PlanOnly {
+		return errors.New("--plan-only has no effect with --voter-only, which runs no jobs: omit one of them")
+	}
 	if c.voterOnly && len(c.Worker.ReservedFor) > 0 {
 		return errors.New("--reserve-for has no effect with --voter-only, which runs no jobs: omit one of them")
 	}

@@ -33,11 +33,17 @@ func (l leaderWatcher) Changed() <-chan struct{} {
 }
 
 // peerCluster implements peer.Cluster.
-type peerCluster struct{ leaderWatcher }
+type peerCluster struct {
+	leaderWatcher
+	n *node
+}
 
 func (p peerCluster) Self() fsm.NodeID { return fsm.NodeID(p.cluster.Identity().NodeID) }
 
 func (p peerCluster) Dial(ctx context.Context, node fsm.NodeID) (net.Conn, error) {
+	if node.IsWorker() {
+		return p.n.gateway.Dial(ctx, node)
+	}
 	return p.cluster.DialNode(ctx, string(node), peer.ALPN)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/gateway/tunnel"
@@ -71,7 +72,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	if err != nil {
 		return errors.Join(err, n.bucket.Close())
 	}
-	n.peers, n.peerRoutes = peer.New(peerCluster{leaderWatcher{n.cluster}}), http.NewServeMux()
+	n.peers, n.peerRoutes = peer.New(peerCluster{leaderWatcher{n.cluster}, n}), http.NewServeMux()
 	return nil
 }
 
@@ -148,7 +149,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 		}
 		n.reportEngineWarnings()
 	}
-	n.mirroring = n.newMirroring()
+	n.mirroring, n.gateway = n.newMirroring(), n.newGateway()
 	if err := n.openBroker(); err != nil {
 		return err
 	}
@@ -166,10 +167,8 @@ func (n *node) newDispatcher() *sched.Dispatcher {
 		Suspect: timeouts.SuspectAfter, Lost: timeouts.LostAfter, Restart: timeouts.RestartWithin,
 		StepDown: n.cfg.Cluster.Heartbeat / 2, UnknownLease: earlierReleaseLease,
 		UnknownStateVersion: unreportedStateVersion,
-		Knock: func(ctx context.Context, id fsm.NodeID) (responds, refuses bool) {
-			return n.cluster.Probe(ctx, string(id))
-		},
-		Log: n.log.With("part", "sched"),
+		Knock:               n.probeHost,
+		Log:                 n.log.With("part", "sched"),
 	})
 }
 
@@ -191,7 +190,7 @@ func (n *node) openWorker() error {
 		LogLimit: cfg.Storage.Logs.Limit, LogBudget: cfg.Storage.Logs.Budget, LogRetention: cfg.Storage.Logs.Retention,
 	}
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
-		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout, Credentials: n.requestCredential,
+		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout, Credentials: worker.LeaderCredentials(n.peers),
 		Caches: cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},
 		Bundles: &bundle.Store{Store: stores.Bundles.Store}, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
@@ -225,13 +224,13 @@ func (n *node) guardPorts(ctx context.Context) error {
 func (n *node) openAPI(stop context.CancelFunc) error {
 	leave := &leaver{n: n, stop: stop}
 	view := clusterView{Cluster: n.cluster, n: n, leaver: leave}
-	logs := storage.LocalLogs{Replicas: n.storage.LogReplicas}
+	logs := storage.LocalLogs{Copies: []*copies.ReplicaStore{n.storage.WorkerLogs.Files, n.storage.LogReplicas}}
 	deps := api.Deps{
 		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: n.storage.Bundles, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
 		ReplicateBundle: n.storage.Bundles.Replicate, BackupFiles: n.storage.WriteBackup, History: n.history,
-		Audit: n.audit, PeerRoutes: n.peerRoutes,
+		Audit: n.audit, PeerRoutes: n.peerRoutes, WorkerGateway: n.gateway,
 		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}

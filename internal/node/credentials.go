@@ -16,52 +16,31 @@ import (
 	"github.com/codepr/narwhal/internal/identity"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/worker"
 )
 
-var credentialCall = peer.Call[credentialRequest, credential.Response]{
-	Path: "/node/v1/credentials", Timeout: 30 * time.Second,
-}
-
-type credentialRequest struct {
-	Ref     fsm.AttemptRef     `json:"ref"`
-	Request credential.Request `json:"request"`
-}
-
-// requestCredential implements runner.Config.Credentials. It waits while the cluster has no leader.
-func (n *node) requestCredential(
-	ctx context.Context, ref fsm.AttemptRef, request credential.Request,
-) (credential.Response, error) {
-	for {
-		response, err := credentialCall.OnLeader(ctx, n.peers, credentialRequest{ref, request})
-		status, responded := errors.AsType[*peer.StatusError](err)
-		switch {
-		case responded && !errors.Is(err, peer.ErrUnavailable):
-			return response, status
-		case err == nil, ctx.Err() != nil:
-			return response, err
-		case !errors.Is(err, peer.ErrUnavailable) && !errors.Is(err, peer.ErrNoResponse) && !errors.Is(err, context.DeadlineExceeded):
-			return response, err
-		}
-	}
-}
-
 func (n *node) serveCredential(w http.ResponseWriter, r *http.Request) {
-	credentialCall.Serve(w, r, func(ctx context.Context, c credentialRequest) (credential.Response, error) {
-		if n.peers.RequireLeader() != nil || !n.backlogApplied() {
+	worker.CredentialCall.Serve(w, r, func(ctx context.Context, c worker.CredentialRequest) (credential.Response, error) {
+		if !n.leading() {
 			return credential.Response{}, fmt.Errorf("%w: this node is not the leader", peer.ErrUnavailable)
 		}
-		s := n.replica.State()
-		j, ok := s.Job(c.Ref.Job)
-		if !ok || !runsOn(j, c.Ref, api.PeerID(r)) {
-			return credential.Response{}, peer.Errorf(http.StatusForbidden, "attempt %s has ended or was superseded", c.Ref)
-		}
-		b, _ := s.Build(j.ID.Build)
-		response, err := n.issueCredential(ctx, s, b, j, c.Request)
-		if errors.Is(err, identity.ErrNoKeys) || errors.Is(err, jobtoken.ErrNotStored) {
-			err = fmt.Errorf("%w: %w", peer.ErrUnavailable, err)
-		}
-		return response, err
+		return n.attemptCredential(ctx, api.PeerID(r), c)
 	})
+}
+
+// attemptCredential issues a credential if the attempt is a current one of the node or worker that asks.
+func (n *node) attemptCredential(ctx context.Context, from fsm.NodeID, c worker.CredentialRequest) (credential.Response, error) {
+	s := n.replica.State()
+	j, ok := s.Job(c.Ref.Job)
+	if !ok || !runsOn(j, c.Ref, from) {
+		return credential.Response{}, peer.Errorf(http.StatusForbidden, "attempt %s has ended or was superseded", c.Ref)
+	}
+	b, _ := s.Build(j.ID.Build)
+	response, err := n.issueCredential(ctx, s, b, j, c.Request)
+	if errors.Is(err, identity.ErrNoKeys) || errors.Is(err, jobtoken.ErrNotStored) {
+		err = fmt.Errorf("%w: %w", peer.ErrUnavailable, err)
+	}
+	return response, err
 }
 
 // runsOn reports whether ref is the current attempt of a job with steps, and is placed on the node.

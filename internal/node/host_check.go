@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/worker"
 )
 
@@ -13,25 +12,7 @@ func (n *node) checkHost(ctx context.Context) (err error) {
 	if !n.cfg.runsJobs() {
 		return nil
 	}
-	cfg := n.cfg.Worker.Executor
-	if err := worker.CheckTools(ctx, cfg); err != nil {
-		return err
-	}
-	if cfg.Kind != worker.Docker {
-		if n.engineWarnings, err = executor.PrepareProcess(ctx); err != nil {
-			n.log.Warn("cannot create cgroups for jobs", "error", err)
-		}
-		return nil
-	}
-	if cfg.CopyBinary {
-		if cfg.Binary, err = worker.CopyBinary(cfg.Binary, n.cfg.DataDir); err != nil {
-			return err
-		}
-		n.cfg.Worker.Executor = cfg
-	}
-	ctx, cancel := context.WithTimeout(ctx, worker.EngineTimeout)
-	defer cancel()
-	n.engineWarnings, err = executor.CheckEngine(ctx, cfg.Host, cfg.Binary, n.cfg.DataDir)
+	n.engineWarnings, err = worker.CheckHost(ctx, &n.cfg.Worker.Executor, n.cfg.DataDir, n.log)
 	return err
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/gateway"
 	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/lib/stage"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
@@ -70,6 +71,7 @@ type node struct {
 	// Scheduling and running jobs.
 	dispatcher     *sched.Dispatcher
 	link           *link.Server
+	gateway        *gateway.Gateway
 	worker         *worker.Worker // nil on a witness
 	mirroring      *mirroring.Service
 	engineWarnings executor.EngineWarnings
@@ -176,6 +178,8 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s.Start("leader", n.runLeaderLoops)
 	s.Start("backups", n.runBackups)
 	s.Start("copies", n.storage.LogReplicator.Run)
+	s.Start("worker tunnels", n.gateway.Run)
+	s.Start("worker logs", n.gateway.SealLogs)
 	s.Start("history files", n.syncHistory)
 	if n.process.SetGCPercent != nil {
 		s.Start("gc tuning", n.tuneGC)

@@ -8,6 +8,7 @@ import (
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage/cacheindex"
 	"github.com/codepr/narwhal/internal/storage/logindex"
+	"github.com/codepr/narwhal/internal/worker"
 )
 
 // addPeerRoutes lets each part register the routes that it serves to other nodes. Any node can become the leader, so
@@ -18,9 +19,10 @@ func (n *node) addPeerRoutes() {
 	n.storage.Register(mux)
 	n.storage.RegisterLogRoutes(mux)
 	logindex.Register(mux, n.proposer.ProposeAll)
+	n.gateway.Register(mux)
 	n.acmeLeader().Register(mux)
 	mux.Handle(commitCall.Pattern(), n.newCommitHandler())
-	mux.HandleFunc(credentialCall.Pattern(), n.serveCredential)
+	mux.HandleFunc(worker.CredentialCall.Pattern(), n.serveCredential)
 	auditCall.Handle(mux, n.recordAudit)
 	firstDeliveryCall.Handle(mux, n.recordFirstDelivery)
 	identityCall.Handle(mux, n.newIdentityServer().serve)

@@ -141,7 +141,7 @@ func send(
 	}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent {
 		defer func() { _ = resp.Body.Close() }()
-		return nil, statusError(resp)
+		return nil, ReadError(resp)
 	}
 	return resp, nil
 }

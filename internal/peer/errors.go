@@ -90,8 +90,8 @@ func WriteError(w http.ResponseWriter, err error) {
 	_ = json.NewEncoder(w).Encode(response) // an error means that the caller has disconnected
 }
 
-// statusError reads an error response. Some routes of earlier releases send plain text.
-func statusError(resp *http.Response) error {
+// ReadError reads an error response. Some routes of earlier releases send plain text.
+func ReadError(resp *http.Response) error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the status is enough
 	e := &StatusError{}
 	if json.Unmarshal(body, e) != nil {

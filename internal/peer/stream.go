@@ -36,21 +36,27 @@ func (c *Client) download(
 
 // Put uploads size bytes to a node, which must respond with 204 No Content. It fails if the transfer stalls.
 func (c *Client) Put(ctx context.Context, node fsm.NodeID, path string, r io.Reader, size int64) error {
+	_, err := c.Upload(ctx, node, path, r, size)
+	return err
+}
+
+// Upload is like Put, and also returns the header of the response.
+func (c *Client) Upload(ctx context.Context, node fsm.NodeID, path string, r io.Reader, size int64) (http.Header, error) {
 	watchdog := newWatchdog(ctx, c.stallTimeout)
 	defer watchdog.stop()
 	req, err := http.NewRequestWithContext(watchdog.ctx, http.MethodPut, nodeURL(node, path), requestBody{r, watchdog})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req.ContentLength = size
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("upload to node %s: %w", node, watchdog.explain(err))
+		return nil, fmt.Errorf("upload to node %s: %w", node, watchdog.explain(err))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusNoContent {
 		watchdog.reset() // for the body of the error
-		return fmt.Errorf("upload to node %s: %w", node, statusError(resp))
+		return nil, fmt.Errorf("upload to node %s: %w", node, ReadError(resp))
 	}
-	return nil
+	return resp.Header, nil
 }

@@ -32,6 +32,10 @@ func (s *Storage) openLogs() error {
 	if s.LogReplicas, err = copies.OpenReplicaStore(filepath.Join(s.dir, "copies")); err != nil {
 		return err
 	}
+	s.WorkerLogs = &WorkerLogs{storage: s, logs: make(map[fsm.AttemptRef]*workerLog)}
+	if s.WorkerLogs.Files, err = copies.OpenReplicaStore(filepath.Join(s.dir, "worker-logs")); err != nil {
+		return err
+	}
 	raftStart := time.Now().Add(raftStartWait)
 	cfg := copies.Config{
 		Self: s.self(), Peers: logPeers{s.deps.Peers, sealed}, Shelf: s.LogReplicas, Sealed: sealed.Store,
@@ -129,10 +133,10 @@ type JobLogs interface {
 	Follow(ctx context.Context, job fsm.JobID, attempt int, offset int64) (iter.Seq2[joblog.Line, error], error)
 }
 
-// LocalLogs reads the unsealed logs on this node's disk: those of its own jobs, and replicas of other nodes' logs.
+// LocalLogs reads the unsealed logs on this node's disk: those of its own jobs, and copies of other nodes' and workers'.
 type LocalLogs struct {
-	Own      JobLogs // nil on a witness
-	Replicas *copies.ReplicaStore
+	Own    JobLogs                // nil on a witness
+	Copies []*copies.ReplicaStore // in the order in which to try them
 
 	epoch uint64 // 0 for any
 }
@@ -159,8 +163,10 @@ func (l LocalLogs) Open(job fsm.JobID, attempt int, offset int64) (r *joblog.Rea
 	} else if r, err = l.Own.Open(job, attempt, offset); err == nil {
 		return r, nil
 	}
-	if replica, ok := l.Replicas.Find(job, attempt); ok && l.inEpoch(replica.Ref.Token.Epoch) {
-		return joblog.Open(replica.Path, offset)
+	for _, store := range l.Copies {
+		if replica, ok := store.Find(job, attempt); ok && l.inEpoch(replica.Ref.Token.Epoch) {
+			return joblog.Open(replica.Path, offset)
+		}
 	}
 	return nil, err
 }

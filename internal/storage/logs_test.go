@@ -25,7 +25,7 @@ func TestLocalLogsOfOtherEpochAreHidden(t *testing.T) {
 		t.Fatal(err)
 	}
 	for epoch, want := range map[uint64]bool{0: true, 1: true, 2: false} {
-		r, err := LocalLogs{Replicas: replicas}.OfEpoch(epoch).Open(ref.Job, ref.N, 0)
+		r, err := LocalLogs{Copies: []*copies.ReplicaStore{replicas}}.OfEpoch(epoch).Open(ref.Job, ref.N, 0)
 		if (err == nil) != want {
 			t.Errorf("epoch %d: got error %v, want the log to be found: %v", epoch, err, want)
 		}

@@ -70,7 +70,7 @@ func (s *Storage) Register(mux *http.ServeMux) {
 
 // forPeer makes the error for a missing file match peer.ErrNotFound.
 func forPeer(err error) error {
-	if errors.Is(err, blob.ErrNotFound) {
+	if errors.Is(err, blob.ErrNotFound) || errors.Is(err, blob.ErrGone) {
 		return errmark.With(err, peer.ErrNotFound)
 	}
 	return err

@@ -17,6 +17,7 @@
 //	handoff.go       copying all files to other nodes before this node leaves
 //	logs.go          replication and expiry of job logs
 //	unsealed_logs.go counting the finished logs that are not sealed and lack a copy
+//	workers.go       the files and logs of workers
 //	checkpoints.go   expiry of checkpoints
 //	eviction.go      the files that a full disk may evict
 //	bucket.go        access to the bucket
@@ -112,6 +113,7 @@ type Storage struct {
 	History       *history.Store       // reads the files of Segments
 	LogReplicas   *copies.ReplicaStore // replicas of logs that other nodes are writing
 	LogReplicator *copies.Replicator
+	WorkerLogs    *WorkerLogs
 
 	dir     string
 	cfg     Config

@@ -33,11 +33,19 @@ func (w *Worker) WithAccess(ctx context.Context, c fsm.Commit, access *fsm.Clone
 	}
 	plain.Credentials = open(settings.CloneCredentials, access.Credentials)
 	plain.Key = open(settings.DeployKey, access.DeployKey)
-	if access.Forge != nil {
+	switch {
+	case access.Forge != nil && w.forgeLogin != nil:
+		plain.Forge = loginFunc(func(ctx context.Context) (string, error) { return w.forgeLogin(ctx, c.CloneURL) })
+	case access.Forge != nil:
 		plain.Forge = forgeLogin{w.forges, access}
 	}
 	return checkout.WithAccess(ctx, plain)
 }
+
+type loginFunc func(context.Context) (string, error)
+
+// Login implements checkout.LoginSource.
+func (f loginFunc) Login(ctx context.Context) (string, error) { return f(ctx) }
 
 // forgeLogin gets a repository's credentials from its connected forge.
 type forgeLogin struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
 )
@@ -27,6 +28,7 @@ type Config struct {
 	DefaultImage string             // for jobs that specify no image
 	Labels       map[string]string  // in addition to os, arch and node
 	ReservedFor  []string           // see fsm.Node
+	PlanOnly     bool               // likewise
 	Allow        pipeline.Allowlist // the capabilities that jobs may use
 	Resources    pipeline.Resources // offered to jobs; zero fields are detected from the host
 	StopGrace    time.Duration      // between SIGTERM and SIGKILL
@@ -71,7 +73,8 @@ type Node struct {
 	Name     string
 	Version  string
 	DataDir  string
-	URL      string // passed to steps as NARWHAL_URL
+	URL      string      // passed to steps as NARWHAL_URL
+	Remote   *fsm.Worker // set for `narwhal worker`, whose Identity has only the IDs and the incarnation
 
 	// SuspectAfter and LostAfter are the leader's timeouts for a silent node. The worker derives its heartbeat interval
 	// and its lease from them.

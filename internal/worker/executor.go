@@ -19,8 +19,29 @@ import (
 // EngineTimeout limits Docker calls that delay nothing else. It is generous because a busy engine responds slowly.
 const EngineTimeout = 20 * time.Second
 
-// CheckTools returns an error if a program that jobs need is missing: git, the Docker engine or nft. A node calls it
-// before joining, so that a node that cannot run jobs does not become a member.
+// CheckHost returns an error if this host cannot run jobs, and otherwise the executor's warnings. It may change
+// cfg.Binary. Call it before joining a cluster.
+func CheckHost(ctx context.Context, cfg *ExecutorConfig, dataDir string, log *slog.Logger) (w executor.EngineWarnings, err error) {
+	if err := CheckTools(ctx, *cfg); err != nil {
+		return 0, err
+	}
+	if cfg.Kind != Docker {
+		if w, err = executor.PrepareProcess(ctx); err != nil {
+			log.Warn("cannot create cgroups for jobs", "error", err)
+		}
+		return w, nil
+	}
+	if cfg.CopyBinary {
+		if cfg.Binary, err = CopyBinary(cfg.Binary, dataDir); err != nil {
+			return 0, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, EngineTimeout)
+	defer cancel()
+	return executor.CheckEngine(ctx, cfg.Host, cfg.Binary, dataDir)
+}
+
+// CheckTools returns an error if a program that jobs need is missing: git, the Docker engine or nft.
 func CheckTools(ctx context.Context, cfg ExecutorConfig) error {
 	if _, err := gitversion.Find(); err != nil {
 		return fmt.Errorf("git is needed on every node that runs jobs: %w", err)

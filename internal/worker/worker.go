@@ -1,7 +1,7 @@
 // Package worker assembles the part of a node that runs jobs: the runner, its executor and its git mirrors.
 //
-// Invariant: a worker reaches everything beyond its own disk and Docker engine through [Deps]. A cluster node and
-// `narwhal run` therefore run jobs with the same code, and differ only in the dependencies that they pass.
+// Invariant: a worker reaches everything beyond its own disk and Docker engine through [Deps]. A cluster node,
+// `narwhal worker` and `narwhal run` therefore run jobs with the same code, and differ only in the dependencies that they pass.
 //
 // Start reading at [New].
 package worker
@@ -9,6 +9,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"time"
@@ -44,7 +45,13 @@ type Deps struct {
 
 	// The remaining fields are optional.
 
-	GitPeers      checkout.PeerTransport
+	StopJobs bool // stop containers at shutdown, instead of leaving them for the next start
+
+	GitPeers checkout.PeerTransport
+	// GitRelay and ForgeLogin replace the credentials of repositories and of forges, which a remote worker does not get.
+	GitRelay   func(ctx context.Context, url string, nodes []fsm.NodeID) (io.ReadWriteCloser, error)
+	ForgeLogin func(ctx context.Context, cloneURL string) (string, error)
+
 	LogReplicator runner.LogReplicator
 	Results       runner.Results
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
@@ -80,9 +87,10 @@ type Worker struct {
 	executor       closableExecutor
 	unseal         func(repo, name string, sealed []byte) (string, error)
 	forges         *forge.Pool
+	forgeLogin     func(ctx context.Context, cloneURL string) (string, error) // nil on a node
 	sources        *source.Reader
 	cleanupTimeout time.Duration
-	reserved       bool // the node has --reserve-for
+	reserved       bool // the node has --reserve-for or --plan-only
 	log            *slog.Logger
 }
 
@@ -92,7 +100,8 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open, reserved: len(cfg.ReservedFor) > 0}
+	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open, reserved: len(cfg.ReservedFor) > 0 || cfg.PlanOnly}
+	w.forgeLogin = deps.ForgeLogin
 	open := func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) }
 	w.forges, w.sources = forge.NewPool(open), source.NewReader(forge.NewPool(open), log)
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps, log); err != nil {
@@ -114,7 +123,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 func openMirrors(git GitConfig, dir string, deps Deps, log *slog.Logger) (*checkout.Mirrors, error) {
 	cfg := checkout.Config{
 		Dir: dir, Protocols: git.Protocols, SubmoduleHosts: git.SubmoduleHosts, Home: git.Home, Env: git.Env,
-		Bundles: deps.Bundles, Peers: deps.GitPeers,
+		Bundles: deps.Bundles, Peers: deps.GitPeers, Relay: deps.GitRelay,
 	}
 	if git.CredentialsFile != "" {
 		credentials, err := openGitCredentials(git.CredentialsFile, log)
@@ -132,10 +141,10 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		Node: fsm.Node{
 			ID: fsm.NodeID(node.Identity.NodeID), Name: node.Name, Incarnation: node.Identity.Incarnation,
 			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
-			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow,
+			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow, PlanOnly: cfg.PlanOnly, Worker: node.Remote,
 		},
 		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity, w.sources},
-		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
+		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker && !deps.StopJobs,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
 		WithScope: withScope,
 

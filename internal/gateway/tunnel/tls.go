@@ -56,10 +56,13 @@ func WorkerID(key ed25519.PublicKey, tokenID string) fsm.NodeID {
 	return fsm.NodeID("worker_" + hex.EncodeToString(sum[:10]))
 }
 
-// Caller is a worker whose certificate has been verified.
+// Caller is the sender of a request, as its certificate shows it.
 type Caller struct {
 	Key   ed25519.PublicKey `json:"key"`
-	Token string            `json:"token"` // the ID of its fsm.WorkerToken
+	Token string            `json:"token"` // the ID of its fsm.WorkerToken; empty if it has no valid certificate
+
+	Issuer  string    `json:"issuer,omitempty"` // the pin of the key that signed its certificate
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // ID returns the worker's ID.
@@ -93,7 +96,7 @@ func (k Key) Verify(cert *x509.Certificate, now time.Time) (c Caller, ok bool) {
 	if !ed25519.Verify(k.public(), cert.RawTBSCertificate, cert.Signature) {
 		return Caller{}, false
 	}
-	return Caller{Key: key, Token: units[0]}, true
+	return Caller{Key: key, Token: units[0], Issuer: k.Pin(), Expires: cert.NotAfter}, true
 }
 
 // SelfSigned returns a certificate that only proves the possession of a key. Nodes present one, and so does a worker

@@ -69,3 +69,6 @@ func Decrypt(dst io.Writer, src io.Reader, key string, secrets map[string]string
 func fingerprint(secrets map[string]string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", secrets))) // fmt sorts the keys
 }
+
+// KeyName returns the name to which the encrypted key of a checkpoint is bound. digest is that of the checkpoint's blob.
+func KeyName(digest string) string { return "checkpoint/" + digest }

@@ -120,15 +120,58 @@ type Leader struct {
 	RequireLeader func() error // fails if this node is not the leader
 	State         func() *fsm.State
 	Propose       func(context.Context, fsm.Command) (fsm.Result, error)
+	// Authorize, if not nil, returns an error if the caller may not make a call. Nodes may make all.
+	Authorize func(context.Context, Access) error
+}
+
+// Access describes what a call reads or writes.
+type Access struct {
+	Repo   string
+	Scopes []string
+	Write  bool
+	Result string    // the job's name, if the call reads results
+	Blob   *fsm.Blob // the file of a new entry; Authorize may change it
+}
+
+func (l Leader) authorize(ctx context.Context, access Access) error {
+	if l.Authorize == nil {
+		return nil
+	}
+	return l.Authorize(ctx, access)
+}
+
+// access returns the Access of the request's first operation, and the request without any others.
+func (r cacheRequest) access() (Access, cacheRequest) {
+	switch {
+	case r.Find != nil:
+		return Access{Repo: r.Find.Repo, Scopes: r.Find.Scopes}, cacheRequest{Find: r.Find}
+	case r.Save != nil:
+		e := &r.Save.Entry
+		return Access{Repo: e.Repo, Scopes: []string{e.Scope}, Write: true, Blob: &e.Blob}, cacheRequest{Save: r.Save}
+	case r.Use != nil:
+		return Access{Repo: r.Use.Repo, Scopes: []string{r.Use.Scope}}, cacheRequest{Use: r.Use}
+	case r.Drop != nil:
+		return Access{Repo: r.Drop.Repo, Scopes: []string{r.Drop.Scope}, Write: true}, cacheRequest{Drop: r.Drop}
+	case r.Holders != nil:
+		e := r.Holders
+		return Access{Repo: e.Repo, Scopes: []string{e.Scope}, Write: true, Blob: &e.Blob}, cacheRequest{Holders: e}
+	}
+	return Access{}, r
 }
 
 // Register adds the routes to mux.
 func (l Leader) Register(mux *http.ServeMux) {
 	cacheCall.Handle(mux, l.serveCache)
-	listCall.Handle(mux, func(_ context.Context, f findCache) ([]fsm.CacheEntry, error) {
+	listCall.Handle(mux, func(ctx context.Context, f findCache) ([]fsm.CacheEntry, error) {
+		if err := l.authorize(ctx, Access{Repo: f.Repo, Scopes: f.Scopes}); err != nil {
+			return nil, err
+		}
 		return l.State().CachesWithPrefix(f.Repo, f.Scopes, f.Key), l.RequireLeader()
 	})
-	resultCall.Handle(mux, func(_ context.Context, f findResult) (*fsm.JobResult, error) {
+	resultCall.Handle(mux, func(ctx context.Context, f findResult) (*fsm.JobResult, error) {
+		if err := l.authorize(ctx, Access{Repo: f.Repo, Scopes: f.Scopes, Result: f.Name}); err != nil {
+			return nil, err
+		}
 		if result, ok := l.State().JobResult(f.Repo, f.Scopes, f.Name, f.Key); ok {
 			return result, l.RequireLeader()
 		}
@@ -137,6 +180,10 @@ func (l Leader) Register(mux *http.ServeMux) {
 }
 
 func (l Leader) serveCache(ctx context.Context, request cacheRequest) (*fsm.CacheEntry, error) {
+	access, request := request.access()
+	if err := l.authorize(ctx, access); err != nil {
+		return nil, err
+	}
 	if f := request.Find; f != nil {
 		if entry, ok := l.State().Cache(f.Repo, f.Scopes, f.Key, f.Restore); ok {
 			return &entry, l.RequireLeader()

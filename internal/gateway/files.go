@@ -1,0 +1,130 @@
+package gateway
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gateway/permit"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage"
+)
+
+func (g *Gateway) serveFile(w http.ResponseWriter, r *http.Request) {
+	name := fileName{Kind: fsm.BlobKind(r.PathValue("kind")), Digest: r.PathValue("digest")}
+	permitted, err := g.askLeader(r.Context(), permitRequest{File: &name})
+	if err != nil {
+		peer.WriteError(w, err)
+		return
+	}
+	g.Storage.ServeFile(w, r, name.Kind, permitted.File)
+}
+
+func (g *Gateway) receiveArchive(w http.ResponseWriter, r *http.Request) {
+	receipt, err := g.storeArchive(r)
+	if err != nil {
+		peer.WriteError(w, err)
+		return
+	}
+	w.Header().Set(tunnel.ReceiptHeader, receipt)
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// A receipt proves that a worker has uploaded a file. Without it, a worker could name the digest of another repository's
+// file as its own artifact or cache, and then read it. The worker uses the receipt in place of a holder. It is receiptPrefix
+// and the real fsm.Blob, encrypted for this worker and digest.
+const receiptPrefix = "receipt:"
+
+func receiptName(worker fsm.NodeID, digest string) string {
+	return receiptPrefix + string(worker) + "/" + digest
+}
+
+func (g *Gateway) storeArchive(r *http.Request) (receipt string, err error) {
+	ctx := r.Context()
+	if _, err := g.askLeader(ctx, permitRequest{}); err != nil {
+		return "", err
+	}
+	stored, err := g.Storage.ReceiveArchive(ctx, r.PathValue("digest"), r.Body)
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal(stored)
+	if err != nil {
+		return "", err
+	}
+	sealed, err := g.Secrets.Seal("", receiptName(callerOf(ctx).ID(), stored.Digest), string(text))
+	return receiptPrefix + base64.RawURLEncoding.EncodeToString(sealed), err
+}
+
+func (g *Gateway) receipts(worker fsm.NodeID) permit.Receipts {
+	return func(claimed fsm.Blob) (stored fsm.Blob, ok bool) {
+		for _, holder := range claimed.Holders {
+			encoded, isReceipt := strings.CutPrefix(string(holder), receiptPrefix)
+			if sealed, err := base64.RawURLEncoding.DecodeString(encoded); isReceipt && err == nil {
+				text, err := g.Secrets.Open("", receiptName(worker, claimed.Digest), sealed)
+				ok = err == nil && json.Unmarshal([]byte(text), &stored) == nil
+				return stored, ok
+			}
+		}
+		return stored, false
+	}
+}
+
+func (g *Gateway) appendLog(ctx context.Context, chunk tunnel.LogChunk) (at tunnel.LogPosition, err error) {
+	if err := g.authorizeLog(ctx, chunk.Ref); err != nil {
+		return at, err
+	}
+	logs := g.Storage.WorkerLogs
+	at.Node = g.Peers.Self()
+	at.Size, err = logs.Append(callerOf(ctx).ID(), chunk.Ref, chunk.Offset, chunk.Data)
+	if err == nil && chunk.Last && at.Size >= chunk.Offset+int64(len(chunk.Data)) {
+		at.OneCopy, err = logs.Sync(ctx, chunk.Ref, at.Size)
+	}
+	if errors.Is(err, storage.ErrLogEnded) {
+		err = peer.Errorf(http.StatusForbidden, "%s", err)
+	}
+	return at, err
+}
+
+// authorizeLog prefers this node's state, because each job sends output every second, also during an election.
+func (g *Gateway) authorizeLog(ctx context.Context, ref fsm.AttemptRef) error {
+	caller := callerOf(ctx)
+	if w, err := permit.Check(g.State(), caller.ID(), caller.Token); err == nil && w.Log(ref) == nil && g.Cluster.HasLog() {
+		return nil
+	}
+	_, err := g.askLeader(ctx, permitRequest{Log: &ref})
+	return err
+}
+
+// endedLogsCall is storage.EndedLogs on the leader.
+var endedLogsCall = peer.Call[[]fsm.AttemptRef, []int64]{Path: "/node/v1/workers/ended-logs"}
+
+// SealLogs has the logs of workers sealed when their attempts have ended, until ctx is done.
+func (g *Gateway) SealLogs(ctx context.Context) error {
+	return g.Storage.WorkerLogs.Run(ctx, func(ctx context.Context, refs []fsm.AttemptRef) ([]int64, error) {
+		return endedLogsCall.OnLeader(ctx, g.Peers, refs)
+	})
+}
+
+func (g *Gateway) endedLogs(_ context.Context, refs []fsm.AttemptRef) ([]int64, error) {
+	if !g.Leading() {
+		return nil, errNotLeader
+	}
+	s, sizes := g.State(), make([]int64, len(refs))
+	for i, ref := range refs {
+		j, ok := s.Job(ref.Job)
+		if !ok || ref.N > len(j.Attempts) || j.Attempts[ref.N-1].Token != ref.Token {
+			continue
+		}
+		sizes[i] = -1
+		if a := j.Attempts[ref.N-1]; a.Status.Terminal() {
+			sizes[i] = max(0, a.LogBytes+a.LogMissing)
+		}
+	}
+	return sizes, nil
+}

@@ -1,0 +1,95 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/codepr/narwhal/checkout"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/gateway/permit"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/peer"
+)
+
+// Git has what a node needs to serve the checkouts of workers.
+type Git struct {
+	Mirrors   *checkout.Mirrors // nil on a witness
+	Protocols []string          // the node's --allow-protocol
+	Forges    *forge.Pool
+	// WithAccess returns a context with which Mirrors uses a repository's settings and credentials.
+	WithAccess func(context.Context, fsm.Commit, *fsm.CloneAccess) (context.Context, error)
+}
+
+// serveGit fetches the commits of a worker's jobs into this node's mirror, and then lets the worker's git read that mirror.
+func (g *Gateway) serveGit(w http.ResponseWriter, r *http.Request) {
+	cloneURL := r.URL.Query().Get("url")
+	if g.Git.Mirrors == nil || cloneURL == "" {
+		peer.WriteError(w, peer.Errorf(http.StatusServiceUnavailable, "this node has no mirror of %.200q", cloneURL))
+		return
+	}
+	permitted, err := g.askLeader(r.Context(), permitRequest{CloneURL: cloneURL})
+	if err != nil {
+		peer.WriteError(w, err)
+		return
+	}
+	var serve func()
+	for _, c := range permitted.Checkouts { // the worker fetches the commits of several jobs at once
+		ctx, fetchErr := g.fetch(r.Context(), c)
+		if err = fetchErr; err == nil {
+			serve = func() { g.uploadPack(ctx, w, r, c.Commit) }
+		}
+	}
+	var final interface{ Permanent() bool }
+	switch {
+	case serve != nil:
+		serve()
+	case errors.As(err, &final) && final.Permanent():
+		peer.WriteError(w, peer.Errorf(http.StatusUnprocessableEntity, "%s", err))
+	default:
+		peer.WriteError(w, err)
+	}
+}
+
+// fetch returns the context with which the mirrors find the commit.
+func (g *Gateway) fetch(ctx context.Context, c permit.Checkout) (context.Context, error) {
+	ctx, err := g.Git.WithAccess(ctx, c.Commit, c.Access)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.Git.Mirrors.EnsureFor(ctx, c.Commit, c.Build); err != nil {
+		return nil, err
+	}
+	if err := g.Git.Mirrors.Refresh(ctx, c.Commit, c.Build); err != nil {
+		g.Log.Warn("a worker's branches and tags may be out of date", "repo", c.Commit.Repo, "error", err)
+	}
+	return ctx, nil
+}
+
+func (g *Gateway) uploadPack(ctx context.Context, w http.ResponseWriter, r *http.Request, c fsm.Commit) {
+	conn, err := tunnel.Accept(w, r)
+	if err == nil {
+		err = g.Git.Mirrors.UploadPack(ctx, c, conn)
+	}
+	if err != nil {
+		g.Log.Debug("cannot send git objects to a worker", "repo", c.Repo, "error", err)
+	}
+}
+
+// lfsLogin returns a login only from a GitHub App. Its token can read one repository for an hour, but that of any other
+// connection is for the whole forge.
+func (g *Gateway) lfsLogin(ctx context.Context, cloneURL string) (string, error) {
+	w, err := g.admit(ctx, callerOf(ctx))
+	if err != nil {
+		return "", err
+	}
+	checkouts, err := w.Checkouts(cloneURL)
+	if err != nil {
+		return "", g.refusal(ctx, err)
+	}
+	if a := checkouts[0].Access; a != nil && a.Forge != nil && a.Forge.AppID != 0 {
+		return g.Git.Forges.CloneLogin(ctx, a.Forge, a.ForgePath)
+	}
+	return "", nil
+}

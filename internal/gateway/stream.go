@@ -1,0 +1,198 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gateway/permit"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/secret"
+)
+
+// renewAfter is the age at which the leader replaces a worker's certificate.
+const renewAfter = tunnel.CertLifetime / 3
+
+// stream is the leader's end of a worker's stream. It implements link.Stream, so the dispatcher treats the worker like a
+// node. Each message passes through package permit, which also ends the stream within a heartbeat of a revocation.
+type stream struct {
+	g    *Gateway
+	ctx  context.Context // of the request
+	wire *tunnel.Stream[tunnel.Down, tunnel.Up]
+	id   fsm.NodeID
+
+	tokenID string
+	keys    atomic.Pointer[secret.Box] // the worker's own, from its hello
+	leaving atomic.Bool                // it has asked to be drained
+
+	// Only Recv uses the remaining fields.
+	caller tunnel.Caller
+	mode   tunnel.StopMode
+}
+
+func (g *Gateway) serveStream(w http.ResponseWriter, r *http.Request) {
+	ctx := r.Context()
+	caller := callerOf(ctx)
+	if _, err := g.admit(ctx, caller); err != nil {
+		peer.WriteError(w, err)
+		return
+	}
+	conn, err := tunnel.Accept(w, r)
+	if err != nil {
+		return
+	}
+	s := &stream{
+		g: g, ctx: ctx, wire: tunnel.NewStream[tunnel.Down, tunnel.Up](conn), id: caller.ID(), tokenID: caller.Token,
+		caller: caller,
+	}
+	defer s.wire.Close()
+	defer g.addStream(s)()
+	err = link.ServeChecked(ctx, g.Dispatcher, s.id, s)
+	g.Log.Debug("worker's stream ended", "worker", s.id, "reason", err)
+}
+
+func (g *Gateway) addStream(s *stream) (remove func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.streams[s.id] = s
+	delete(g.restarts, s.id)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.streams[s.id] == s {
+			delete(g.streams, s.id)
+		}
+	}
+}
+
+// Recv implements link.Stream.
+func (s *stream) Recv() (*link.Up, error) {
+	up, err := s.wire.Recv()
+	if err != nil {
+		return nil, err
+	}
+	w, err := permit.Check(s.g.State(), s.id, s.tokenID)
+	switch {
+	case err != nil:
+		return nil, err // the worker learns the reason when it reconnects
+	case up.Link != nil && up.Link.Hello != nil:
+		return s.hello(w, up)
+	}
+	if err := errors.Join(s.stop(up.Stop), s.renew(w)); err != nil || up.Link == nil {
+		return &link.Up{}, err
+	}
+	next := &link.Up{}
+	if up.Link.Beat != nil {
+		next.Beat = permit.Beat(up.Link.Beat)
+	}
+	next.Reports, err = s.reports(w, up.Link.Reports)
+	return next, err
+}
+
+func (s *stream) hello(w permit.Worker, up *tunnel.Up) (*link.Up, error) {
+	keys, err := secret.New(up.Key)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", link.ErrRefused, err)
+	}
+	s.keys.Store(keys)
+	hello := w.Hello(up.Link.Hello)
+	// An earlier process may have crashed while it was stopping. A pool drains its machines itself.
+	old, ok := s.g.State().Node(s.id)
+	if ok && old.DrainedBy == fsm.ByCluster && old.Incarnation < hello.Node.Incarnation && w.Token.Pool == "" {
+		_, err = s.g.Propose(s.ctx, fsm.Command{DrainNode: &fsm.DrainNode{Node: s.id, By: fsm.ByCluster}})
+	}
+	return &link.Up{Hello: hello}, err
+}
+
+// stop prepares for the exit that a worker has announced.
+func (s *stream) stop(mode tunnel.StopMode) error {
+	if mode == s.mode || mode == "" {
+		return nil
+	}
+	s.mode = mode
+	if mode == tunnel.Keep {
+		s.g.mu.Lock()
+		s.g.restarts[s.id] = true
+		s.g.mu.Unlock()
+		return s.wire.Send(&tunnel.Down{Done: true})
+	}
+	drain := &fsm.DrainNode{Node: s.id, Drain: true, By: fsm.ByCluster}
+	if mode == tunnel.Requeue {
+		drain.Until = time.Now()
+	}
+	if _, err := s.g.Propose(s.ctx, fsm.Command{DrainNode: drain}); err != nil {
+		return fmt.Errorf("drain worker %s: %w", s.id, err)
+	}
+	s.leaving.Store(true)
+	return s.send(&tunnel.Down{})
+}
+
+// renew replaces a certificate that is getting old, or that a rotated key has signed.
+func (s *stream) renew(w permit.Worker) error {
+	if time.Until(s.caller.Expires) > tunnel.CertLifetime-renewAfter && s.caller.Issuer == s.g.currentKey().Pin() {
+		return nil
+	}
+	welcome, err := s.g.welcome(s.caller, w.Token)
+	if err != nil {
+		return err
+	}
+	s.caller.Issuer, s.caller.Expires = welcome.Pin, time.Now().Add(tunnel.CertLifetime)
+	return s.wire.Send(&tunnel.Down{Welcome: &welcome})
+}
+
+// reports returns the reports that the dispatcher may propose, and rejects the others as stale.
+func (s *stream) reports(w permit.Worker, claimed []link.Report) (valid []link.Report, err error) {
+	var rejected []link.Ack
+	for _, report := range claimed {
+		if r, ok := w.Report(report, s.g.receipts(s.id)); ok && resealReport(&r, s.keys.Load(), s.g.Secrets) {
+			valid = append(valid, r)
+		} else { // the loss of a checkpoint must not stop its attempt
+			rejected = append(rejected, link.Ack{ID: report.ID, Stale: report.Checkpoint == nil})
+		}
+	}
+	if len(rejected) > 0 {
+		err = s.wire.Send(&tunnel.Down{Link: &link.Down{Acks: rejected}})
+	}
+	return valid, err
+}
+
+// Send implements link.Stream.
+func (s *stream) Send(down *link.Down) error {
+	w, err := permit.Check(s.g.State(), s.id, s.tokenID)
+	if err != nil {
+		return err
+	}
+	next := *down
+	next.Silent = nil
+	if down.Desired != nil {
+		wanted := *down.Desired
+		wanted.Attempts = nil
+		for _, a := range down.Desired.Attempts {
+			if a.Work != nil {
+				a.Work = w.Work(a.Ref, a.Work)
+				resealWork(a.Work, s.g.Secrets, s.keys.Load())
+				if len(a.Work.Protocols) == 0 { // the worker's own flag would have to repeat the nodes'
+					a.Work.Protocols = s.g.Git.Protocols
+				}
+			}
+			wanted.Attempts = append(wanted.Attempts, a)
+		}
+		next.Desired = &wanted
+	}
+	return s.send(&tunnel.Down{Link: &next})
+}
+
+// send adds to a message whether the worker may exit.
+func (s *stream) send(down *tunnel.Down) error {
+	if n, ok := s.g.State().Node(s.id); ok && n.Placed == 0 {
+		down.Spent = n.Spent()
+		down.Done = down.Spent || s.leaving.Load() && n.Drained
+	}
+	return s.wire.Send(down)
+}

@@ -1,0 +1,173 @@
+package remote
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
+	"github.com/codepr/narwhal/internal/peer"
+)
+
+const (
+	dialTimeout = 15 * time.Second
+	// nextURLAfter is how long a URL may take before the next one is also tried.
+	nextURLAfter = 2 * time.Second
+)
+
+// newTransport returns the transport for the requests that open tunnels. It uses the proxy in the environment.
+func newTransport() *http.Transport {
+	transport := tlstrust.NewTransport("")
+	// The tunnel's own TLS authenticates the cluster, so nodes need no certificate that this host trusts.
+	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
+	transport.ForceAttemptHTTP2, transport.Protocols = false, nil // HTTP/2 has no upgrades
+	transport.MaxIdleConnsPerHost, transport.ReadBufferSize, transport.WriteBufferSize = -1, 1024, 1024
+	return transport
+}
+
+// urls returns the URLs in the order in which to try them.
+func (c *Client) urls() (urls []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, url := range slices.Concat(c.cfg.URLs, c.identity.Welcome.Nodes) {
+		if !slices.Contains(urls, url) {
+			urls = append(urls, url)
+		}
+	}
+	first := max(0, slices.Index(urls, c.preferred))
+	return slices.Concat(urls[first:], urls[:first])
+}
+
+// preferNext makes new tunnels end at another node, in case the current one cannot reach the leader.
+func (c *Client) preferNext() {
+	urls := c.urls()
+	c.mu.Lock()
+	c.preferred = urls[1%len(urls)]
+	c.mu.Unlock()
+	c.peers.Close()
+}
+
+// dial opens a tunnel to the first node that responds. Its error is that of the first URL.
+func (c *Client) dial(ctx context.Context) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	type result struct {
+		index int
+		conn  net.Conn
+		err   error
+	}
+	urls := c.urls()
+	results, errs := make(chan result), make([]error, len(urls))
+	var winner net.Conn
+	for started, pending := 0, 0; pending > 0 || winner == nil && started < len(urls); {
+		var next <-chan time.Time
+		if winner == nil && started < len(urls) {
+			go func(i int) {
+				conn, err := c.dialURL(ctx, urls[i])
+				results <- result{i, conn, err}
+			}(started)
+			started, pending, next = started+1, pending+1, time.After(nextURLAfter)
+		}
+		select {
+		case <-next:
+		case r := <-results:
+			pending--
+			switch errs[r.index] = r.err; {
+			case r.err != nil:
+			case winner != nil:
+				_ = r.conn.Close()
+			default:
+				winner = r.conn
+				cancel()
+				c.mu.Lock()
+				c.preferred = urls[r.index]
+				c.mu.Unlock()
+			}
+		}
+	}
+	if winner == nil {
+		return nil, errs[0]
+	}
+	return winner, nil
+}
+
+func (c *Client) dialURL(ctx context.Context, url string) (net.Conn, error) {
+	raw, err := c.upgrade(ctx, url)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", url, err)
+	}
+	c.mu.Lock()
+	conn := tls.Client(raw, tunnel.ClientTLS(c.identity.Welcome.Pin, c.identity.Key, c.cert))
+	c.mu.Unlock()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close()
+		return nil, fmt.Errorf("connect to %s: %w", url, err)
+	}
+	return conn, nil
+}
+
+// upgrade returns the connection of a request that a node has upgraded.
+func (c *Client) upgrade(ctx context.Context, url string) (conn net.Conn, err error) {
+	// The response's body has no deadlines. It has no data either, because the node waits for the TLS handshake.
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { conn = info.Conn }})
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+tunnel.ConnectPath, nil)
+	if err != nil {
+		return nil, err
+	}
+	tunnel.SetUpgrade(req)
+	resp, err := c.transport.RoundTrip(req) //nolint:bodyclose // the caller closes the connection
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		return conn, nil
+	}
+	defer func() { _ = resp.Body.Close() }()
+	return nil, upgradeError(resp)
+}
+
+func upgradeError(resp *http.Response) error {
+	switch status := resp.StatusCode; {
+	case status == http.StatusUpgradeRequired:
+		return errors.New("a proxy has dropped the connection upgrade; it must use HTTP/1.1, and pass the headers Upgrade and Connection")
+	case status/100 == 3:
+		return fmt.Errorf("it redirects to %.200q; use the final address in --join", resp.Header.Get("Location"))
+	case status == http.StatusUnauthorized, status == http.StatusNotFound, status == http.StatusOK:
+		return fmt.Errorf("it responds with status %d, so it is not the API of a node that supports workers; check --join", status)
+	}
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // the status is enough
+	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") {
+		text = nil
+	}
+	return fmt.Errorf("it responds with status %d %s", resp.StatusCode, display.Line(string(text), len(text)))
+}
+
+// open returns a connection to a node that is upgraded for one of the tunnel's streams.
+func (c *Client) open(ctx context.Context, node fsm.NodeID, path string) (net.Conn, error) {
+	conn, err := c.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return tunnel.Upgrade(ctx, conn, node, path)
+}
+
+// gateways implements peer.Cluster. Each connection is a tunnel, and the node at its end forwards the requests.
+type gateways struct{ c *Client }
+
+func (g gateways) Self() fsm.NodeID         { return g.c.id }
+func (gateways) Leader() (fsm.NodeID, bool) { return tunnel.Leader, true }
+func (gateways) Members() []peer.Member     { return nil }
+func (gateways) Changed() <-chan struct{}   { return nil }
+
+func (g gateways) Dial(ctx context.Context, _ fsm.NodeID) (net.Conn, error) { return g.c.dial(ctx) }

@@ -1,0 +1,87 @@
+package remote
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/link"
+)
+
+// stream implements link.NodeStream. It also handles the messages that are not for the runner.
+type stream struct {
+	c         *Client
+	ctx       context.Context // of the session
+	wire      *tunnel.Stream[tunnel.Up, tunnel.Down]
+	responded atomic.Bool
+	callbacks sync.WaitGroup
+}
+
+// Send implements link.NodeStream.
+func (s *stream) Send(up *link.Up) error {
+	c := s.c
+	c.mu.Lock()
+	message := tunnel.Up{Link: up, Stop: c.mode}
+	if up.Hello != nil {
+		message.Key = c.identity.SealKey
+	}
+	c.mu.Unlock()
+	err := s.wire.Send(&message)
+	if up.Hello != nil {
+		c.mu.Lock()
+		c.stream = s
+		c.mu.Unlock()
+	}
+	return err
+}
+
+// Recv implements link.NodeStream.
+func (s *stream) Recv() (*link.Down, error) {
+	for {
+		down, err := s.wire.Recv()
+		if err != nil {
+			return nil, err
+		}
+		s.responded.Store(true)
+		s.handle(down)
+		if down.Link != nil {
+			return down.Link, nil
+		}
+	}
+}
+
+func (s *stream) handle(down *tunnel.Down) {
+	c := s.c
+	var err error
+	if w := down.Welcome; w != nil {
+		err = c.update(func(id *identity) { id.Welcome, c.cert = *w, w.Cert })
+	}
+	if down.Spent {
+		err = c.update(func(id *identity) { id.Spent = true })
+	}
+	if err != nil {
+		c.cfg.Log.Warn("cannot save a change of the identity", "error", err)
+	}
+	if down.Callback != nil {
+		s.callbacks.Go(func() { c.callBack(s.ctx, *down.Callback) })
+	}
+	if down.Done {
+		c.doneOnce.Do(func() { close(c.done) })
+	}
+}
+
+// Close implements link.NodeStream.
+func (s *stream) Close() { s.wire.Close() }
+
+// callBack connects to a node that wants to send requests to this worker.
+func (c *Client) callBack(ctx context.Context, to tunnel.Callback) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	conn, err := c.open(ctx, to.Node, tunnel.CallbackPath+to.Nonce)
+	if err != nil {
+		c.cfg.Log.Debug("cannot connect to a node that has asked for a log or a shell", "node", to.Node, "error", err)
+		return
+	}
+	c.callbacks.Add(ctx, conn)
+}

@@ -25,41 +25,55 @@ const clockTicks = 100
 //
 // An idle leader sends about 40 small messages a second, mostly Raft heartbeats.
 func idle(ctx context.Context, b *bench) error {
-	seconds := envInt("SECONDS", 30)
-	if !backoff.Sleep(ctx, 15*time.Second) { // let the voters settle and the caches fill
-		return ctx.Err()
-	}
-	before, err := b.cpuSeconds()
-	if err != nil {
-		return err
-	}
-	start := time.Now()
-	logf("watching an idle cluster for %d s", seconds)
-	if !backoff.Sleep(ctx, time.Duration(seconds)*time.Second) {
-		return ctx.Err()
-	}
-	after, err := b.cpuSeconds()
+	const settle = 15 * time.Second // let the voters settle and the caches fill
+	usage, err := b.idleUsage(ctx, settle, time.Duration(envInt("SECONDS", 30))*time.Second)
 	if err != nil {
 		return err
 	}
 	var maxRSS, maxAnon, maxCPU float64
-	for i, n := range b.cluster.Nodes {
-		rss, err := residentMB(n.PID())
-		if err != nil {
-			return err
-		}
-		anon, err := memoryMB(n.PID(), "RssAnon:")
-		if err != nil {
-			return err
-		}
-		cpu := 100 * (after[i].own - before[i].own) / time.Since(start).Seconds()
-		logf("%s: %.1f MB, %.1f MB anonymous, %.2f %% of a core", n.Name, rss, anon, cpu)
-		maxRSS, maxAnon, maxCPU = max(maxRSS, rss), max(maxAnon, anon), max(maxCPU, cpu)
+	for i, u := range usage {
+		logf("%s: %.1f MB, %.1f MB anonymous, %.2f %% of a core", b.cluster.Nodes[i].Name, u.rssMB, u.anonMB, u.cpuPercent)
+		maxRSS, maxAnon, maxCPU = max(maxRSS, u.rssMB), max(maxAnon, u.anonMB), max(maxCPU, u.cpuPercent)
 	}
 	printMetric("rss_mb", maxRSS)
 	printMetric("anon_mb", maxAnon)
 	printMetric("cpu_pct", maxCPU)
 	return nil
+}
+
+// nodeUsage is a node's share of a core during a period, and its memory at the end.
+type nodeUsage struct{ cpuPercent, rssMB, anonMB float64 }
+
+// idleUsage waits for settle, and then measures each node for period.
+func (b *bench) idleUsage(ctx context.Context, settle, period time.Duration) ([]nodeUsage, error) {
+	if !backoff.Sleep(ctx, settle) {
+		return nil, ctx.Err()
+	}
+	before, err := b.cpuSeconds()
+	if err != nil {
+		return nil, err
+	}
+	start := time.Now()
+	logf("watching an idle cluster for %.0f s", period.Seconds())
+	if !backoff.Sleep(ctx, period) {
+		return nil, ctx.Err()
+	}
+	after, err := b.cpuSeconds()
+	if err != nil {
+		return nil, err
+	}
+	elapsed := time.Since(start).Seconds()
+	usage := make([]nodeUsage, len(b.cluster.Nodes))
+	for i, n := range b.cluster.Nodes {
+		usage[i].cpuPercent = 100 * (after[i].own - before[i].own) / elapsed
+		if usage[i].rssMB, err = residentMB(n.PID()); err != nil {
+			return nil, err
+		}
+		if usage[i].anonMB, err = memoryMB(n.PID(), "RssAnon:"); err != nil {
+			return nil, err
+		}
+	}
+	return usage, nil
 }
 
 // cpuTime is the CPU time, in seconds, of a process and of its children that have exited.

@@ -42,6 +42,7 @@ var benchmarks = map[string]benchmark{
 	"starved":    {executor: cmp.Or(os.Getenv("EXECUTOR"), "process"), run: starved},
 	"compile":    {run: withForgeAndExecutor("docker", compile)},
 	"idle":       {executor: "process", run: idle},
+	"nodes":      {executor: "process", run: manyNodes},
 	"steps":      {executor: "docker", run: steps},
 	"docker":     {executor: "docker", run: containers},
 	"cancel":     {executor: "docker", run: cancel},

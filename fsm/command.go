@@ -450,8 +450,8 @@ type RecordDelivery struct {
 	Seq    uint64         `json:"seq"`
 	Try    int            `json:"try,omitempty"`
 	Answer DeliveryResult `json:"answer"`
-	// Unchanged is true if no request was sent, because the forge already shows the status. The target then keeps its
-	// last result and its backoff.
+	// Unchanged drops the notification, and lets the target keep its last result and its backoff. It is for a status
+	// that the forge already shows, and for a success of a request from before the backoff.
 	Unchanged bool `json:"unchanged,omitempty" since:"11" optional:"true"`
 }
 

@@ -3,7 +3,8 @@
 //
 // This package builds the statuses and messages (forge.go, check_run.go, comment.go, webhook.go) and classifies the
 // responses (response.go). Package forge calls the forges' APIs. Package fsm decides which target gets which
-// notification and when to back off, so a new leader continues where the old one stopped.
+// notification and when to back off, so a new leader continues where the old one stopped. window.go limits the
+// concurrent requests.
 //
 // Invariants:
 //

@@ -8,37 +8,34 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxInFlight is the maximum number of concurrent requests to one target.
-const maxInFlight = 4
-
-// lane identifies notifications that must be delivered in order.
-type lane struct{ target, subject string }
+// lane identifies notifications that must be delivered in order. commit is set if a commit can have several lanes.
+type lane struct{ target, subject, commit string }
 
 func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	if target.Format != "" { // a channel accepts about one message a second, and people read them in order
 		return lane{target: target.Name}
 	}
 	if target.Kind == fsm.KindWebhook {
-		return lane{target.Name, n.Build.Key}
+		return lane{target: target.Name, subject: n.Build.Key}
 	}
 	if n.Comment {
-		return lane{target.Name, n.StatusSlot()}
+		return lane{target: target.Name, subject: n.StatusSlot()}
 	}
 	// GitLab combines the statuses of a commit into one pipeline. If a skipped job's success arrived before the
 	// build's pending status, the pipeline would pass, and auto-merge would merge the commit. The check runs of a
 	// GitHub App share the record of their commit.
 	c := &n.Build.Commit
 	if target.Kind == fsm.KindGitLab || isApp(target) {
-		return lane{target.Name, c.SHA}
+		return lane{target: target.Name, subject: c.SHA}
 	}
 	if n.Job != nil && n.Job.Workflow != "" { // the builds of several events can share this status
-		return lane{target.Name, c.SHA + "/" + strings.ToLower(n.Job.Name)}
+		return lane{target.Name, "/" + strings.ToLower(n.Job.Name), c.SHA}
 	}
-	subject := c.SHA + string(c.StatusEvent()) // without the repository, whose name can change during a request
+	subject := string(c.StatusEvent()) // without the repository, whose name can change during a request
 	if n.Job != nil {
 		subject += "/" + n.Job.Name
 	}
-	return lane{target.Name, subject}
+	return lane{target.Name, subject, c.SHA}
 }
 
 // rateLimitPeriod is how long the pending statuses of jobs are omitted after a rate limit. GitHub allows 500 requests
@@ -70,8 +67,8 @@ func byPriority(s *fsm.State, target string, omitPending bool) iter.Seq[*fsm.Not
 	}
 }
 
-// Due returns the notifications to post now. busy holds the lanes with a request in flight. next is the time until
-// another notification becomes due if the state does not change.
+// Due returns the notifications to post now, if their target's window has room. busy holds the lanes with a request in
+// flight. next is the time until another notification becomes due if the state does not change.
 //
 // The first attempt of a notification is made immediately, even if the target has just failed. If that attempt
 // succeeds, the target's other pending notifications become due. Job statuses are too many for that: they wait like
@@ -102,10 +99,11 @@ func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notificati
 func dueForTarget(
 	target *fsm.NotificationTarget, queue iter.Seq[*fsm.Notification], busy map[lane]bool, backingOff bool,
 ) (due []*fsm.Notification) {
-	free := maxInFlight
+	free, perCommit := maxInFlight(target), make(map[string]int)
 	for b := range busy {
 		if b.target == target.Name {
 			free--
+			perCommit[b.commit]++
 		}
 	}
 	var retry *fsm.Notification // after a failure, retry only one notification
@@ -119,8 +117,10 @@ func dueForTarget(
 		case n.Refused:
 			continue
 		case busy[key] || visited[key]:
+		case key.commit != "" && perCommit[key.commit] >= maxPerCommit:
 		case n.Tries == 0 && n.Job == nil || target.Fails == 0:
 			due = append(due, n)
+			perCommit[key.commit]++
 		case !backingOff && (retry == nil || n.Tries < retry.Tries):
 			retry = n
 		}

@@ -137,8 +137,8 @@ func TestOrderOfJobStatuses(t *testing.T) {
 	fx.runJob(10, fsm.Passed)
 	fx.push(fx.cloneURL(), strings.Repeat("b", 40))
 	due, _ := Due(fx.State(), nil, time.Now())
-	if len(due) != 4 || due[0].Job != nil || due[1].Job != nil || due[2].Job.Name != "job9" || due[3].Job.Name != "job0" {
-		t.Fatalf("due: %+v; want both builds, the job's result and a pending job", due)
+	if len(due) != 5 || due[0].Job != nil || due[1].Job != nil || due[2].Job.Name != "job9" || due[3].Job.Name != "job0" {
+		t.Fatalf("due: %+v; want both builds, the job's result and two pending jobs", due)
 	}
 	fx.failDelivery(due[0])
 	if due, _ = Due(fx.State(), nil, time.Now()); len(due) != 1 || due[0].Job != nil {

@@ -56,9 +56,13 @@ type Notifier struct {
 	// checks has the unfinished check runs of recent commits; see check_run.go.
 	checks *lru.Cache[commitKey, *forge.CommitChecks]
 
+	// send is post, except in tests with virtual time.
+	send func(context.Context, *fsm.NotificationTarget, *fsm.Notification) fsm.DeliveryResult
+
 	mu       sync.Mutex
 	busy     map[lane]bool
-	released chan struct{} // signaled when a lane is released
+	windows  map[string]*window // by target
+	released chan struct{}      // signaled when a lane is released
 }
 
 // New returns a Notifier.
@@ -71,15 +75,17 @@ func New(cfg Config) *Notifier {
 		bundle, _ := settings.For(s, "").Text(settings.CABundle)
 		return bundle
 	}}
-	return &Notifier{
+	nt := &Notifier{
 		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1), forges: forge.NewPool(cfg.Open),
-		pace: newPace(time.Now), schedules: newScheduleStatuses(), checks: newKnownChecks(),
+		pace: newPace(time.Now), schedules: newScheduleStatuses(), checks: newKnownChecks(), windows: make(map[string]*window),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
 			// Following a redirect could leak the secret to another host.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
+	nt.send = nt.post
+	return nt
 }
 
 // Run delivers notifications until ctx is done. The caller cancels ctx when leadership ends.
@@ -124,14 +130,22 @@ func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time
 	defer nt.mu.Unlock()
 	s, _ = nt.cfg.Watch()
 	candidates, next := Due(s, nt.busy, time.Now())
+	inFlight := make(map[string]int)
+	for key := range nt.busy {
+		inFlight[key.target]++
+	}
 	for _, n := range candidates {
 		target, _ := s.NotificationTarget(n.To)
+		if !nt.windowOf(n.To).admits(inFlight[n.To]) {
+			continue
+		}
 		if wait := nt.paceDelay(target, n); wait > 0 {
 			next = min(next, wait)
 			continue
 		}
 		due = append(due, n)
 		nt.busy[laneOf(target, n)] = true
+		inFlight[n.To]++
 	}
 	return s, due, next
 }
@@ -155,11 +169,12 @@ func (nt *Notifier) deliver(ctx context.Context, target *fsm.NotificationTarget,
 		return
 	}
 	start := time.Now()
-	result := nt.post(ctx, target, n)
+	result := nt.send(ctx, target, n)
 	nt.recordScheduleStatus(target, n, result)
 	if ctx.Err() != nil {
 		return // the next leader sends it
 	}
+	delayed := nt.observe(target, start, result)
 	if nt.cfg.Posted != nil {
 		nt.cfg.Posted(target, n, start, time.Now(), result)
 	}
@@ -175,7 +190,8 @@ func (nt *Notifier) deliver(ctx context.Context, target *fsm.NotificationTarget,
 	default:
 		log.Debug("notification delivered")
 	}
-	nt.record(ctx, n, fsm.RecordDelivery{Answer: result})
+	// An ordinary success would end the delay that the target has requested since.
+	nt.record(ctx, n, fsm.RecordDelivery{Answer: result, Unchanged: delayed && result.Fate == fsm.Delivered})
 }
 
 // record writes the result of a notification to the replicated state.

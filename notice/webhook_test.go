@@ -125,9 +125,9 @@ func TestDue(t *testing.T) {
 	}
 	want("initially", nil, 0, 1, 2, 3, 4)
 	first, _ := fx.State().Build(1)
-	want("first lane busy", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
+	want("first lane busy", map[lane]bool{{target: "webhook/x", subject: first.Key}: true}, 0, 2, 3, 4)
 	fx.assignPlanJob(1) // notification 7
-	want("second notification in a busy lane", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
+	want("second notification in a busy lane", map[lane]bool{{target: "webhook/x", subject: first.Key}: true}, 0, 2, 3, 4)
 	for seq := range uint64(5) {
 		record(seq+1, 0, fsm.DeliveryResult{Fate: fsm.DeliveryFailed})
 	}

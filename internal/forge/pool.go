@@ -10,6 +10,9 @@ import (
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
+// MaxConcurrentRequests is the number of requests to one forge for which a Pool keeps connections.
+const MaxConcurrentRequests = 32
+
 // Pool returns the clients of the forges in the replicated state. It keeps them, so that they reuse their connections
 // and a GitHub App its tokens. It is safe for concurrent use.
 type Pool struct {
@@ -45,6 +48,7 @@ func (p *Pool) Client(c *fsm.ForgeCredentials) (Client, error) {
 		return old.Client, nil
 	}
 	next := pooled{cfg: cfg, caBundle: c.CABundle, transport: tlstrust.NewTransport(c.CABundle)}
+	next.transport.MaxIdleConnsPerHost = MaxConcurrentRequests
 	cfg.Transport = next.transport
 	if next.Client, err = New(cfg); err != nil {
 		return nil, err

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,20 +21,28 @@ import (
 // had when its build was archived, and nothing lists the holders of a segment. If the recorded holders are too few,
 // the nodes and the bucket are asked. A reader that fails at the recorded holders tries them all too.
 
-// maxConcurrentQueries limits the nodes that are asked at the same time.
-const maxConcurrentQueries = 16
+const (
+	// maxConcurrentQueries limits the nodes that are asked at the same time. Each gets one request.
+	maxConcurrentQueries = 64
+	// maxBucketQueries limits the concurrent requests to the bucket, which takes one for each file.
+	maxBucketQueries = 16
+	// likelyDestinations is the number of nodes that are asked first for a copy that a repair has made. The repair chose
+	// the node with the highest rank, but nodes that have joined since may rank higher.
+	likelyDestinations = 3
+)
 
-// ask adds those of the nodes that have a file to found, by digest. It returns the nodes that failed, and the first
-// error.
+// ask requests the given digests from each node, and adds the nodes that have a file to found, by digest. It returns
+// the nodes that failed, and the first error.
 func (s Store) ask(
-	ctx context.Context, nodes []fsm.NodeID, digests []string, found map[string][]fsm.NodeID,
+	ctx context.Context, digests map[fsm.NodeID][]string, found map[string][]fsm.NodeID,
 ) (failed []fsm.NodeID, err error) {
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentQueries)
+	nodes := slices.Sorted(maps.Keys(digests))
 	held, errs := make([][]string, len(nodes)), make([]error, len(nodes))
 	for i, id := range nodes {
 		g.Go(func() error {
-			held[i], errs[i] = s.heldBy(ctx, id, digests)
+			held[i], errs[i] = s.heldBy(ctx, id, digests[id])
 			return errs[i]
 		})
 	}
@@ -69,57 +77,109 @@ func (s Store) heldBy(ctx context.Context, node fsm.NodeID, digests []string) ([
 // search finds the present holders of the files whose recorded holders match.
 type search struct {
 	*Storage
-	planner *replication.Planner
-	state   *fsm.State
-	match   func(holders []fsm.NodeID) bool
-	err     error // the first failure; some holders or files are then missing from the results
+	planner   *replication.Planner
+	state     *fsm.State
+	match     func(holders []fsm.NodeID) bool
+	confirmed confirmedCopies // the archived files to skip; may be nil
+	err       error           // the first failure; some holders or files are then missing from the results
+}
+
+// locatedFile is a file with its present holders.
+type locatedFile struct {
+	replication.File
+	recorded []fsm.NodeID
 }
 
 // locate returns the files that match, with their present holders.
-func (s *search) locate(ctx context.Context, files iter.Seq2[fsm.BlobRef, fsm.Blob]) (located []replication.File) {
-	byStore := make(map[fsm.BlobKind][]replication.File)
+func (s *search) locate(ctx context.Context, files iter.Seq2[fsm.BlobRef, fsm.Blob]) (located []locatedFile) {
+	byStore := make(map[fsm.BlobKind][]locatedFile)
 	for ref, b := range files {
 		if s.match(b.Holders) {
-			byStore[ref.Kind.Store()] = append(byStore[ref.Kind.Store()], replication.File{Ref: ref, Blob: b})
+			f := locatedFile{replication.File{Ref: ref, Blob: b}, b.Holders}
+			byStore[ref.Kind.Store()] = append(byStore[ref.Kind.Store()], f)
 		}
 	}
 	for kind, files := range byStore {
 		for batch := range slices.Chunk(files, maxHeldDigests) {
-			located = append(located, s.locateBatch(ctx, s.stores()[kind], batch)...)
+			s.askNodes(ctx, s.stores()[kind], batch)
+			s.askBucket(ctx, s.stores()[kind], batch)
 		}
+		located = append(located, files...)
 	}
 	return located
 }
 
-func (s *search) locateBatch(ctx context.Context, store Store, files []replication.File) []replication.File {
-	found := make(map[string][]fsm.NodeID)
-	var silent []fsm.NodeID
-	// The few nodes with the Raft log have the segments, so the others are rarely asked for those.
+// askNodes sets the holders of files to the nodes that have them. It asks the likely holders of each file first, and
+// the other nodes only for the files that still have too few.
+func (s *search) askNodes(ctx context.Context, store Store, files []locatedFile) {
 	withLog, others := store.peers.ByLog()
-	for _, nodes := range [][]fsm.NodeID{append(withLog, store.self), others} {
-		var digests []string
-		for _, f := range files {
-			if len(found[f.Digest]) == 0 || s.match(s.planner.Located(f, found[f.Digest], silent).Holders) {
-				digests = append(digests, f.Digest)
-			}
-		}
-		if len(digests) > 0 {
-			failed, err := store.ask(ctx, nodes, digests, found)
-			silent, s.err = append(silent, failed...), cmp.Or(s.err, err)
-		}
-	}
+	withLog = append(withLog, store.self)
+	all := slices.Concat(withLog, others)
+	likely, requests := make([][]fsm.NodeID, len(files)), make(map[fsm.NodeID][]string)
 	for i, f := range files {
-		f = s.planner.Located(f, found[f.Digest], silent)
-		if store.bucketIsUp() && s.match(f.Holders) && !slices.Contains(f.Holders, store.bucket.Holder()) {
-			stored, err := store.bucket.Has(ctx, store.kind, f.Digest)
-			s.err = cmp.Or(s.err, err)
-			if stored {
-				f.Holders = append(f.Holders, store.bucket.Holder())
+		likely[i] = withLog // they have every segment
+		if store.kind != replication.Segment {
+			likely[i] = likelyHolders(f.Blob, all)
+		}
+		for _, id := range likely[i] {
+			requests[id] = append(requests[id], f.Digest)
+		}
+	}
+	found := make(map[string][]fsm.NodeID)
+	silent, firstErr := store.ask(ctx, requests, found)
+	clear(requests)
+	for i, f := range files {
+		holders := s.planner.Located(f.File, found[f.Digest], silent).Holders
+		if len(found[f.Digest]) > 0 && !(s.match(holders) && s.planner.Unsafe(holders)) {
+			continue
+		}
+		for _, id := range all {
+			if !slices.Contains(likely[i], id) {
+				requests[id] = append(requests[id], f.Digest)
 			}
 		}
-		files[i] = f
 	}
-	return files
+	failed, err := store.ask(ctx, requests, found)
+	silent, s.err = append(silent, failed...), cmp.Or(s.err, firstErr, err)
+	for i, f := range files {
+		files[i].File = s.planner.Located(f.File, found[f.Digest], silent)
+	}
+}
+
+// likelyHolders returns those of the nodes that are recorded holders of a file, or likely destinations of its repair.
+func likelyHolders(b fsm.Blob, nodes []fsm.NodeID) (likely []fsm.NodeID) {
+	destinations := 0
+	for _, id := range fsm.Rank(b.Digest, nodes) {
+		if slices.Contains(b.Holders, id) {
+			likely = append(likely, id)
+		} else if destinations < likelyDestinations {
+			likely = append(likely, id)
+			destinations++
+		}
+	}
+	return likely
+}
+
+// askBucket adds the bucket to the holders of the files that still match, if it has them.
+func (s *search) askBucket(ctx context.Context, store Store, files []locatedFile) {
+	if !store.bucketIsUp() {
+		return
+	}
+	var g errgroup.Group
+	g.SetLimit(maxBucketQueries)
+	for i, f := range files {
+		if !s.match(f.Holders) || slices.Contains(f.Holders, store.bucket.Holder()) {
+			continue
+		}
+		g.Go(func() error {
+			stored, err := store.bucket.Has(ctx, store.kind, f.Digest)
+			if stored {
+				files[i].Holders = append(f.Holders, store.bucket.Holder())
+			}
+			return err
+		})
+	}
+	s.err = cmp.Or(s.err, g.Wait())
 }
 
 // irreplaceable reports whether a file of the state is within its retention, and no job can rebuild it.
@@ -129,7 +189,7 @@ func (s *search) irreplaceable(ref fsm.BlobRef, now time.Time) bool {
 }
 
 // segments locates the history segments.
-func (s *search) segments(ctx context.Context) []replication.File {
+func (s *search) segments(ctx context.Context) []locatedFile {
 	return s.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
 		for _, segment := range s.state.Manifest().Segments {
 			b := fsm.Blob{Digest: segment.Digest, Size: segment.Size}
@@ -140,16 +200,21 @@ func (s *search) segments(ctx context.Context) []replication.File {
 	})
 }
 
-// archived locates the files of the builds in one segment.
-func (s *search) archived(ctx context.Context, segment *fsm.Segment) []replication.File {
+// archived locates the files of the builds in one segment, except those whose copies are confirmed.
+func (s *search) archived(ctx context.Context, segment *fsm.Segment) []locatedFile {
 	s.err = cmp.Or(s.err, ctx.Err())
 	if segment.Lost || ctx.Err() != nil {
 		return nil
 	}
 	view := s.History.View(ctx, s.state)
-	filter := history.BlobFilter{Segment: segment.Digest, Holders: s.match}
+	filter := history.BlobFilter{Segment: segment.Digest, Holders: func(recorded []fsm.NodeID) bool {
+		return s.match(recorded) && !s.confirmed.covers(s.planner, groupOf(s.planner, segment.Digest, recorded))
+	}}
 	files := s.locate(ctx, archivedBlobs(view, filter, s.cfg.Logs.Retention))
 	s.err = cmp.Or(s.err, view.Err())
+	if s.err == nil {
+		s.confirm(segment.Digest, files)
+	}
 	return files
 }
 
@@ -181,92 +246,4 @@ func (s *Storage) VisitArchived(ctx context.Context, node fsm.NodeID, visit func
 		visit(f.Ref, f.Blob)
 	}
 	return cmp.Or(search.err, view.Err())
-}
-
-// Census counts the files that are not safe: those of the builds in the state, and those of the history with its
-// segments. It stops when ctx is done.
-func (s *Storage) Census(ctx context.Context, state *fsm.State) (recent, archived replication.Census) {
-	return s.count(ctx, s.members().Planner, state, make(map[string]bool))
-}
-
-// count implements Census. It skips the builds of the segments in settled, and adds the segments in which it finds no
-// file with one copy.
-func (s *Storage) count(
-	ctx context.Context, planner replication.Planner, state *fsm.State, settled map[string]bool,
-) (recent, archived replication.Census) {
-	search := search{Storage: s, planner: &planner, state: state, match: planner.Unsafe}
-	// count reports whether it is certain that none of the files has one copy.
-	count := func(c *replication.Census, files []replication.File) bool {
-		before, err := c.Single, search.err
-		for _, f := range files {
-			c.Add(f.Ref, planner.Level(f.Holders))
-		}
-		c.Err, search.err = cmp.Or(c.Err, err), nil
-		return c.Single == before && err == nil
-	}
-	count(&recent, search.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
-		now := time.Now()
-		for ref, b := range state.Blobs() {
-			if search.irreplaceable(ref, now) && !yield(ref, b) {
-				return
-			}
-		}
-	}))
-	search.countUnsealedLogs(ctx, &recent)
-	count(&archived, search.segments(ctx))
-	for _, segment := range slices.Backward(state.Manifest().Segments) {
-		if !segment.Lost && !settled[segment.Digest] && count(&archived, search.archived(ctx, segment)) {
-			settled[segment.Digest] = true
-		}
-	}
-	return recent, archived
-}
-
-const (
-	// quickCensusTimeout limits the census for the cluster's status.
-	quickCensusTimeout = time.Second
-	// censusReuseFactor limits the share of time that frequent status requests spend on it.
-	censusReuseFactor = 30
-)
-
-// censusCache is the last result of SingleCopies.
-type censusCache struct {
-	sync.Mutex
-	alive   []fsm.NodeID
-	until   time.Time
-	single  int
-	checked bool
-
-	// settled lets the count of a long history span several calls. It is valid for one scrub interval after since, while
-	// the same nodes are alive.
-	settled map[string]bool
-	since   time.Time
-}
-
-// SingleCopies returns the number of files that the loss of one node would destroy. checked is false if there may be
-// more, because the count took too long or a node did not respond.
-func (s *Storage) SingleCopies(ctx context.Context) (single int, checked bool) {
-	return s.singleCopies(ctx, s.members().Planner, s.deps.State())
-}
-
-func (s *Storage) singleCopies(ctx context.Context, planner replication.Planner, state *fsm.State) (int, bool) {
-	c := &s.census
-	c.Lock()
-	defer c.Unlock()
-	start := time.Now()
-	if !slices.Equal(planner.Alive, c.alive) || start.Sub(c.since) > s.cfg.Repair.ScrubInterval {
-		c.alive, c.settled, c.since = planner.Alive, make(map[string]bool), start
-	} else if start.Before(c.until) {
-		return c.single, c.checked
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCensusTimeout)
-	defer cancel()
-	before := len(c.settled)
-	recent, archived := s.count(ctx, planner, state, c.settled)
-	c.single, c.checked = recent.Single+archived.Single, recent.Err == nil && archived.Err == nil
-	c.until = time.Now().Add(censusReuseFactor * time.Since(start))
-	if !c.checked && len(c.settled) > before { // the next call gets further
-		c.until = start
-	}
-	return c.single, c.checked
 }

@@ -28,12 +28,18 @@ type clusterFixture struct {
 	planner replication.Planner
 }
 
-func newClusterFixture(t *testing.T) *clusterFixture {
+// newClusterFixture adds a node without the Raft log for each of the handlers in more.
+func newClusterFixture(t *testing.T, more ...http.Handler) *clusterFixture {
 	f := &clusterFixture{serverFixture: newServerFixture(t), b: http.NewServeMux(), c: http.NewServeMux(), state: fsm.New()}
 	f.planner.Alive = []fsm.NodeID{"a", "b", "c"}
 	cluster := &peertest.Cluster{Handlers: map[fsm.NodeID]http.Handler{"a": f.mux, "b": f.b, "c": f.c}}
 	for _, id := range f.planner.Alive {
 		cluster.Nodes = append(cluster.Nodes, peer.Member{ID: id, Alive: true, InLog: true})
+	}
+	for i, handler := range more {
+		id := fsm.NodeID(fmt.Sprint("n", i))
+		cluster.Handlers[id], f.planner.Alive = handler, append(f.planner.Alive, id)
+		cluster.Nodes = append(cluster.Nodes, peer.Member{ID: id, Alive: true})
 	}
 	var err error
 	if f.History, err = history.Open(t.TempDir(), nil, slog.New(slog.DiscardHandler)); err != nil {
@@ -138,7 +144,7 @@ func TestCountContinuesWhereItStopped(t *testing.T) {
 	f.wantSingleCopies(0, true)
 	f.planner.Alive = append(f.planner.Alive, "d")
 	f.wantSingleCopies(0, true)
-	if want := []string{newer, older, older, newer, older}; !slices.Equal(asked, want) {
+	if want := []string{newer, older, older}; !slices.Equal(asked, want) {
 		t.Errorf("asked for %q, want %q", asked, want)
 	}
 }

@@ -97,7 +97,7 @@ func (s *search) recent(ctx context.Context) iter.Seq[replication.File] {
 				}
 			}
 		}) {
-			if !yield(f) {
+			if !yield(f.File) {
 				return
 			}
 		}
@@ -132,17 +132,23 @@ func (s *Storage) claimOrphans(ctx context.Context) error {
 
 // RepairArchived is like RepairCluster, for the history segments and the files of their builds. It is a loop of its
 // own, because there can be millions. It checks the builds of a segment when that is new, after a change of
-// membership, and once per scrub interval.
+// membership, and once per scrub interval. After a change, it does not ask again for files whose holders remain.
 func (s *Storage) RepairArchived(ctx context.Context) error {
 	r := s.newRepairer()
 	r.Every = max(time.Second, min(repairInterval, s.cfg.Repair.After/2))
 	var complete map[string]bool // the segments whose builds need no copy
+	var confirmed confirmedCopies
 	var since time.Time
 	r.Files = func(ctx context.Context, p *replication.Planner, changed bool) iter.Seq[replication.File] {
-		if changed || time.Since(since) > s.cfg.Repair.ScrubInterval {
-			complete, since = make(map[string]bool), time.Now()
+		outdated := time.Since(since) > s.cfg.Repair.ScrubInterval
+		if outdated {
+			confirmed, since = make(confirmedCopies), time.Now()
 		}
-		return (&search{Storage: s, planner: p, state: s.deps.State(), match: p.NeedsCopy}).incomplete(ctx, complete)
+		if outdated || changed {
+			complete = make(map[string]bool)
+		}
+		search := search{Storage: s, planner: p, state: s.deps.State(), match: p.NeedsCopy, confirmed: confirmed}
+		return search.incomplete(ctx, complete)
 	}
 	return r.Run(ctx)
 }
@@ -152,15 +158,15 @@ func (s *Storage) RepairArchived(ctx context.Context) error {
 func (s *search) incomplete(ctx context.Context, complete map[string]bool) iter.Seq[replication.File] {
 	return func(yield func(replication.File) bool) {
 		// visit returns true in settled if it is certain that none of the files needs a copy.
-		visit := func(files []replication.File) (settled, more bool) {
+		visit := func(files []locatedFile) (settled, more bool) {
 			settled = s.err == nil
 			if s.err != nil && ctx.Err() == nil {
 				s.log.Warn("cannot find all copies of archived files; will retry", "part", "mend", "error", s.err)
 			}
 			s.err = nil
 			for _, f := range files {
-				if _, needed := s.planner.Next(f); needed {
-					if !yield(f) {
+				if _, needed := s.planner.Next(f.File); needed {
+					if !yield(f.File) {
 						return false, false
 					}
 					settled = false

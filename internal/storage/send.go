@@ -43,11 +43,16 @@ const holderTimeout = 3 * time.Second
 // Replicate makes sure that a file has its copies now, as far as other nodes are available, and returns their holders.
 // The file must be on this node or on some other. If it is not, the error matches api.ErrNoBlob.
 func (s Store) Replicate(ctx context.Context, b fsm.Blob) ([]fsm.NodeID, error) {
-	recorded := slices.DeleteFunc(s.nodes(b.Digest), func(id fsm.NodeID) bool { return !slices.Contains(b.Holders, id) })
+	recorded := make(map[fsm.NodeID][]string)
+	for _, id := range s.nodes(b.Digest) {
+		if slices.Contains(b.Holders, id) {
+			recorded[id] = []string{b.Digest}
+		}
+	}
 	found := make(map[string][]fsm.NodeID)
 	limited, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
-	_, _ = s.ask(limited, recorded, []string{b.Digest}, found) // a node that does not respond is no holder
+	_, _ = s.ask(limited, recorded, found) // a node that does not respond is no holder
 	others := found[b.Digest]
 	if len(others) >= replication.Copies {
 		return others, nil

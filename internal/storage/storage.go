@@ -10,7 +10,8 @@
 //	store.go         reading a file, from this node or another holder
 //	send.go          copying a file to another holder
 //	server.go        the routes that other nodes call
-//	locate.go        finding the holders of files, and counting those with too few
+//	locate.go        finding the holders of files; confirmed_copies.go caches the results
+//	census.go        counting the files with too few copies
 //	repair.go        the leader's loops that replace lost copies
 //	local_repair.go  repair of this node's corrupt and missing files
 //	scrub.go         periodic verification of checksums

@@ -65,7 +65,7 @@ func TestCountOfUnsealedLogs(t *testing.T) {
 			if tt.alive {
 				f.planner.Alive = append(f.planner.Alive, "d")
 			}
-			got, _ := f.count(t.Context(), f.planner, w.Nodes["a"].State(), nil)
+			got, _ := f.count(t.Context(), f.planner, w.Nodes["a"].State(), nil, nil)
 			if got.Single != tt.single || got.Unavailable != tt.unavailable || (got.Err != nil) != tt.unchecked {
 				t.Errorf("got %+v, want %d with one copy, %d unavailable, an error: %t",
 					got, tt.single, tt.unavailable, tt.unchecked)

@@ -115,6 +115,22 @@ func (p *Planner) count(holders []fsm.NodeID) (live, away int) {
 	return live, away
 }
 
+// IsGone reports whether a holder is a node that is neither alive nor expected back.
+func (p *Planner) IsGone(holder fsm.NodeID) bool {
+	live, away := p.count([]fsm.NodeID{holder})
+	return live+away == 0 && !holder.IsBucket()
+}
+
+// Target describes the copies that each file should have. While it stays the same, a file that needs no copy needs none
+// until one of its holders is gone.
+type Target struct {
+	nodes  int
+	bucket bool
+}
+
+// Target returns the target for the present members.
+func (p *Planner) Target() Target { return Target{min(Copies, len(p.Alive)), len(p.Uploaders) > 0} }
+
 // Level returns the level of a file with the given holders.
 func (p *Planner) Level(holders []fsm.NodeID) Level {
 	switch live, away := p.count(holders); {
@@ -133,12 +149,12 @@ func (p *Planner) Unsafe(holders []fsm.NodeID) bool { return p.Level(holders) !=
 
 // NeedsCopy reports whether a file with the given holders may need a copy on another node or in the bucket.
 func (p *Planner) NeedsCopy(holders []fsm.NodeID) bool {
-	return p.needsNode(holders) || len(p.Uploaders) > 0 && !slices.Contains(holders, p.Bucket)
+	return p.needsNode(holders) || p.Target().bucket && !slices.Contains(holders, p.Bucket)
 }
 
 func (p *Planner) needsNode(holders []fsm.NodeID) bool {
 	live, away := p.count(holders)
-	return live+away < min(Copies, len(p.Alive)) && !slices.ContainsFunc(holders, fsm.NodeID.IsBucket)
+	return live+away < p.Target().nodes && !slices.ContainsFunc(holders, fsm.NodeID.IsBucket)
 }
 
 // Next returns the copy to make of a file, if it needs one and a live node can supply it. A file that belongs in the

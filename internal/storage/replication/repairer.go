@@ -11,20 +11,11 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/codepr/narwhal/fsm"
 )
 
 // ErrNotHeld is returned by Repairer.Copy when the source node has evicted the file.
 var ErrNotHeld = errors.New("the node no longer has the blob")
-
-const (
-	// maxConcurrentCopies limits the copies in progress. The nodes limit the bandwidth themselves.
-	maxConcurrentCopies = 4
-	// batchSize is the number of copies that one proposal records.
-	batchSize = 64
-)
 
 // Members is the part of the gossip state that affects repair.
 type Members struct {
@@ -132,69 +123,16 @@ func (r *Repairer) wait(ctx context.Context, previous Members, lastCheck time.Ti
 	}
 }
 
-// check plans and makes the missing copies, in batches. It returns their number.
+// check plans and makes the missing copies. It returns their number.
 func (r *Repairer) check(ctx context.Context, p *Planner, changed bool) (planned int, err error) {
-	var batch []Task
-	results := make(map[transfer]*error)
+	queue := newCopyQueue(r, len(p.Alive))
 	for f := range r.Files(ctx, p, changed) {
 		if t, ok := p.Next(f); ok {
-			batch = append(batch, t)
 			planned++
-		}
-		if len(batch) == batchSize {
-			if err := cmp.Or(r.runBatch(ctx, batch, results), ctx.Err()); err != nil {
-				return planned, err
+			if err = queue.add(ctx, t); err != nil {
+				break
 			}
-			batch = nil
 		}
 	}
-	return planned, r.runBatch(ctx, batch, results)
-}
-
-// transfer identifies a copy. Tasks share one if their builds share a file, such as the base of many pushes.
-type transfer struct {
-	to   Replica
-	from fsm.NodeID
-}
-
-func (t *Task) on(node fsm.NodeID) Replica { return File{Ref: t.Ref, Blob: t.Blob}.On(node) }
-
-func (t *Task) transfer() transfer { return transfer{t.on(t.To), t.From} }
-
-// runBatch makes the copies that are not yet in results, and records the new holders in one proposal.
-func (r *Repairer) runBatch(ctx context.Context, batch []Task, results map[transfer]*error) error {
-	var g errgroup.Group
-	g.SetLimit(maxConcurrentCopies)
-	for _, t := range batch {
-		if results[t.transfer()] == nil {
-			result := new(error)
-			results[t.transfer()] = result
-			g.Go(func() error {
-				*result = r.Copy(ctx, t)
-				return nil
-			})
-		}
-	}
-	_ = g.Wait() // errors are collected in results
-	var done []fsm.Command
-	for _, t := range batch {
-		switch err := *results[t.transfer()]; {
-		case err == nil:
-			r.Log.Info("blob replicated", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
-			delete(r.lacking, t.on(t.To))
-			delete(r.failures, t.on(t.To))
-			holders := fsm.SetBlobHolders{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}
-			done = append(done, fsm.Command{RehomeBlob: &holders})
-		case errors.Is(err, ErrNotHeld):
-			r.lacking[t.on(t.From)] = true
-		case ctx.Err() == nil:
-			r.failures[t.on(t.To)]++
-			r.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest,
-				"from", t.From, "to", t.To, "error", err)
-		}
-	}
-	if len(done) == 0 || r.Propose == nil {
-		return nil
-	}
-	return r.Propose(ctx, done)
+	return planned, queue.drain(ctx, err)
 }

@@ -58,6 +58,8 @@ type fakeCluster struct {
 	failingNode fsm.NodeID // copies to this node fail
 	evictedNode fsm.NodeID // this node has evicted everything
 	bucket      fsm.NodeID // reachable from all nodes; empty if none
+	duringCopy  func(Task) // may be nil
+	proposeErr  error
 }
 
 func (cluster *fakeCluster) members() Members {
@@ -86,6 +88,9 @@ func (cluster *fakeCluster) setMembers(alive, left []fsm.NodeID) {
 }
 
 func (cluster *fakeCluster) ask(_ context.Context, t Task) error {
+	if cluster.duringCopy != nil {
+		cluster.duringCopy(t)
+	}
 	cluster.mu.Lock()
 	defer cluster.mu.Unlock()
 	cluster.requests = append(cluster.requests, fmt.Sprintf("%s to %s", t.From, t.To))
@@ -101,6 +106,9 @@ func (cluster *fakeCluster) ask(_ context.Context, t Task) error {
 func (cluster *fakeCluster) propose(_ context.Context, commands []fsm.Command) error {
 	cluster.mu.Lock()
 	defer cluster.mu.Unlock()
+	if cluster.proposeErr != nil {
+		return cluster.proposeErr
+	}
 	cluster.state, _ = fsm.Apply(cluster.state, cluster.state.Index()+1, 1, commands)
 	return nil
 }

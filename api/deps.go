@@ -273,6 +273,8 @@ type Deps struct {
 	// Voters returns a new slice of the live nodes that hold the log. It must work without
 	// a leader. If it is nil, a node without the log forwards reads only to the leader.
 	Voters func() []fsm.NodeID
+	// Usage, if not nil, returns the usage that nodes and workers have reported to the leader. The result is not modified.
+	Usage func() map[fsm.NodeID]NodeUsage
 	// AnnounceCommit makes this node, as leader, send its commit index to the followers now.
 	// It must not wait for them. If it is nil, they learn the index with the next entry.
 	AnnounceCommit func()

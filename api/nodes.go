@@ -16,6 +16,7 @@ type nodeHandler struct {
 	cluster  Cluster
 	proposer *proposer
 	state    State
+	usage    usageSource
 	now      func() time.Time
 	remover  NodeRemover // may be nil
 	leaver   Leaver      // may be nil
@@ -63,7 +64,7 @@ func (h *nodeHandler) listNodes(ctx context.Context, in *struct {
 ) (out *nodeList, err error) {
 	out = &nodeList{}
 	out.Body.Nodes, out.Body.Next,
-		err = pageOf(nodeViews(stateOf(ctx), h.cluster.Members()), in.PageInput,
+		err = pageOf(h.usage.addToNodes(nodeViews(stateOf(ctx), h.cluster.Members())), in.PageInput,
 		func(n Node) string { return n.Name + "\x00" + string(n.ID) })
 	return out, err
 }
@@ -88,7 +89,7 @@ func (h *nodeHandler) showNode(ctx context.Context, in *struct {
 
 func (h *nodeHandler) findNode(state *fsm.State, text string) (*nodeOutput, error) {
 	var found *Node
-	for _, n := range nodeViews(state, h.cluster.Members()) {
+	for _, n := range h.usage.addToNodes(nodeViews(state, h.cluster.Members())) {
 		if string(n.ID) == text {
 			return &nodeOutput{Index: state.Index(), Body: n}, nil
 		}

@@ -179,7 +179,7 @@ type Node struct {
 	DrainUntil   time.Time           `json:"drain_until,omitzero" doc:"When the remaining jobs are stopped and rescheduled; absent if there is no deadline"`
 	Capacity     *pipeline.Resources `json:"capacity,omitempty"`
 	Reserved     *pipeline.Resources `json:"reserved,omitempty"`
-	Used         *NodeUsage          `json:"used,omitempty" doc:"Resource usage of the host; absent if the node runs no jobs"`
+	Used         *NodeUsage          `json:"used,omitempty" doc:"Resource usage of the host; absent if the node runs no jobs, or is not connected to the leader"`
 	Jobs         int                 `json:"jobs" doc:"Number of jobs placed on the node"`
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
 }

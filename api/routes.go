@@ -150,7 +150,7 @@ func (s *Server) addClusterRoutes() {
 	config, deps := s.config, s.deps
 	nodes := &nodeHandler{
 		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
-		remover: deps.Remover, leaver: deps.Leaver,
+		remover: deps.Remover, leaver: deps.Leaver, usage: deps.Usage,
 	}
 	nodes.register(s.reg)
 	nodes.registerRemoval(s.reg)
@@ -171,7 +171,7 @@ func (s *Server) addClusterRoutes() {
 	cluster := &clusterHandler{
 		backupFiles: deps.BackupFiles, audit: deps.Audit, state: deps.State,
 		responder: s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
-		now: config.Now, flags: config.settingFlags(), doctor: deps.Doctor,
+		now: config.Now, flags: config.settingFlags(), doctor: deps.Doctor, usage: deps.Usage,
 	}
 	cluster.register(s.reg)
 	cluster.registerSnapshot(s.reg)

@@ -20,6 +20,7 @@ type clusterHandler struct {
 	*responder
 	cluster    Cluster
 	state      State
+	usage      usageSource
 	allowDrill bool
 	doctor     Doctor // may be nil
 
@@ -153,7 +154,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	v := Status{
 		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version, Index: state.Index(), Time: h.now(),
 		Drill: h.allowDrill, Settings: h.flags.jobSettings(state),
-		Members: append([]Member{}, h.cluster.Members()...),
+		Members: h.usage.addToMembers(append([]Member{}, h.cluster.Members()...)),
 	}
 	if leader, _ := h.cluster.Leader(); leader.ID != "" {
 		view := h.leaderView(leader)

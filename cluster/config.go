@@ -76,7 +76,8 @@ type NodeInfo struct {
 	Labels   map[string]string
 }
 
-// Load describes how busy a node is. It changes while the node runs.
+// Load is the part of a node's gossip that changes while it runs. Each change is sent to all members, so changes must
+// be rare.
 type Load struct {
 	Running int   `cbor:"1,keyasint,omitempty"`  // number of jobs
 	CPU     int64 `cbor:"2,keyasint,omitempty"`  // milli-CPUs in use by jobs and all other processes

@@ -120,7 +120,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	if err := n.openTraces(); err != nil {
 		return err
 	}
-	n.load = &gossipedLoad{publish: n.cluster.UpdateLoad}
+	n.load = &gossipedLoad{publish: n.cluster.UpdateLoad, members: n.cluster.Members}
 	n.proposer = proposer{
 		Proposer: replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
 	}
@@ -198,7 +198,7 @@ func (n *node) openWorker() error {
 		},
 		ImagePeers:   imagePeers{n.peers.WithoutHeaderTimeout()},
 		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(), CheckIdentity: n.checkIdentityOnLeader,
-		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.ObserveSilence, OnLoad: n.load.recordUsage,
+		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.observeHeartbeatResponse, OnLoad: n.load.recordUsage,
 		OnDiskFull: func(full bool) { n.load.update(func(l *cluster.Load) { l.Full = full }) },
 		OnDiskHung: func(hung bool) { n.load.update(func(l *cluster.Load) { l.Hangs = hung }) },
 	}, log)
@@ -246,6 +246,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.Forges = connector.New(n.forges, n.cfg.Intake.Lookup)
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.GatewayPin = func() string { return tunnel.NewKey(n.cluster.Identity().APISecret).Pin() }
+	deps.Usage = (&usageCache{fetch: n.fetchUsage}).get
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}
 	deps.Leaver = leave

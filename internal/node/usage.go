@@ -1,27 +1,98 @@
 package node
 
 import (
+	"context"
+	"fmt"
 	"math"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/link"
 )
 
-// usageInterval is how often a node gossips its CPU, memory and disk usage. These figures are only displayed, so they
-// need not be fresher. The leader receives current figures with each heartbeat.
-const usageInterval = 10 * time.Second
+// The usage of CPU, memory and disk is only displayed. Nodes and workers send it to the leader with each heartbeat, and
+// a node that serves the API asks the leader. Gossip would send each change of each node to all others.
+
+// usageCall returns the usage of all nodes and workers that are connected to the leader.
+var usageCall = peer.Call[peer.None, map[fsm.NodeID]api.NodeUsage]{Path: "/node/v1/usage", Timeout: time.Second}
+
+const (
+	// usageMaxAge is how long a response to usageCall, or its failure, is reused.
+	usageMaxAge = time.Second
+	// usageGossipInterval is how often a node gossips its usage, if it must.
+	usageGossipInterval = 10 * time.Second
+	// sinceUsageCall is the state version of the first release that uses usageCall.
+	sinceUsageCall = 11
+)
+
+// serveUsage serves usageCall.
+func (n *node) serveUsage(context.Context, peer.None) (map[fsm.NodeID]api.NodeUsage, error) {
+	loads, err := n.dispatcher.Loads()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", peer.ErrUnavailable, err)
+	}
+	usage := make(map[fsm.NodeID]api.NodeUsage, len(loads))
+	for id, sample := range loads {
+		if used := usageOf(rounded(sample)); used != nil {
+			usage[id] = *used
+		}
+	}
+	return usage, nil
+}
+
+// fetchUsage asks the leader for the usage. The result is nil if there is no leader, or if it does not respond.
+func (n *node) fetchUsage() map[fsm.NodeID]api.NodeUsage {
+	ctx := context.Background() // several requests share the result
+	usage, err := n.serveUsage(ctx, peer.None{})
+	if leader, _, ok := n.cluster.Leader(); err != nil && ok {
+		usage, err = usageCall.On(ctx, n.peers, fsm.NodeID(leader.ID), peer.None{})
+	}
+	if err != nil {
+		n.log.Debug("cannot get the usage of the nodes", "error", err)
+		return nil
+	}
+	return usage
+}
+
+// usageCache limits the requests to the leader.
+type usageCache struct {
+	fetch func() map[fsm.NodeID]api.NodeUsage
+
+	mu      sync.Mutex
+	usage   map[fsm.NodeID]api.NodeUsage
+	fetched time.Time
+}
+
+// get implements api.Deps.Usage.
+func (c *usageCache) get() map[fsm.NodeID]api.NodeUsage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.fetched) >= usageMaxAge {
+		c.usage = c.fetch()
+		c.fetched = time.Now()
+	}
+	return c.usage
+}
 
 // gossipedLoad is the changing part of this node's gossip. Several loops each update their own fields.
 type gossipedLoad struct {
-	publish   func(cluster.Load)
-	lastUsage time.Time // used only by recordUsage, which is not called concurrently
+	publish func(cluster.Load)
+	members func() []cluster.Member
 
-	mu   sync.Mutex
-	load cluster.Load
+	accepted atomic.Bool // a leader has responded to a heartbeat
+	// Only recordUsage uses these two, and it is not called concurrently.
+	firstSample, lastGossip time.Time
+
+	mu     sync.Mutex
+	load   cluster.Load
+	sample link.Load
 }
 
 func (g *gossipedLoad) update(change func(*cluster.Load)) {
@@ -31,23 +102,56 @@ func (g *gossipedLoad) update(change func(*cluster.Load)) {
 	g.publish(g.load)
 }
 
+// current returns this node's load with its latest usage, whether that is gossiped or not.
 func (g *gossipedLoad) current() cluster.Load {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.load
+	load, used := g.load, rounded(g.sample)
+	load.CPU, load.Memory, load.Disk = used.CPU, used.Memory, used.Disk
+	return load
 }
 
-// recordUsage gossips at most one sample per usageInterval. It rounds the figures, so that small changes cause no gossip.
+// recordUsage is called with the sample of each heartbeat.
 func (g *gossipedLoad) recordUsage(sample link.Load) {
-	if time.Since(g.lastUsage) < usageInterval {
-		return
+	g.mu.Lock()
+	g.sample = sample
+	g.mu.Unlock()
+	if g.firstSample.IsZero() {
+		g.firstSample = time.Now()
 	}
-	g.lastUsage = time.Now()
-	const memoryStep, diskStep = 32 << 20, 256 << 20
-	g.update(func(l *cluster.Load) {
-		l.CPU = int64(math.Round(sample.CPU*10)) * 100
-		l.Memory, l.Disk = sample.Memory/memoryStep*memoryStep, sample.Disk/diskStep*diskStep
+	var used cluster.Load
+	if g.mustGossipUsage() {
+		if time.Since(g.lastGossip) < usageGossipInterval {
+			return
+		}
+		used, g.lastGossip = rounded(sample), time.Now()
+	}
+	g.update(func(l *cluster.Load) { l.CPU, l.Memory, l.Disk = used.CPU, used.Memory, used.Disk })
+}
+
+// mustGossipUsage reports whether some node cannot get this node's usage from the leader. A node of an earlier release
+// does not ask it. And the leader lacks the usage of a node that it rejects, which `narwhal doctor` would then take for
+// a witness.
+func (g *gossipedLoad) mustGossipUsage() bool {
+	rejected := !g.accepted.Load() && time.Since(g.firstSample) >= usageGossipInterval
+	return rejected || slices.ContainsFunc(g.members(), func(m cluster.Member) bool {
+		return m.State == cluster.Alive && m.Offer.State < sinceUsageCall
 	})
+}
+
+// observeHeartbeatResponse is called with the silent nodes that each response lists.
+func (n *node) observeHeartbeatResponse(silent map[fsm.NodeID]time.Duration) {
+	n.load.accepted.Store(true)
+	n.dispatcher.ObserveSilence(silent)
+}
+
+// rounded returns the usage in a sample. It is rounded, so that small changes cause no gossip and keep the API's ETags.
+func rounded(sample link.Load) cluster.Load {
+	const memoryStep, diskStep = 32 << 20, 256 << 20
+	return cluster.Load{
+		CPU:    int64(math.Round(sample.CPU*10)) * 100,
+		Memory: sample.Memory / memoryStep * memoryStep, Disk: sample.Disk / diskStep * diskStep,
+	}
 }
 
 // usageOf returns a member's resource usage for the API, or nil if it has not reported any.

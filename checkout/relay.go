@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -39,7 +40,11 @@ func (g git) withRelay(ctx context.Context, inv invocation, args []string) (_ in
 	inv.relay, inv.protocol = os.NewFile(uintptr(fds[1]), "git"), "fd"
 	args[slices.Index(args, inv.remote.url)] = relayURL
 	var copies sync.WaitGroup
-	copies.Go(func() { _, _ = io.Copy(conn, own) }) // git reports a broken connection
+	copies.Go(func() { // git reports a broken connection
+		// Git closes its half after the last request, and waits for the server to exit. A tunnel cannot pass that on, but
+		// an empty request has the same effect.
+		_, _ = io.Copy(conn, io.MultiReader(own, strings.NewReader("0000")))
+	})
 	copies.Go(func() {
 		_, _ = io.Copy(own, conn)
 		_ = own.Close()

@@ -21,11 +21,11 @@ var mayImport = map[string]string{
 	// Commands
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
-		executor fsm internal/backup internal/history/testhistory
-		internal/job/dockerproxy internal/job/imagebuild internal/job/statustext internal/lib/stage
-		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/settings
-		internal/worker joblog link pipeline replica runner supervise trace
-		internal/job/buildcache/cacheserver internal/job/buildcache/goprog`,
+		executor fsm internal/backup internal/gateway/tunnel internal/history/testhistory
+		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/dockerproxy
+		internal/job/imagebuild internal/job/statustext internal/lib/stage internal/lib/textfile
+		internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/settings
+		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
@@ -49,18 +49,27 @@ var mayImport = map[string]string{
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,
 
 	// Node
-	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
-		internal/backup/destination internal/doctor internal/forge internal/forge/repos internal/history
-		internal/history/testhistory internal/job/outline internal/lib/backoff internal/lib/display internal/lib/errmark
-		internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/activities internal/node/connector
-		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
-		internal/node/mirroring
-		internal/origin internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex
-		internal/storage/logindex internal/worker internal/workflow internal/workflow/event link meter notice pipeline
-		replica runner sched secret snapshot trace web internal/job/credential internal/identity internal/forge/jobtoken`,
-	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
-		internal/lib/textfile internal/settings link pipeline runner secret supervise internal/job/credential
-		internal/forge/source`,
+	"internal/node": `access agent api bucket bundle cluster copies executor fsm heads inbox internal/backup
+		internal/backup/destination internal/doctor internal/forge internal/forge/jobtoken internal/forge/repos
+		internal/gateway internal/gateway/tunnel internal/history internal/history/testhistory internal/identity
+		internal/job/credential internal/job/outline internal/lib/backoff internal/lib/display
+		internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
+		internal/node/activities internal/node/connector internal/node/discovery internal/node/https
+		internal/node/latepush internal/node/mirroring internal/node/rotation internal/node/trigger
+		internal/origin internal/peer internal/settings internal/signin internal/storage
+		internal/storage/cacheindex internal/storage/logindex internal/worker internal/workflow
+		internal/workflow/event link meter notice pipeline replica runner sched secret snapshot trace web`,
+	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/forge/source
+		internal/imageshare internal/job/credential internal/lib/gitversion internal/lib/textfile internal/peer
+		internal/settings link pipeline runner secret supervise`,
+	"internal/gateway": `checkout cluster fsm internal/forge internal/gateway/permit internal/gateway/tunnel
+		internal/job/checkpoint internal/job/credential internal/lib/backoff internal/peer internal/settings
+		internal/storage internal/storage/cacheindex internal/worker link secret`,
+	"internal/gateway/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
+	"internal/gateway/tunnel": `fsm internal/peer link`,
+	"internal/worker/remote": `api blob checkout cluster fsm internal/gateway/tunnel internal/lib/atomicfile
+		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/peer
+		internal/storage internal/storage/cacheindex internal/worker joblog link runner secret`,
 	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",

@@ -245,6 +245,32 @@ func TestLogOfADeadNodeIsSealed(t *testing.T) {
 	})
 }
 
+// A worker sends its log to another node if the first one fails. That node may also have the first one's replica, which
+// must neither end the log nor replace it.
+func TestLogMovesToTheNodeWithItsReplica(t *testing.T) {
+	for _, delay := range []time.Duration{0, 3 * time.Minute} { // before and after the replica was adopted
+		withCluster(t, func(cluster *testCluster) {
+			cluster.add("n1", "n2", "n3")
+			first := cluster.nodes["n1"]
+			old := first.startAttempt(1)
+			old.w.Printf("one")
+			advance(2 * time.Second)
+			_, holder := cluster.replicaOf(old, "n1")
+			first.kill()
+			advance(delay)
+			second := cluster.nodes[holder]
+			a := second.startAttempt(1)
+			a.w.Printf("one")
+			advance(3 * time.Minute)
+			a.w.Printf("two")
+			second.finish(a)
+			cluster.end(a.ref)
+			advance(15 * time.Second)
+			cluster.checkSealed(a.ref, 2, "n2", "n3")
+		})
+	}
+}
+
 // TestReturningOwnerCancelsTakeover has an owner that is down for a while, writes more, and then dies. The final
 // sealed log must include the later output.
 func TestReturningOwnerCancelsTakeover(t *testing.T) {

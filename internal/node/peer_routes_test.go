@@ -56,7 +56,10 @@ PUT /segments/{digest}
 POST /shells/{job}/{attempt}
 POST /usage
 POST /visits
-GET /webhook-target`
+GET /webhook-target
+POST /workers/callback
+POST /workers/ended-logs
+POST /workers/permit`
 
 // A rolling upgrade needs every route on the cluster port. The routes have no authentication of their own, so not even
 // an admin may reach one on the public port.

@@ -1,0 +1,35 @@
+package remote
+
+import (
+	"bytes"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
+)
+
+func TestDialExplainsWrongServers(t *testing.T) {
+	token, _ := tunnel.NewToken(bytes.Repeat([]byte{1}, 32))
+	for want, handler := range map[string]http.HandlerFunc{
+		"headers Upgrade and Connection": func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Del("Upgrade") // as nginx does by default
+			_, _ = tunnel.Accept(w, r)
+		},
+		"https://ci.example.com/": http.RedirectHandler("https://ci.example.com/", http.StatusMovedPermanently).ServeHTTP,
+		"check --join":            http.NotFound,
+		"502 no upstream":         func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no upstream", http.StatusBadGateway) },
+	} {
+		server := httptest.NewTLSServer(handler)
+		c, err := NewClient(ClientConfig{URLs: []string{server.URL}, Token: token, Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.dial(t.Context()); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), server.URL) {
+			t.Errorf("got %v, want an error with the URL and %q", err, want)
+		}
+		server.Close()
+	}
+}

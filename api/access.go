@@ -174,6 +174,7 @@ var routeAccess = map[string]access.Requirement{
 	"DELETE " + prefix + "/tokens/{name}":      clusterAdmin,
 
 	// Workers.
+	"GET " + prefix + "/workers":                 clusterReader,
 	"GET " + prefix + "/worker-tokens":           clusterAdmin,
 	"POST " + prefix + "/worker-tokens":          clusterAdmin,
 	"DELETE " + prefix + "/worker-tokens/{name}": clusterAdmin,
@@ -217,6 +218,8 @@ var routeAccess = map[string]access.Requirement{
 	"POST /settings/registries":        admin,
 	"GET /settings/tokens":             clusterAdmin,
 	"POST /settings/tokens":            clusterAdmin,
+	"GET /settings/worker-tokens":      clusterAdmin,
+	"POST /settings/worker-tokens":     clusterAdmin,
 	"GET /settings/forges":             clusterAdmin,
 	"POST /settings/forges":            clusterAdmin,
 	"GET /settings/groups":             developer,

@@ -91,7 +91,7 @@ func NewHealthChecks(findings []Finding) HealthChecks {
 
 // Finding is one result of a health check.
 type Finding struct {
-	Check   string      `json:"check" doc:"git, engine, disk, clock, address, ports, redundancy, versions, flags, forge, webhook, broker, bucket or node; build in the output of narwhal doctor --build"`
+	Check   string      `json:"check" doc:"git, engine, disk, clock, address, ports, redundancy, versions, flags, forge, webhook, broker, bucket, workers or node; build in the output of narwhal doctor --build"`
 	Node    string      `json:"node,omitempty" doc:"Name of the node; absent if the finding is about the whole cluster"`
 	Result  CheckResult `json:"result" enum:"ok,warning,failure"`
 	Message string      `json:"message"`

@@ -109,7 +109,7 @@ func nodeID(s *fsm.State, text string) fsm.NodeID {
 			return n.ID
 		}
 	}
-	return fsm.NodeID(text)
+	return cmp.Or(departedWorker(s, text), fsm.NodeID(text))
 }
 
 type jobInput struct {

@@ -53,7 +53,7 @@ type LostFile struct {
 func (h *nodeHandler) registerRemoval(reg *registrar) {
 	const refusals = "The node can be given by ID or name; a name selects the dead node of that name. " +
 		"The response is 409 if the node is alive, if the remaining voters would have no majority, " +
-		"or if the node may still be running a job with `on_node_loss: fail`."
+		"or if the node may still be running a job with `on_node_loss: fail`. A worker can also be removed while it is connected."
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "preview-node-removal", Method: http.MethodGet, Path: prefix + "/nodes/{id}/removal",
 		Tags: []string{"nodes"}, Summary: "Preview the removal of a dead node", Description: refusals,
@@ -76,17 +76,11 @@ type removalOutput struct {
 func (h *nodeHandler) previewRemoval(ctx context.Context, in *NodeInput) (*removalOutput, error) {
 	state := stateOf(ctx)
 	nodes := nodeViews(state, h.cluster.Members())
-	node, err := findDeadNode(nodes, in.ID)
+	node, err := findDeadNode(slices.Concat(nodes, workerViews(state, h.usage)), in.ID)
+	if err == nil && node.Worker == nil {
+		err = h.checkMemberRemoval(ctx, nodes, node)
+	}
 	if err != nil {
-		return nil, err
-	}
-	if node.Alive || h.remover != nil && h.remover.Responds(ctx, node.ID) {
-		return nil, problem(http.StatusConflict, CodeConflict,
-			"node %s (%s) is alive: run `narwhal leave` on it, which first copies its files to other nodes, "+
-				"or stop its jobs with `narwhal drain`; a node that has just failed counts as dead within seconds",
-			node.Name, node.ID)
-	}
-	if err := checkQuorumWithout(nodes, node); err != nil {
 		return nil, err
 	}
 	removal := NodeRemoval{Node: node, Jobs: []fsm.JobID{}, LostFiles: []LostFile{}}
@@ -100,6 +94,17 @@ func (h *nodeHandler) previewRemoval(ctx context.Context, in *NodeInput) (*remov
 	}
 	h.countFiles(ctx, &removal, nodes)
 	return &removalOutput{Index: state.Index(), Body: removal}, nil
+}
+
+// checkMemberRemoval returns an error unless a node is dead, and the voters have a majority without it.
+func (h *nodeHandler) checkMemberRemoval(ctx context.Context, nodes []Node, node Node) error {
+	if node.Alive || h.remover != nil && h.remover.Responds(ctx, node.ID) {
+		return problem(http.StatusConflict, CodeConflict,
+			"node %s (%s) is alive: run `narwhal leave` on it, which first copies its files to other nodes, "+
+				"or stop its jobs with `narwhal drain`; a node that has just failed counts as dead within seconds",
+			node.Name, node.ID)
+	}
+	return checkQuorumWithout(nodes, node)
 }
 
 func (h *nodeHandler) removeNode(ctx context.Context, in *NodeInput) (*removalOutput, error) {
@@ -117,7 +122,7 @@ func (h *nodeHandler) removeNode(ctx context.Context, in *NodeInput) (*removalOu
 		return nil, h.asProblem(err)
 	}
 	out.Index, out.Body.Removed = result.Index, true
-	if h.remover == nil {
+	if h.remover == nil || node.Worker != nil {
 		return out, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
@@ -152,7 +157,7 @@ func findDeadNode(nodes []Node, text string) (Node, error) {
 	case len(named) > 0:
 		return named[0], nil
 	}
-	return Node{}, problem(http.StatusNotFound, CodeNotFound, "node %q not found: see `narwhal nodes`", text)
+	return Node{}, nodeNotFound(text)
 }
 
 // checkQuorumWithout returns an error unless the live voters are a majority of the voters other than removed.
@@ -186,6 +191,9 @@ func (h *nodeHandler) countFiles(ctx context.Context, r *NodeRemoval, nodes []No
 		}
 	}
 	r.Remaining = len(planner.Alive)
+	if r.Node.Worker != nil { // it holds no files
+		return
+	}
 	count := func(ref fsm.BlobRef, b fsm.Blob) {
 		if planner.Level(b.Holders) != replication.Lost {
 			r.Repaired++

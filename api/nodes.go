@@ -25,12 +25,12 @@ type nodeHandler struct {
 func (h *nodeHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-nodes", Method: http.MethodGet, Path: prefix + "/nodes", Tags: []string{"nodes"},
-		Summary: "List nodes", Middlewares: reg.withETag(fromStateAndNode),
+		Summary: "List nodes, without workers", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listNodes)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-node", Method: http.MethodGet, Path: prefix + "/nodes/{id}", Tags: []string{"nodes"},
 		Summary:     "Get a node",
-		Description: "The node can be given by ID or name.",
+		Description: "The node can be given by ID or name, and can be a worker.",
 		Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showNode)
 	huma.Register(reg.api, huma.Operation{
@@ -48,6 +48,7 @@ func (h *nodeHandler) register(reg *registrar) {
 		return h.setDrain(ctx, in.ID, fsm.DrainNode{})
 	})
 	h.registerLeave(reg)
+	h.registerWorkers(reg)
 }
 
 type nodeList struct {
@@ -64,8 +65,7 @@ func (h *nodeHandler) listNodes(ctx context.Context, in *struct {
 ) (out *nodeList, err error) {
 	out = &nodeList{}
 	out.Body.Nodes, out.Body.Next,
-		err = pageOf(h.usage.addToNodes(nodeViews(stateOf(ctx), h.cluster.Members())), in.PageInput,
-		func(n Node) string { return n.Name + "\x00" + string(n.ID) })
+		err = pageOf(h.usage.addToNodes(nodeViews(stateOf(ctx), h.cluster.Members())), in.PageInput, nodeOrder)
 	return out, err
 }
 
@@ -89,7 +89,8 @@ func (h *nodeHandler) showNode(ctx context.Context, in *struct {
 
 func (h *nodeHandler) findNode(state *fsm.State, text string) (*nodeOutput, error) {
 	var found *Node
-	for _, n := range h.usage.addToNodes(nodeViews(state, h.cluster.Members())) {
+	members := h.usage.addToNodes(nodeViews(state, h.cluster.Members()))
+	for _, n := range append(members, workerViews(state, h.usage)...) {
 		if string(n.ID) == text {
 			return &nodeOutput{Index: state.Index(), Body: n}, nil
 		}
@@ -102,9 +103,13 @@ func (h *nodeHandler) findNode(state *fsm.State, text string) (*nodeOutput, erro
 		}
 	}
 	if found == nil {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "node %q not found: see `narwhal nodes`", text)
+		return nil, nodeNotFound(text)
 	}
 	return &nodeOutput{Index: state.Index(), Body: *found}, nil
+}
+
+func nodeNotFound(text string) *Problem {
+	return problem(http.StatusNotFound, CodeNotFound, "node %q not found: see `narwhal nodes` and `narwhal workers`", text)
 }
 
 func (h *nodeHandler) drainNode(ctx context.Context, in *struct {

@@ -108,7 +108,7 @@ func (h *pipelineFileHandler) sources(ctx context.Context, b *fsm.Build) []fsm.N
 		for _, a := range j.Attempts {
 			_, a = logOrigin(ctx, s, j.ID, a)
 			switch {
-			case slices.Contains(online, a.Node) || slices.Contains(offline, a.Node):
+			case a.Node.IsWorker() || slices.Contains(online, a.Node) || slices.Contains(offline, a.Node):
 			case slices.ContainsFunc(members, func(m Member) bool { return m.ID == a.Node && m.Alive }):
 				online = append(online, a.Node)
 			default:

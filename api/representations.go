@@ -182,6 +182,9 @@ type Node struct {
 	Used         *NodeUsage          `json:"used,omitempty" doc:"Resource usage of the host; absent if the node runs no jobs, or is not connected to the leader"`
 	Jobs         int                 `json:"jobs" doc:"Number of jobs placed on the node"`
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
+
+	PlanOnly bool    `json:"plan_only,omitempty" doc:"True if the node runs only plan jobs; its capacity is then zero"`
+	Worker   *Worker `json:"worker,omitempty" doc:"Absent for a member of the cluster"`
 }
 
 // NodeUsage is the total resource usage of a node's host, as reported a few seconds ago. The scheduler uses
@@ -286,9 +289,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			EndedAt: a.EndedAt, Resources: a.Resources, Throttled: a.Throttled, BuildCache: a.BuildCache,
 		}
 		attempt.LogOneCopy, attempt.LogMissingBytes = logCondition(s, j, a)
-		if n, ok := s.Node(a.Node); ok {
-			attempt.NodeName = n.Name
-		}
+		attempt.NodeName = nodeNameOf(s, &a)
 		v.Node, v.Waiting = a.Node, a.PendingApprovals()
 		v.Attempts = append(v.Attempts, attempt)
 	}
@@ -310,7 +311,7 @@ func needNames(s *fsm.State, j *fsm.Job) (names []string) {
 	return names
 }
 
-// nodeViews merges the gossip members with the nodes in the replicated state.
+// nodeViews merges the gossip members with the nodes in the replicated state. It omits workers.
 func nodeViews(s *fsm.State, members []Member) []Node {
 	var out []Node
 	seen := make(map[fsm.NodeID]bool)
@@ -330,7 +331,7 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 		out = append(out, v)
 	}
 	for n := range s.Nodes() {
-		if !seen[n.ID] { // gone from gossip, but not yet removed from the state
+		if !seen[n.ID] && n.Worker == nil { // gone from gossip, but not yet removed from the state
 			v := Node{ID: n.ID, Role: "none"}
 			v.fillFromState(n)
 			out = append(out, v)
@@ -341,6 +342,9 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 
 func (v *Node) fillFromState(n *fsm.Node) {
 	capacity, reserved := n.Capacity, n.Reserved
+	if n.PlanOnly {
+		v.PlanOnly, capacity = true, pipeline.Resources{}
+	}
 	v.Name, v.Executor, v.Version, v.Labels, v.Allow = n.Name, n.Executor, n.Version, n.Labels, n.Allow
 	v.Drained, v.DrainedBy, v.DrainUntil, v.ReservedFor = n.Drained, n.DrainedBy, n.DrainUntil, n.ReservedFor
 	v.Capacity, v.Reserved, v.Jobs, v.JoinedAt = &capacity, &reserved, n.Placed, n.JoinedAt

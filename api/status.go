@@ -121,6 +121,8 @@ type Status struct {
 	// OneCopyLogs is empty if the log of every finished job has had a second copy, or needs none.
 	OneCopyLogs string `json:"one_copy_logs,omitempty" doc:"Which finished jobs have a log with one copy, if any"`
 
+	Workers *WorkerTotals `json:"workers,omitempty" doc:"Absent if the cluster has no workers, which are not among the members"`
+
 	Backup *BackupStatus `json:"backup,omitempty" doc:"Scheduled backups; absent if the setting backup-every is not set"`
 
 	// Struct tags are part of an anonymous struct's type, so changing the tags below would break the Go API.
@@ -163,7 +165,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	v.OneCopyLogs = oneCopyWarning(state)
 	v.StateVersion, v.Disagreement = state.Version(), bucketMismatch(v.Members)
 	v.Mixed = cmp.Or(outdatedNodes(v.Members, state.Version()), versionMismatch(v.Members))
-	v.Backup = backupStatus(state, v.Time)
+	v.Backup, v.Workers = backupStatus(state, v.Time), workerTotals(workerViews(state, h.usage))
 	if h.doctor != nil {
 		v.Comparison = h.doctor.Compare(ctx, state)
 	}

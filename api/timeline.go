@@ -68,6 +68,8 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 		}
 		if n, ok := state.Node(e.Node); ok {
 			v.NodeName = n.Name
+		} else if e.Node.IsWorker() && e.Job != nil && e.N > 0 && e.N <= len(e.Job.Attempts) {
+			v.NodeName = e.Job.Attempts[e.N-1].WorkerName
 		}
 		out.Moments = append(out.Moments, v)
 	}

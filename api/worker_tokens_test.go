@@ -5,12 +5,15 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/gateway/tunnel"
 )
 
 func TestWorkerTokens(t *testing.T) {
 	const path = "/api/v1/worker-tokens"
-	n := newWorld(t, nil, "a").Nodes["a"]
+	w := newWorld(t, nil, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	n := w.Nodes["a"]
 	body := `{"name": "office", "trust": ["fork"], "labels": {"gpu": "yes"}, "allow": ["docker"], "ephemeral": true}`
 	var created, again api.CreatedWorkerToken
 	n.Call("POST", path, body, "Idempotency-Key", "k").Want(201).Decode(&created)

@@ -48,7 +48,7 @@ var (
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		buildsKept, buildsAwaiting, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU,
-		nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped,
+		nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped, workers,
 		backupInterval, backupSuccess, backupSize, backupFailed,
 	} {
 		ch <- d
@@ -77,15 +77,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, status := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running} {
 		gauge(ch, jobsOpen, float64(jobs[status]), string(status))
 	}
-	for n := range s.Nodes() {
-		id := []string{string(n.ID), n.Name}
-		gauge(ch, placedJobs, float64(n.Placed), id...)
-		gauge(ch, nodeDrained, boolValue(n.Drained), id...)
-		gauge(ch, nodeCPU, float64(n.Capacity.CPU)/1000, id...)
-		gauge(ch, nodeCPUReserved, float64(n.Reserved.CPU)/1000, id...)
-		gauge(ch, nodeMem, float64(n.Capacity.Memory), id...)
-		gauge(ch, nodeMemReserved, float64(n.Reserved.Memory), id...)
-	}
+	collectNodes(ch, s)
 	gauge(ch, queueJobs, float64(s.QueuedCount()))
 	gauge(ch, queueAge, oldestWait(s, c.Now()).Seconds())
 	gauge(ch, stateIndex, float64(s.Index()))

@@ -77,7 +77,7 @@ func (b *spanBuilder) job(ctx context.Context, j *fsm.Job) {
 }
 
 func (b *spanBuilder) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
-	name := string(a.Node)
+	name := cmp.Or(a.WorkerName, string(a.Node))
 	if n, ok := b.state.Node(a.Node); ok {
 		name = n.Name
 	}

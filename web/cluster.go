@@ -25,11 +25,12 @@ type statusLabel struct {
 
 // clusterPage is the data for cluster.html.
 type clusterPage struct {
-	Status api.Status
-	Health []statusLabel // summary of gossip, Raft and warnings
-	Nodes  []nodeCard
-	Queue  []queuedJob
-	More   int // number of queued jobs omitted
+	Status  api.Status
+	Health  []statusLabel // summary of gossip, Raft and warnings
+	Nodes   []nodeCard
+	Workers *workersSection // nil if there are none
+	Queue   []queuedJob
+	More    int // number of queued jobs omitted
 }
 
 // nodeCard is one node on the cluster page.
@@ -60,6 +61,9 @@ func (p *Pages) cluster(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		_, err = p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/status"}, &v.Status)
 	}
+	if err == nil && v.Status.Workers != nil {
+		v.Workers, err = p.workersSection(r, v.Status.Workers)
+	}
 	if err != nil {
 		p.fail(w, r, err)
 		return
@@ -86,7 +90,7 @@ func (p *Pages) cluster(w http.ResponseWriter, r *http.Request) {
 
 func newNodeCard(s *fsm.State, n api.Node) nodeCard {
 	c := nodeCard{Node: n, State: nodeStatus(&n)}
-	if n.Capacity != nil && n.Reserved != nil {
+	if n.Capacity != nil && n.Reserved != nil && !n.PlanOnly {
 		c.Bars = resourceBars(*n.Reserved, *n.Capacity, n.Used)
 	}
 	for j := range s.Placed(n.ID) {
@@ -102,6 +106,8 @@ func newNodeCard(s *fsm.State, n api.Node) nodeCard {
 // nodeStatus returns the most important status of a node.
 func nodeStatus(n *api.Node) statusLabel {
 	switch {
+	case !n.Alive && n.Worker != nil: // workers may stop at any time
+		return statusLabel{fsm.Canceled, "disconnected"}
 	case !n.Alive:
 		return statusLabel{fsm.Failed, "lost"}
 	case n.DiskFull:
@@ -112,6 +118,8 @@ func nodeStatus(n *api.Node) statusLabel {
 		return statusLabel{fsm.Held, "drained"}
 	case n.Executor == "":
 		return statusLabel{fsm.Skipped, "no executor"}
+	case n.PlanOnly:
+		return statusLabel{fsm.Passed, "plan jobs only"}
 	}
 	return statusLabel{fsm.Passed, "ready"}
 }

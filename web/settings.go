@@ -39,6 +39,7 @@ func settingsTabs() []settingsTab {
 		{"Sign-in rules", "/settings/sign-in-rules", onePanel(rulesPanel)},
 		{"Sessions", "/settings/sessions", onePanel(sessionsPanel)},
 		{"Tokens", "/settings/tokens", onePanel(tokensPanel)},
+		{"Worker tokens", "/settings/worker-tokens", onePanel(workerTokensPanel)},
 		{"Forges", "/settings/forges", onePanel(forgesPanel)},
 		{"Outgoing webhooks", "/settings/webhooks", onePanel(webhooksPanel)},
 		{"Keys", "/settings/keys", onePanel(keysPanel)},

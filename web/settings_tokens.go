@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"time"
@@ -29,18 +30,25 @@ func tokensPanel(u *userAPI) (*panel, error) {
 }
 
 func tokenFacts(t api.Token) []fact {
-	scope := "all repositories"
-	if len(t.Repos) > 0 {
-		scope = strings.Join(t.Repos, ", ")
-	}
-	expiry := fact{Text: "never expires"}
+	return []fact{{Text: string(t.Role) + " for " + tokenScope(t.Repos)}, expiryFact(t.Expires), {"created by " + t.By, t.At}}
+}
+
+func tokenScope(repos []string) string { return cmp.Or(strings.Join(repos, ", "), "all repositories") }
+
+func expiryFact(expires time.Time) fact {
 	switch {
-	case t.Expires.After(time.Now()):
-		expiry = fact{Text: "expires on " + t.Expires.UTC().Format("2006-01-02 15:04 UTC")}
-	case !t.Expires.IsZero():
-		expiry = fact{"expired", t.Expires}
+	case expires.IsZero():
+		return fact{Text: "never expires"}
+	case expires.After(time.Now()):
+		return fact{Text: "expires on " + expires.UTC().Format("2006-01-02 15:04 UTC")}
 	}
-	return []fact{{Text: string(t.Role) + " for " + scope}, expiry, {"created by " + t.By, t.At}}
+	return fact{"expired", expires}
+}
+
+// tokenLifetimes are the choices for a token's expires_in.
+var tokenLifetimes = []option{
+	{"24h", "in 1 day"}, {"168h", "in 7 days"}, {"720h", "in 30 days"}, {"2160h", "in 90 days"},
+	{"8760h", "in 1 year"}, {"", "never"},
 }
 
 func tokenForm(u *userAPI) *form {
@@ -57,10 +65,7 @@ func tokenForm(u *userAPI) *form {
 				Name: "repos", Kind: textField, Label: "Repositories",
 				Help: "Names or patterns such as acme/*, separated by commas. Leave it empty for all repositories and the cluster.",
 			},
-			{Name: "expires_in", Kind: selectField, Label: "Expires", Value: "2160h", Options: []option{
-				{"24h", "in 1 day"}, {"168h", "in 7 days"}, {"720h", "in 30 days"}, {"2160h", "in 90 days"},
-				{"8760h", "in 1 year"}, {"", "never"},
-			}},
+			{Name: "expires_in", Kind: selectField, Label: "Expires", Value: "2160h", Options: tokenLifetimes},
 		},
 		submit: func(in values) (outcome, error) {
 			var created api.CreatedToken

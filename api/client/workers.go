@@ -7,6 +7,15 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
+// Workers lists the workers.
+func (c *Client) Workers(ctx context.Context) ([]api.Node, error) {
+	type page struct {
+		Workers []api.Node `json:"workers"`
+		Next    string     `json:"next"`
+	}
+	return listAll(ctx, c, "/workers", nil, func(p page) ([]api.Node, string) { return p.Workers, p.Next })
+}
+
 // WorkerTokens lists the worker tokens, without their values.
 func (c *Client) WorkerTokens(ctx context.Context) ([]api.WorkerToken, error) {
 	type page struct {

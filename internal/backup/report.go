@@ -88,12 +88,21 @@ func newReport(header snapshot.Header, state *fsm.State, keys cluster.Keys) (r R
 		ClusterID: header.ClusterID, Generation: header.Generation, Index: cmp.Or(header.Index, state.Index()),
 		SavedAt: cmp.Or(header.SavedAt, state.Now()), SavedBy: header.SavedBy, StateVersion: state.Version(),
 		Repositories: count(state.Repos()), Builds: state.BuildCount() + archived, Live: state.LiveBuilds(),
-		Archived: archived, Nodes: count(state.Nodes()), Secrets: count(state.Secrets()),
+		Archived: archived, Nodes: countMembers(state), Secrets: count(state.Secrets()),
 		Schedules: count(state.Schedules()), Encrypted: count(state.SealedValues()),
 		Undecryptable: undecryptable(state, keys), stateTime: state.Now(),
 	}
 	r.Hash, err = state.Hash()
 	return r, err
+}
+
+func countMembers(state *fsm.State) (members int) {
+	for n := range state.Nodes() {
+		if n.Worker == nil {
+			members++
+		}
+	}
+	return members
 }
 
 func count[T any](items iter.Seq[T]) (n int) {

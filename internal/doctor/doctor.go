@@ -83,7 +83,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 	findings := slices.Concat(
 		checkQuorum(status), files, checkUniformity(status, reports, s), checkClocks(reports),
 		forges, checkBrokers(reports), checkBucket(status), checkBackups(status.Backup),
-		checkSilentAddresses(d.cfg.Members(), reports),
+		checkSilentAddresses(d.cfg.Members(), reports), checkPlanners(status, s), checkWorkerTokens(s),
 	)
 	for _, r := range reports {
 		for _, f := range nodeFindings(r) {

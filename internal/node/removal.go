@@ -16,9 +16,11 @@ func (n *node) announceRemovals(ctx context.Context) error {
 	for {
 		state, changed := n.replica.Watch()
 		if removed := state.RemovedNodes(); !slices.Equal(removed, announced) {
-			ids := make([]string, len(removed))
-			for i, id := range removed {
-				ids[i] = string(id)
+			var ids []string
+			for _, id := range removed {
+				if !id.IsWorker() {
+					ids = append(ids, string(id))
+				}
 			}
 			n.cluster.MarkRemoved(ids)
 			announced = removed

@@ -42,6 +42,8 @@ func (n *node) serveUsage(context.Context, peer.None) (map[fsm.NodeID]api.NodeUs
 	for id, sample := range loads {
 		if used := usageOf(rounded(sample)); used != nil {
 			usage[id] = *used
+		} else if id.IsWorker() { // the entry shows that it is connected
+			usage[id] = api.NodeUsage{}
 		}
 	}
 	return usage, nil

@@ -139,6 +139,9 @@ func completeJobs(ctx context.Context, c *client.Client) ([]string, error) {
 
 func completeNodes(ctx context.Context, c *client.Client) ([]string, error) {
 	nodes, err := c.Nodes(ctx)
+	if workers, err := c.Workers(ctx); err == nil { // an earlier release has no such route
+		nodes = append(nodes, workers...)
+	}
 	var names []string
 	for _, n := range nodes {
 		names = append(names, candidate(n.Name, nodeState(n), role(n)))

@@ -36,6 +36,8 @@ func selectTestNodes(nodes []api.Node) (targets []api.Node, findings []api.Findi
 			skip(api.CheckOK, "the node is a witness, which runs no jobs", "")
 		case n.Executor == "":
 			skip(api.CheckFailure, "the node has not registered with the leader", "check the node's log")
+		case n.PlanOnly:
+			skip(api.CheckOK, "the node runs only plan jobs", "")
 		case n.Drained:
 			skip(api.CheckWarning, "the node is drained", "run `narwhal drain "+string(n.ID)+" --resume`")
 		case len(n.ReservedFor) > 0 && !slices.ContainsFunc(n.ReservedFor, admitsTests):

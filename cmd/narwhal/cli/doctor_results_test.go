@@ -21,6 +21,7 @@ func TestSelectTestNodes(t *testing.T) {
 		"before a restore":   {func(n *api.Node) { n.Alive, n.Addr = false, "" }, api.CheckWarning},
 		"witness":            {func(n *api.Node) { n.Executor, n.Used = "", nil }, api.CheckOK},
 		"not registered":     {func(n *api.Node) { n.Executor = "" }, api.CheckFailure},
+		"plan only":          {func(n *api.Node) { n.PlanOnly = true }, api.CheckOK},
 		"drained":            {func(n *api.Node) { n.Drained = true }, api.CheckWarning},
 		"full":               {func(n *api.Node) { n.DiskFull = true }, api.CheckFailure},
 		"reserved":           {func(n *api.Node) { n.ReservedFor = []string{"acme/**", "**:production"} }, api.CheckWarning},

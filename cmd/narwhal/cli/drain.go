@@ -16,7 +16,7 @@ func drainCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Stop scheduling new jobs on a node",
-		Long: `Stop scheduling new jobs on a node. NODE is a node name or ID.
+		Long: `Stop scheduling new jobs on a node. NODE is the name or ID of a node or worker.
 
 Jobs that are already running continue until they finish. With --deadline, jobs
 that are still running at the deadline are stopped and run again on other nodes.

@@ -21,7 +21,7 @@ func nodesCommand() *cobra.Command {
 		Long: `List the nodes with their state, role and resources. CPU and MEMORY show the
 amount that jobs have reserved and the node's capacity. USED is the host's
 current usage. RESERVED FOR shows the patterns of --reserve-for, and ALLOWS the
-capabilities of --allow.`,
+capabilities of --allow. "narwhal workers" lists the workers.`,
 		Example: `narwhal nodes
 
 # Print the names of drained nodes
@@ -74,20 +74,24 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 
 // stateCell returns the node's state as a table cell, highlighted unless the node is healthy.
 func stateCell(n api.Node) any {
-	if text := nodeState(n); text != "alive" {
-		return terminal.Warning(text)
+	if !n.Alive || n.Drained || n.DiskFull {
+		return terminal.Warning(nodeState(n))
 	}
-	return "alive"
+	return nodeState(n)
 }
 
 func nodeState(n api.Node) string {
 	switch {
+	case !n.Alive && n.Worker != nil:
+		return "disconnected"
 	case !n.Alive:
 		return "unreachable"
 	case n.Drained:
 		return "drained"
 	case n.DiskFull:
 		return "disk full"
+	case n.Worker != nil:
+		return "connected"
 	}
 	return "alive"
 }
@@ -105,8 +109,11 @@ func bucketState(b *api.NodeBucket) string {
 }
 
 func role(n api.Node) string {
-	if n.Leader {
+	switch {
+	case n.Leader:
 		return "leader"
+	case n.Worker != nil:
+		return "worker"
 	}
 	return n.Role
 }
@@ -115,6 +122,9 @@ func role(n api.Node) string {
 func reservedAndCapacity(n api.Node) (cpu, memory string) {
 	if n.Capacity == nil || n.Reserved == nil {
 		return "", ""
+	}
+	if n.PlanOnly {
+		return "plan only", ""
 	}
 	return fmt.Sprintf("%g/%g", float64(n.Reserved.CPU)/1000, float64(n.Capacity.CPU)/1000),
 		fmt.Sprintf("%.1f/%.1fGi", float64(n.Reserved.Memory)/(1<<30), float64(n.Capacity.Memory)/(1<<30))

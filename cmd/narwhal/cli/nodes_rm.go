@@ -27,7 +27,10 @@ The node loses its vote, its jobs run again elsewhere, and its logs and
 artifacts are replicated again from their other copies. Without --yes, the
 command only shows these effects, and lists the files that have no other copy.
 
-To remove a node that is running, use "narwhal leave" on that node.`,
+To remove a node that is running, use "narwhal leave" on that node.
+
+NODE can also be a worker, even a connected one. Its host can join again as a
+new worker until you revoke its token with "narwhal workers token rm".`,
 		Example: `# Show what the removal would do
 narwhal nodes rm rack-2
 
@@ -55,19 +58,25 @@ narwhal nodes rm rack-2 --yes`,
 			return exit.Misuse("nothing was removed; confirm with `narwhal nodes rm %s --yes`", removal.Node.ID)
 		}
 		r.infof("removed node %s (%s)", terminal.Plain(removal.Node.Name), removal.Node.ID)
+		if w := removal.Node.Worker; w != nil && w.Token != "" && w.Pool == "" {
+			r.infof("its token still exists; to revoke it, run `narwhal workers token rm %s`", w.Token)
+		}
 		return nil
 	}))
 }
 
 func printRemoval(w io.Writer, r *api.NodeRemoval) {
 	terminal.Row(w, "node", fmt.Sprintf("%s (%s)", r.Node.Name, r.Node.ID))
-	terminal.Row(w, "role", r.Node.Role)
+	terminal.Row(w, "role", role(r.Node))
+	terminal.Row(w, "jobs", display.Count(len(r.Jobs), "job")+" to run again on other nodes")
+	if r.Node.Worker != nil { // it has no vote and no files
+		return
+	}
 	remaining := display.Count(r.Remaining, "live node")
 	if r.Remaining < 3 {
 		remaining += "; it takes three to tolerate the loss of a voter"
 	}
 	terminal.Row(w, "remaining", remaining)
-	terminal.Row(w, "jobs", display.Count(len(r.Jobs), "job")+" to run again on other nodes")
 	terminal.Row(w, "files", display.Count(r.Repaired, "file")+" with another copy")
 	terminal.Row(w, "lost", display.Count(r.Lost, "file")+" with no other copy")
 	for _, f := range r.LostFiles {

@@ -56,6 +56,9 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			terminal.Row(w, "leader", leader)
 			terminal.Row(w, "nodes", fmt.Sprintf("%d (%d alive)", len(s.Members), alive))
 			terminal.Row(w, "voters", fmt.Sprintf("%d (%d alive)", s.Voters, s.AliveVoters))
+			if s.Workers != nil {
+				terminal.Row(w, "workers", describeWorkers(s.Workers))
+			}
 			terminal.Row(w, "tolerance", s.Tolerance)
 			if s.Mixed != "" {
 				terminal.Row(w, "versions", s.Mixed)

@@ -77,6 +77,9 @@ func (r *remote) fetchTop(ctx context.Context) (view topView, err error) {
 func (view topView) show(w io.Writer) {
 	fmt.Fprintf(w, "jobs: %d running, %d queued; %s\n",
 		view.Status.Jobs.Placed, view.Status.Jobs.Queued, view.Status.Tolerance)
+	if view.Status.Workers != nil {
+		fmt.Fprintln(w, "workers:", describeWorkers(view.Status.Workers))
+	}
 	fmt.Fprintln(w)
 	terminal.Row(w, "NODE", "STATE", "ROLE", "JOBS", "CPU", "MEMORY", "USED")
 	for _, n := range view.Nodes {

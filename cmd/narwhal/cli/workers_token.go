@@ -145,6 +145,9 @@ func workerTokenList() *cobra.Command {
 
 func workerTokenOptions(t *api.WorkerToken) string {
 	var options []string
+	if t.Pool != "" {
+		options = append(options, "pool "+t.Pool)
+	}
 	if t.Ephemeral {
 		options = append(options, "ephemeral")
 	}

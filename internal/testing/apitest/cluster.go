@@ -35,6 +35,8 @@ func Box(t *testing.T) *secret.Box {
 
 // World is an in-process cluster. It applies a proposed command immediately to every node that follows the log.
 type World struct {
+	Connected map[fsm.NodeID]api.NodeUsage // the workers that are connected to the leader
+
 	T        *testing.T
 	Index    uint64 // index of the latest entry
 	Nodes    map[fsm.NodeID]*Node

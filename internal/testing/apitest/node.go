@@ -21,8 +21,8 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/web"
@@ -126,6 +126,7 @@ func (n *Node) Deps() api.Deps {
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		Refs: n.listRemote, ReadCommit: n.readCommit, Backups: backups{n},
 		AnnounceCommit: func() { n.Announcements.Add(1) }, GatewayPin: tunnel.NewKey(nil).Pin,
+		Usage: func() map[fsm.NodeID]api.NodeUsage { return n.World.Connected },
 	}
 }
 

@@ -108,7 +108,7 @@ DELETE ~/sign-in/providers/{name}/rules, POST /account, POST /account/cli/{key},
 POST /nodes/{id}/resume, POST /nodes/{id}/remove, POST /nodes/{id}/leave, POST /settings/cluster,
 POST /settings/variables, POST /settings/tokens, POST /settings/forges, POST /settings/webhooks, POST /settings/backup,
 POST /settings/keys, POST /settings/sign-in, POST /settings/sign-in-rules, POST /settings/sessions,
-POST /settings/forges/{address...}, POST /settings/groups, POST /settings/groups/{group...}`)
+POST /settings/worker-tokens, POST /settings/forges/{address...}, POST /settings/groups, POST /settings/groups/{group...}`)
 
 // splitRoutes splits a list at its commas. "~" stands for /api/v1.
 func splitRoutes(list string) []string {

@@ -26,14 +26,14 @@ func (e *incompleteLog) Unwrap() error { return errOnlyCopy }
 func (lr *logReader) logDamaged(job fsm.JobID, a fsm.Attempt, n int64) *incompleteLog {
 	return &incompleteLog{problem: problem(http.StatusNotFound, CodeNotFound,
 		"the log of job %s, attempt %d, lacks %d bytes, which were lost in a failure of node %s or of the node with the replica",
-		job, a.N, n, lr.peers.nodeName(a.Node))}
+		job, a.N, n, lr.peers.hostName(a))}
 }
 
 // logUnwritten returns the error for a log that its node could not write completely.
 func (lr *logReader) logUnwritten(job fsm.JobID, a fsm.Attempt) *incompleteLog {
 	return &incompleteLog{problem: problem(http.StatusNotFound, CodeNotFound,
 		"the log of job %s, attempt %d, lacks %d bytes, because the disk of node %s was full",
-		job, a.N, a.LogUnwritten, lr.peers.nodeName(a.Node))}
+		job, a.N, a.LogUnwritten, lr.peers.hostName(a))}
 }
 
 // logEndUnavailable returns the error for a log whose last n bytes exist only on the attempt's node.
@@ -41,11 +41,11 @@ func (lr *logReader) logEndUnavailable(job fsm.JobID, a fsm.Attempt, n int64) *i
 	if lr.state.State().NodeRemoved(a.Node) {
 		return &incompleteLog{temporary: true, problem: problem(http.StatusNotFound, CodeNotFound,
 			"the last %d bytes of the log of job %s, attempt %d, were only on node %s, which was removed from the cluster",
-			n, job, a.N, lr.peers.nodeName(a.Node))}
+			n, job, a.N, lr.peers.hostName(a))}
 	}
 	return &incompleteLog{temporary: true, problem: problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 		"the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
-		n, job, a.N, lr.peers.nodeName(a.Node))}
+		n, job, a.N, lr.peers.hostName(a))}
 }
 
 // endUnknown reports whether an attempt ended without a result from its node. Only that node then knows where the log
@@ -59,7 +59,7 @@ func endUnknown(a fsm.Attempt) bool {
 func (lr *logReader) logEndUnknown(job fsm.JobID, a fsm.Attempt) *incompleteLog {
 	return &incompleteLog{uncertain: true, problem: problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 		"the end of the log of job %s, attempt %d, may be missing: node %s was lost before it reported a result",
-		job, a.N, lr.peers.nodeName(a.Node))}
+		job, a.N, lr.peers.hostName(a))}
 }
 
 // markHole returns a line that was read from s at offset start, or a notice if the line has a hole. A job can print

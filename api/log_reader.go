@@ -352,5 +352,5 @@ const maxLogLine = 8 * joblog.MaxLine
 func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound,
 		"the log of job %s, attempt %d, which ran on node %s, no longer exists on any node%s",
-		job, a.N, lr.peers.nodeName(a.Node), lr.retention)
+		job, a.N, lr.peers.hostName(a), lr.retention)
 }

@@ -124,6 +124,14 @@ func (c *peerClient) nodeName(id fsm.NodeID) string {
 	return string(id)
 }
 
+// hostName is like nodeName, for the node or worker of an attempt.
+func (c *peerClient) hostName(a fsm.Attempt) string {
+	if a.WorkerName != "" {
+		return a.WorkerName + " (" + string(a.Node) + ")"
+	}
+	return c.nodeName(a.Node)
+}
+
 // rankedPeers returns the other live nodes in an order that depends on digest, which spreads replicas across the
 // cluster.
 func (c *peerClient) rankedPeers(digest string) []fsm.NodeID {

@@ -150,7 +150,7 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	if err != nil {
 		h.log.Debug("opening shell on peer failed", "node", a.Node, "error", err)
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"the job is on node %s, which is unreachable", h.peers.nodeName(a.Node))
+			"the job is on node %s, which is unreachable", h.peers.hostName(a))
 	}
 	if shell, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
 		return shell, nil
@@ -159,7 +159,7 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	p := &Problem{}
 	if json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(p) != nil || p.Detail == "" {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"node %s, which runs the job, cannot open a shell: unexpected response %s", h.peers.nodeName(a.Node), resp.Status)
+			"node %s, which runs the job, cannot open a shell: unexpected response %s", h.peers.hostName(a), resp.Status)
 	}
 	p.Status = resp.StatusCode
 	return nil, p

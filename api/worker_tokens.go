@@ -97,7 +97,7 @@ func (h *workerTokenHandler) register(reg *registrar) {
 
 type workerTokenList struct {
 	Body struct {
-		Tokens []WorkerToken `json:"tokens"`
+		Tokens []WorkerToken `json:"worker_tokens"`
 		Next   string        `json:"next,omitempty" doc:"The cursor of the next page; absent on the last one"`
 	}
 }

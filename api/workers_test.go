@@ -70,8 +70,8 @@ func TestDrainAndRemoveWorker(t *testing.T) {
 			named++
 		}
 	}
-	if named != 2 {
-		t.Errorf("timeline = %+v, want the worker's name at the assignment and the loss", timeline.Moments)
+	if named != 3 {
+		t.Errorf("timeline = %+v, want the worker's name at the assignment, the loss and the retry", timeline.Moments)
 	}
 }
 

@@ -6,11 +6,12 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/codepr/narwhal/api"
 )
 
-// listAll reads all pages of an API list. Each response holds the items under the key list.
+// listAll reads all pages of an API list. Each response holds the items under the key list, with "_" for "-".
 func listAll[T any](p *Pages, r *http.Request, list string, query url.Values) ([]T, error) {
 	q := url.Values{"limit": {"200"}}
 	maps.Copy(q, query)
@@ -21,7 +22,7 @@ func listAll[T any](p *Pages, r *http.Request, list string, query url.Values) ([
 			return nil, err
 		}
 		var items []T
-		if err := json.Unmarshal(page[list], &items); err != nil {
+		if err := json.Unmarshal(page[strings.ReplaceAll(list, "-", "_")], &items); err != nil {
 			return nil, fmt.Errorf("decode %s list: %w", list, err)
 		}
 		all = append(all, items...)

@@ -35,7 +35,7 @@ func TestWorkerTokensPage(t *testing.T) {
 	page := u.post(path, form, "name", "office", "trust", "fork", "labels", "gpu=yes", "options", "ephemeral").Want(200).Body
 	token := capture(t, page, `id="new-secret" value="(NWW1-[^"]+)"`)
 	wantText(t, "the new token", page, []string{"narwhal worker --join"}, nil)
-	wantText(t, "the list", u.page(path), []string{"trust level fork for all repositories", "gpu=yes", ">ephemeral<"}, []string{token})
+	wantText(t, "the list", u.page(path), []string{"trust level fork for all repositories", "gpu=yes", "· ephemeral"}, []string{token})
 	u.post(path, capture(t, page, `name="form" value="(remove-[^"]+)"`), "confirmed", "yes").Want(303)
 	wantText(t, "after revoking", u.page(path), []string{"No worker tokens."}, nil)
 }

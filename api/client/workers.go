@@ -19,7 +19,7 @@ func (c *Client) Workers(ctx context.Context) ([]api.Node, error) {
 // WorkerTokens lists the worker tokens, without their values.
 func (c *Client) WorkerTokens(ctx context.Context) ([]api.WorkerToken, error) {
 	type page struct {
-		Tokens []api.WorkerToken `json:"tokens"`
+		Tokens []api.WorkerToken `json:"worker_tokens"`
 		Next   string            `json:"next"`
 	}
 	return listAll(ctx, c, "/worker-tokens", nil, func(p page) ([]api.WorkerToken, string) { return p.Tokens, p.Next })

@@ -84,15 +84,7 @@ func (g *Gateway) authorizeIndex(ctx context.Context, call cacheindex.Access) er
 	if err != nil {
 		return err
 	}
-	if err := w.Index(call); err != nil || call.Blob == nil {
-		return g.refusal(ctx, err)
-	}
-	stored, ok := g.receipts(w.ID)(*call.Blob)
-	if !ok {
-		return peer.Errorf(http.StatusForbidden, "the worker has not uploaded the cache's file")
-	}
-	*call.Blob = stored
-	return nil
+	return g.refusal(ctx, w.Index(call, g.receipts(w.ID)))
 }
 
 // permitCall asks the leader whether a node may serve a worker's request.

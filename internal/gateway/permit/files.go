@@ -1,6 +1,7 @@
 package permit
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
@@ -78,8 +79,16 @@ func actions(j *fsm.Job, granted []grant.Include) (all []fsm.Blob) {
 	return all
 }
 
-// Index returns an error unless one of the worker's attempts may make a call to the index of caches and results.
-func (w Worker) Index(call cacheindex.Access) error {
+// Index returns an error unless one of the worker's attempts may make a call to the index of caches and results. It
+// replaces the call's file with the one that the worker has uploaded.
+func (w Worker) Index(call cacheindex.Access, uploaded Receipts) error {
+	if call.Blob != nil {
+		stored, ok := uploaded(*call.Blob)
+		if !ok {
+			return fmt.Errorf("%w: it has not uploaded the cache's file", ErrDenied)
+		}
+		*call.Blob = stored
+	}
 	for b, j := range w.jobs() {
 		if j.Repo != call.Repo || call.Result != "" && call.Result != j.Name {
 			continue

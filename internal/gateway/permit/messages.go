@@ -152,6 +152,12 @@ func (w Worker) checkpoints(ref fsm.AttemptRef, claimed []fsm.Checkpoint, upload
 	return valid
 }
 
+// causes lists the causes with which a runner ends an attempt. Each other value would add series to the metrics.
+var causes = []fsm.Cause{
+	fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseOOM, fsm.CauseImagePull, fsm.CauseCheckout, fsm.CauseEngine,
+	fsm.CauseNodeLost, fsm.CauseCanceled, fsm.CauseConfig, fsm.CauseRejected, fsm.CauseDenied,
+}
+
 // outcome keeps the fields that a job with steps reports. Those of plan jobs decide about trust and about other builds.
 func (w Worker) outcome(j *fsm.Job, ref fsm.AttemptRef, claimed fsm.Outcome, uploaded Receipts) *fsm.Outcome {
 	lost := func(message string) *fsm.Outcome {
@@ -159,6 +165,9 @@ func (w Worker) outcome(j *fsm.Job, ref fsm.AttemptRef, claimed fsm.Outcome, upl
 	}
 	if refusal := w.state.WorkerRefusal(w.Token, j); refusal != "" {
 		return lost("its worker may no longer run it: " + refusal)
+	}
+	if !claimed.Status.Terminal() || claimed.Status == fsm.Skipped { // a skipped job has no attempt
+		return lost("its worker reported an invalid status")
 	}
 	c := &claimed
 	o := &fsm.Outcome{
@@ -168,6 +177,9 @@ func (w Worker) outcome(j *fsm.Job, ref fsm.AttemptRef, claimed fsm.Outcome, upl
 		Tests: c.Tests, TestList: c.TestList, Durations: c.Durations, Coverage: c.Coverage,
 		Outputs: c.Outputs, LiteralOutputs: c.LiteralOutputs, Summary: c.Summary, EnvironmentURL: c.EnvironmentURL,
 		Generated: c.Generated, DeletedArtifacts: c.DeletedArtifacts, Checkpoints: w.checkpoints(ref, c.Checkpoints, uploaded),
+	}
+	if !slices.Contains(causes, o.Cause) {
+		o.Cause = ""
 	}
 	if c.Artifacts != nil {
 		artifacts, ok := *c.Artifacts, false

@@ -24,7 +24,7 @@ var mayImport = map[string]string{
 		executor fsm internal/backup internal/gateway/tunnel internal/history/testhistory
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/dockerproxy
 		internal/job/imagebuild internal/job/statustext internal/lib/stage internal/lib/textfile
-		internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/settings
+		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
 		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
@@ -54,7 +54,7 @@ var mayImport = map[string]string{
 		internal/gateway internal/gateway/tunnel internal/history internal/history/testhistory internal/identity
 		internal/job/credential internal/job/outline internal/lib/backoff internal/lib/display
 		internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
-		internal/node/activities internal/node/connector internal/node/discovery internal/node/https
+		internal/node/activities internal/node/autoscale internal/node/connector internal/node/discovery internal/node/https
 		internal/node/latepush internal/node/mirroring internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage
 		internal/storage/cacheindex internal/storage/logindex internal/worker internal/workflow
@@ -94,6 +94,7 @@ var mayImport = map[string]string{
 	"internal/backup/destination": "",
 	"snapshot":                    "",
 
+	"internal/node/autoscale": "fsm internal/lib/display internal/lib/textfile internal/lib/yamldoc pipeline sched",
 	"internal/node/discovery": "",
 	"internal/node/mirroring": "checkout fsm internal/lib/backoff internal/peer",
 

@@ -144,6 +144,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/whoami":                reader,
 	"GET " + prefix + "/leader":                reader,
 	"GET " + prefix + "/status":                clusterReader,
+	"GET " + prefix + "/pools":                 clusterReader,
 	"GET " + prefix + "/nodes":                 clusterReader,
 	"GET " + prefix + "/nodes/{id}":            clusterReader,
 	"GET /metrics":                             clusterReader,

@@ -19,6 +19,7 @@ var operations = []string{
 	"GET /api/v1/ca", "GET /api/v1/whoami",
 	"GET /api/v1/worker-tokens", "POST /api/v1/worker-tokens", "DELETE /api/v1/worker-tokens/{name}",
 	"GET /api/v1/workers",
+	"GET /api/v1/pools",
 	"GET /.well-known/openid-configuration", "GET /.well-known/jwks.json", "GET /api/v1/oidc", "POST /api/v1/oidc/rotate",
 	"GET /api/v1/sign-in", "GET /api/v1/sign-in/providers", "PUT /api/v1/sign-in/providers/{name}",
 	"DELETE /api/v1/sign-in/providers/{name}", "POST /api/v1/sign-in/providers/{name}/rules",

@@ -159,6 +159,7 @@ func (s *Server) addClusterRoutes() {
 		address: s.address, pin: deps.GatewayPin,
 	}
 	workerTokens.register(s.reg)
+	registerPools(s.reg, config.Now)
 	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}
 	keys.register(s.reg)
 	issuer := &issuerHandler{sealer: deps.Sealer, proposer: s.proposals, state: deps.State, now: config.Now}

@@ -50,6 +50,7 @@ func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 		buildsKept, buildsAwaiting, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU,
 		nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped, workers,
 		backupInterval, backupSuccess, backupSize, backupFailed,
+		poolDemand, poolDesired, poolMachines, poolTime, poolFailed,
 	} {
 		ch <- d
 	}
@@ -82,6 +83,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(ch, queueAge, oldestWait(s, c.Now()).Seconds())
 	gauge(ch, stateIndex, float64(s.Index()))
 	collectBackups(ch, s)
+	collectPools(ch, s, c.Now())
 	waiting, dropped := s.OutboxLen()
 	gauge(ch, eventsWaiting, float64(waiting))
 	ch <- prometheus.MustNewConstMetric(eventsDropped, prometheus.CounterValue, float64(dropped))

@@ -28,6 +28,7 @@ type clusterPage struct {
 	Status  api.Status
 	Health  []statusLabel // summary of gossip, Raft and warnings
 	Nodes   []nodeCard
+	Pools   []api.Pool
 	Workers *workersSection // nil if there are none
 	Queue   []queuedJob
 	More    int // number of queued jobs omitted
@@ -60,6 +61,9 @@ func (p *Pages) cluster(w http.ResponseWriter, r *http.Request) {
 	nodes, err := listAll[api.Node](p, r, "nodes", nil)
 	if err == nil {
 		_, err = p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/status"}, &v.Status)
+	}
+	if err == nil && len(api.StateOf(r.Context()).Pools()) > 0 {
+		v.Pools, err = listAll[api.Pool](p, r, "pools", nil)
 	}
 	if err == nil && v.Status.Workers != nil {
 		v.Workers, err = p.workersSection(r, v.Status.Workers)

@@ -19,7 +19,7 @@ var commandGroups = []struct {
 		"shell", "start", "why",
 	}},
 	{"Repository commands", []string{"deployments", "environment", "forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
-	{"Cluster commands", []string{"agent", "config", "doctor", "drain", "leave", "node", "nodes", "status", "top", "worker", "workers"}},
+	{"Cluster commands", []string{"agent", "config", "doctor", "drain", "leave", "node", "nodes", "pools", "status", "top", "worker", "workers"}},
 	{"Administration commands", []string{"audit", "drill", "keys", "oidc", "recover", "session", "sign-in", "snapshot", "token"}},
 	{"Connection commands", []string{"ca", "context", "login", "logout", "whoami"}},
 	{"Other commands", []string{"completion", "help", "version"}},

@@ -22,6 +22,7 @@ type nodeFlags struct {
 	tokenFile, amqpFile string
 	dockerSocket        string
 	jobNetworks         string
+	poolsFile           string
 	labels              []string // key=value
 	allow               flags.Allow
 	voterOnly, noVoter  bool
@@ -104,6 +105,9 @@ func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 			"more with a large state")
 	f.DurationVar(&c.Cluster.SnapshotInterval, "snapshot-interval", 30*time.Second,
 		"how often a voter checks whether a Raft snapshot is due, at least 1s")
+	f.StringVar(&c.poolsFile, "pools-file", "",
+		"create and destroy machines for workers with the commands in this YAML `file`; use the same contents on all "+
+			"nodes that can vote")
 	f.BoolVar(&c.API.AllowDrill, "allow-drill", false, "let an admin crash this node with \"narwhal drill\"")
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/node/autoscale"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -31,7 +32,7 @@ func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
 		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete,
 		c.checkEndpoints, c.completeIdentity, c.parseLabels, c.checkReservations, c.parseAllow,
-		func() error { return c.tls.complete(&c.API) },
+		func() error { return c.tls.complete(&c.API) }, c.readPools,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -44,6 +45,16 @@ func (c *nodeFlags) complete() error {
 		formatDays(c.Storage.Logs.Retention), c.sizes.keepLogs)
 	if c.dockerSocket != "" {
 		c.Worker.Executor.Host = "unix://" + c.dockerSocket
+	}
+	return nil
+}
+
+func (c *nodeFlags) readPools() (err error) {
+	if c.poolsFile == "" {
+		return nil
+	}
+	if c.Pools, err = autoscale.ReadFile(c.poolsFile); err != nil {
+		return fmt.Errorf("--pools-file: %w", err)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/internal/node/acme"
+	"github.com/codepr/narwhal/internal/node/autoscale"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/node/https"
 	"github.com/codepr/narwhal/internal/storage"
@@ -27,6 +28,7 @@ type Config struct {
 	Intake   IntakeConfig
 	Worker   worker.Config
 	Storage  storage.Config
+	Pools    []autoscale.Pool
 
 	BackupDir    string // an absolute path for scheduled backups; if it is empty, they go to the bucket
 	OTLPEndpoint string // the OpenTelemetry collector for build traces; empty to disable tracing

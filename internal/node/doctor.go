@@ -69,6 +69,9 @@ func (c *Config) policyFlags() []doctor.Flag {
 		{Name: "backup-dir", Value: c.BackupDir},
 		{Name: "keep-logs-for", Value: c.Storage.Logs.Retention.String()},
 	}
+	if c.Cluster.Role != cluster.RoleNoVoter { // such a node never leads
+		flags = append(flags, poolsFlag(c.Pools))
+	}
 	if c.Storage.Bucket.URL != "" {
 		flags = append(flags, doctor.Flag{Name: "bucket-caches", Value: formatSize(c.Storage.Bucket.CacheBudget)})
 	}

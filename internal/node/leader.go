@@ -41,6 +41,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops.Start("mender", n.storage.RepairCluster)
 	loops.Start("archived blobs", n.storage.RepairArchived)
 	loops.Start("history", n.proposer.archiver.Run)
+	loops.Start("pools", n.scalePools)
 	loops.Start("sinks", n.setSinks)
 	loops.Start("notices", n.notifier.Run)
 	loops.Start("state version", n.raiseStateVersion)

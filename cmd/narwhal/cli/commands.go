@@ -18,7 +18,7 @@ func Commands(version string) []*cobra.Command {
 		environmentCommand(), deploymentsCommand(),
 		signInCommand(), sessionCommand(),
 		statusCommand(), doctorCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
-		workersCommand(),
+		workersCommand(), poolsCommand(),
 		configCommand(), auditCommand(), tokenCommand(), keysCommand(), oidcCommand(),
 		snapshotCommand(version), versionCommand(version),
 	}

@@ -1,0 +1,282 @@
+package autoscale
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/lib/yamldoc"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+const (
+	maxPools    = 100
+	maxParallel = 100
+)
+
+// ReadFile returns the pools of a pools file, in order. An error in the file has the form "PATH:LINE: message".
+func ReadFile(path string) ([]Pool, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	root, _, syntax := yamldoc.Read(textfile.Decode(data), make(map[*yaml.Node]yamldoc.Size), `"pools:"`)
+	if syntax != nil {
+		return nil, fmt.Errorf("%s:%d: %s", path, syntax.Line, syntax.Message)
+	}
+	var pools []Pool
+	err = readKeys(root, keys{"pools": func(n *yaml.Node) error {
+		return eachEntry(n, func(key, value *yaml.Node) error {
+			if len(pools) == maxPools {
+				return fmt.Errorf("the limit is %d pools", maxPools)
+			}
+			p, err := readPool(key.Value, value)
+			pools = append(pools, p)
+			return err
+		})
+	}})
+	var at *lineError
+	if errors.As(err, &at) {
+		return nil, fmt.Errorf("%s:%d: %w", path, at.line, err)
+	}
+	return pools, err
+}
+
+func readPool(name string, n *yaml.Node) (Pool, error) {
+	p := Pool{
+		PoolSpec: fsm.PoolSpec{Name: name, Executor: "docker", Max: -1},
+		Idle:     10 * time.Minute, JoinTimeout: 10 * time.Minute, CommandTimeout: 2 * time.Minute, Parallel: 8,
+	}
+	known := p.sizeKeys()
+	withCommands := p.commandKeys()
+	maps.Copy(known, withCommands)
+	if err := readKeys(n, known); err != nil {
+		return p, err
+	}
+	p.External = p.Create == "" && p.List == "" && p.Destroy == ""
+	if !p.External {
+		return p, p.check()
+	}
+	err := eachEntry(n, func(key, _ *yaml.Node) error {
+		if withCommands[key.Value] != nil {
+			return fmt.Errorf("this key requires the commands create, list and destroy; without them, "+
+				"the workers get their limits from the worker token named %s", name)
+		}
+		return nil
+	})
+	if err != nil {
+		return p, err
+	}
+	return p, p.check()
+}
+
+// sizeKeys returns the keys that every pool can have.
+func (p *Pool) sizeKeys() keys {
+	return keys{
+		"min": scalar(&p.Min, numberBetween(0, 10_000)), "max": scalar(&p.Max, numberBetween(0, 10_000)),
+		"executor": scalar(&p.Executor, parseText),
+		"size": func(n *yaml.Node) error {
+			return readKeys(n, keys{
+				"cpu": scalar(&p.Size.CPU, pipeline.ParseCPU), "memory": scalar(&p.Size.Memory, pipeline.ParseMemory),
+				"disk": scalar(&p.Size.Disk, pipeline.ParseSize),
+			})
+		},
+	}
+}
+
+// commandKeys returns the keys that an external pool cannot have.
+func (p *Pool) commandKeys() keys {
+	return keys{
+		"labels": func(n *yaml.Node) error {
+			p.Labels = make(map[string]string)
+			return eachEntry(n, func(key, value *yaml.Node) (err error) {
+				p.Labels[key.Value], err = textOf(value)
+				return err
+			})
+		},
+		"repos": list(&p.Repos), "trust": list(&p.Trust), "ephemeral": scalar(&p.Ephemeral, parseBool),
+		"allow": func(n *yaml.Node) (err error) {
+			if err = list((*[]string)(&p.Allow))(n); err == nil {
+				p.Allow, err = pipeline.ParseAllowlist(p.Allow)
+			}
+			return err
+		},
+		"idle": scalar(&p.Idle, parseDuration), "join_timeout": scalar(&p.JoinTimeout, parseDuration),
+		"command_timeout": scalar(&p.CommandTimeout, parseDuration),
+		"parallel":        scalar(&p.Parallel, numberBetween(1, maxParallel)),
+		"url":             scalar(&p.URL, parseURL), "worker_flags": list(&p.WorkerFlags), "setup": scalar(&p.Setup, parseText),
+		"create": scalar(&p.Create, parseText), "list": scalar(&p.List, parseText), "destroy": scalar(&p.Destroy, parseText),
+	}
+}
+
+// check validates the rules that concern several keys.
+func (p *Pool) check() error {
+	switch {
+	case p.Max < 0:
+		return errors.New("add the key max, the largest number of machines")
+	case !p.External && (p.Create == "" || p.List == "" || p.Destroy == ""):
+		return errors.New("a pool requires all of the commands create, list and destroy, or none")
+	case !p.External && len(p.Trust) == 0:
+		return errors.New("add the key trust, with any of protected, repository and fork")
+	case p.Executor == "process" && p.Allow.NeedsContainers() != "":
+		return fmt.Errorf("the executor process has no containers, so it cannot allow %s", p.Allow.NeedsContainers())
+	}
+	return p.Validate()
+}
+
+// lineError gives an error the line of the innermost key that it concerns.
+type lineError struct {
+	line int
+	error
+}
+
+func (e *lineError) Unwrap() error { return e.error }
+
+func atLine(n *yaml.Node, err error) error {
+	if located := new(*lineError); err == nil || errors.As(err, located) {
+		return err
+	}
+	return &lineError{n.Line, err}
+}
+
+// keys holds the function that reads the value of each valid key.
+type keys map[string]func(*yaml.Node) error
+
+func readKeys(n *yaml.Node, known keys) error {
+	return eachEntry(n, func(key, value *yaml.Node) error {
+		if read := known[key.Value]; read != nil {
+			return read(value)
+		}
+		names := slices.Sorted(maps.Keys(known))
+		if meant := pipeline.Suggest(key.Value, names); meant != "" {
+			return fmt.Errorf("unknown key; did you mean %s?", meant)
+		}
+		return fmt.Errorf("unknown key; the valid keys are %s", strings.Join(names, ", "))
+	})
+}
+
+// eachEntry visits the entries of a mapping, and prefixes an error with the entry's key. It skips the entries of a merge
+// key that the mapping overrides. An empty value counts as an empty mapping.
+func eachEntry(n *yaml.Node, visit func(key, value *yaml.Node) error) error {
+	return eachNewEntry(n, make(map[string]*yaml.Node), visit)
+}
+
+func eachNewEntry(n *yaml.Node, seenIn map[string]*yaml.Node, visit func(key, value *yaml.Node) error) error {
+	if n = resolve(n); n.Kind != yaml.MappingNode && n.Tag != "!!null" {
+		return atLine(n, errors.New(`want entries of the form "key: value"`))
+	}
+	var merged *yaml.Node
+	for entry := range slices.Chunk(n.Content, 2) {
+		key, value := resolve(entry[0]), entry[1]
+		var err error
+		switch first := seenIn[key.Value]; {
+		case first == n:
+			err = errors.New("this key occurs twice")
+		case key.Tag == "!!merge":
+			seenIn[key.Value], merged = n, value
+		case first == nil:
+			seenIn[key.Value] = n
+			err = visit(key, value)
+		}
+		if err != nil {
+			return fmt.Errorf("%.60s: %w", key.Value, atLine(key, err))
+		}
+	}
+	if merged == nil {
+		return nil
+	}
+	return eachNewEntry(merged, seenIn, visit)
+}
+
+func resolve(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+func textOf(n *yaml.Node) (string, error) {
+	switch n = resolve(n); {
+	case n.Kind != yaml.ScalarNode:
+		return "", errors.New("want a single value")
+	case n.Tag == "!!null" || strings.TrimSpace(n.Value) == "":
+		return "", errors.New("the value is missing")
+	}
+	return n.Value, nil
+}
+
+func scalar[T any](target *T, parse func(string) (T, error)) func(*yaml.Node) error {
+	return func(n *yaml.Node) error {
+		text, err := textOf(n)
+		if err == nil {
+			*target, err = parse(text)
+		}
+		return err
+	}
+}
+
+// list reads a list of texts, or a single text.
+func list[T ~string](target *[]T) func(*yaml.Node) error {
+	return func(n *yaml.Node) error {
+		items := []*yaml.Node{n}
+		if n = resolve(n); n.Kind == yaml.SequenceNode {
+			items = n.Content
+		}
+		for _, item := range items {
+			text, err := textOf(item)
+			if err != nil {
+				return atLine(item, err)
+			}
+			*target = append(*target, T(text))
+		}
+		return nil
+	}
+}
+
+func parseText(text string) (string, error) { return text, nil }
+
+func parseBool(text string) (bool, error) {
+	switch strings.ToLower(text) {
+	case "true", "yes", "on":
+		return true, nil
+	case "false", "no", "off":
+		return false, nil
+	}
+	return false, errors.New("want true or false")
+}
+
+func numberBetween(least, most int) func(string) (int, error) {
+	return func(text string) (int, error) {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < least || n > most {
+			return 0, fmt.Errorf("want a whole number from %d to %d", least, most)
+		}
+		return n, nil
+	}
+}
+
+func parseDuration(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil || d < time.Second || d > 1000*time.Hour {
+		return 0, errors.New("want a duration from 1s to 1000h, such as 90s or 10m")
+	}
+	return d, nil
+}
+
+func parseURL(text string) (string, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return "", errors.New("want a URL such as https://ci.example.com")
+	}
+	return text, nil
+}

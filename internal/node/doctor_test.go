@@ -13,9 +13,12 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/node/autoscale"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 	"github.com/codepr/narwhal/internal/testing/testnode"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // TestStatusAndHealthChecks has a second node with other flags and an unreachable broker, and a forge that rejects
@@ -28,6 +31,9 @@ func TestStatusAndHealthChecks(t *testing.T) {
 		cfg.Intake.Webhooks.Secret = "hunter2 of " + cfg.Name
 		if cfg.Name == "n2" {
 			cfg.Liveness.LostAfter, cfg.Worker.DefaultImage = time.Minute, "<b>alpine"
+			cfg.Pools = []autoscale.Pool{{Create: "TOKEN=hunter2 create", PoolSpec: fsm.PoolSpec{
+				Name: "ci", Executor: "docker", Size: pipeline.Resources{CPU: 1000, Memory: 1 << 30}, External: true,
+			}}}
 			cfg.Intake.AMQP = "amqp://me:hunter2@" + closed.Addr().String()
 		}
 	})
@@ -41,7 +47,7 @@ func TestStatusAndHealthChecks(t *testing.T) {
 	for _, diff := range status.Flags {
 		differing = append(differing, diff.Flag)
 	}
-	if want := []string{"--amqp", "--default-image", "--lost-after", "--webhook-secret"}; !slices.Equal(differing, want) {
+	if want := []string{"--amqp", "--default-image", "--lost-after", "--pools-file", "--webhook-secret"}; !slices.Equal(differing, want) {
 		t.Errorf("differing flags = %q, want %q", differing, want)
 	}
 

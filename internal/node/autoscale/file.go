@@ -275,8 +275,9 @@ func parseDuration(text string) (time.Duration, error) {
 
 func parseURL(text string) (string, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return "", errors.New("want a URL such as https://ci.example.com")
+	isOrigin := err == nil && u.Host != "" && strings.TrimRight(text, "/") == u.Scheme+"://"+u.Host
+	if !isOrigin || u.Scheme != "http" && u.Scheme != "https" {
+		return "", errors.New("want a URL without a path, such as https://ci.example.com")
 	}
 	return text, nil
 }

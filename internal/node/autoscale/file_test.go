@@ -74,6 +74,7 @@ func TestErrorsInTheFile(t *testing.T) {
 		{"max: 10", "max: 1\n    allow: [root]", ":6: pools: ci: allow: "},
 		{"max: 10", "max: 1\n    allow: docker\n    executor: process", ":2: pools: ci: the executor process has no"},
 		{"max: 10", "max: 1\n\tmin: 1", ":5: invalid YAML"},
+		{"max: 10", "max: 1\n    repos: []", ":6: pools: ci: repos: the list is empty"},
 		{"4Gi", "4GB", ":4: pools: ci: size: memory: expected a size"},
 		{"cpu: 2, ", "", ":2: pools: ci: a pool requires a size"},
 		{"fork]", "forks]", `:2: pools: ci: unknown trust level "forks"`},

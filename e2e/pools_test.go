@@ -28,7 +28,7 @@ func TestContainerPool(t *testing.T) {
 	sha := commit(t, r, pipeline)
 	file, err := filepath.Abs("../docs/pools/containers.yml")
 	must(t, err)
-	image := workerImage(t, r)
+	image := workerImage(t)
 	containers := func() []string {
 		return strings.Fields(dockerCLI(t, "ps", "--all", "--quiet", "--filter", "ancestor="+image))
 	}
@@ -96,14 +96,12 @@ func awaitPool(t *testing.T, tc *testcluster.Cluster, description string, done f
 	return p
 }
 
-// workerImage returns an image with git, narwhal and a copy of the repository at its own path.
-func workerImage(t *testing.T, r *testcluster.Repository) string {
+// workerImage returns an image with git and narwhal.
+func workerImage(t *testing.T) string {
 	t.Helper()
-	holder := dockerCLI(t, "create", debianImage, "mkdir", "-p", r.Dir)
+	holder := dockerCLI(t, "create", debianImage)
 	defer dockerCLI(t, "rm", holder)
-	dockerCLI(t, "start", "--attach", holder)
 	dockerCLI(t, "cp", binary, holder+":/usr/local/bin/narwhal")
-	dockerCLI(t, "cp", r.Dir+"/.", holder+":"+r.Dir)
 	image := dockerCLI(t, "commit", holder)
 	t.Cleanup(func() { dockerCLI(t, "rmi", image) })
 	return image

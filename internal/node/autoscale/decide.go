@@ -2,6 +2,7 @@ package autoscale
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -18,9 +19,8 @@ type plan struct {
 
 // notice is a log message about a machine.
 type notice struct {
-	warning          bool
-	message, machine string
-	reason           string
+	level                    slog.Level
+	message, machine, reason string
 }
 
 // round holds the arguments and the result of one call of decide.
@@ -71,7 +71,8 @@ func (r *round) specs() []fsm.PoolSpec {
 	for i, p := range r.obs.pools {
 		specs[i] = p.PoolSpec
 		if t, spec := r.externalToken(p.Pool), &specs[i]; t != nil {
-			spec.Labels, spec.Repos, spec.Trust, spec.Allow, spec.Ephemeral = t.Labels, t.Repos, t.Trust, t.Allow, t.Ephemeral
+			spec.Labels, spec.Repos, spec.Trust = t.Labels, t.Repos, t.Trust
+			spec.Allow, spec.Ephemeral = t.Allow, t.Ephemeral
 		}
 	}
 	return specs
@@ -99,15 +100,18 @@ func (r *round) abandon(p *fsm.Pool) {
 	for _, m := range p.Machines {
 		if _, ok := r.state.WorkerToken(m.Token); !ok && len(r.workers[m.Token]) == 0 {
 			r.change(fsm.ChangePool{Pool: p.Spec.Name, Forget: m.Name})
-			r.notices = append(r.notices, notice{
-				true, "cannot destroy a machine; destroy it yourself", m.Name, "--pools-file has no commands for its pool",
-			})
+			r.log(slog.LevelWarn, "cannot destroy a machine; destroy it yourself", m.Name,
+				"--pools-file has no commands for its pool")
 		}
 	}
 }
 
 func (r *round) change(c fsm.ChangePool) {
 	r.commands = append(r.commands, fsm.Command{ChangePool: &c})
+}
+
+func (r *round) log(level slog.Level, message, machine, reason string) {
+	r.notices = append(r.notices, notice{level, message, machine, reason})
 }
 
 // poolRound is the part of a round that concerns one pool.
@@ -132,7 +136,8 @@ type poolRound struct {
 // survey retires the machines of a pool that are of no use, and sorts the others.
 func (r *round) survey(stored *fsm.Pool) *poolRound {
 	p := &poolRound{
-		round: r, observedPool: r.obs.pool(stored.Spec.Name), stored: stored, expected: stored.Node(), status: stored.Status,
+		round: r, observedPool: r.obs.pool(stored.Spec.Name),
+		stored: stored, expected: stored.Node(), status: stored.Status,
 	}
 	p.status.Demand, p.status.CleanupError = 0, ""
 	if p.External {

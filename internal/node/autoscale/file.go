@@ -113,8 +113,9 @@ func (p *Pool) commandKeys() keys {
 		"idle": scalar(&p.Idle, parseDuration), "join_timeout": scalar(&p.JoinTimeout, parseDuration),
 		"command_timeout": scalar(&p.CommandTimeout, parseDuration),
 		"parallel":        scalar(&p.Parallel, numberBetween(1, maxParallel)),
-		"url":             scalar(&p.URL, parseURL), "worker_flags": list(&p.WorkerFlags), "setup": scalar(&p.Setup, parseText),
-		"create": scalar(&p.Create, parseText), "list": scalar(&p.List, parseText), "destroy": scalar(&p.Destroy, parseText),
+		"url":             scalar(&p.URL, parseURL), "worker_flags": list(&p.WorkerFlags),
+		"setup": scalar(&p.Setup, parseText), "create": scalar(&p.Create, parseText),
+		"list": scalar(&p.List, parseText), "destroy": scalar(&p.Destroy, parseText),
 	}
 }
 

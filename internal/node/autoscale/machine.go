@@ -5,6 +5,7 @@ package autoscale
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -156,8 +157,8 @@ func (p *poolRound) isMissing(m machine) bool {
 
 // fail retires a machine and delays the next. Machines that were requested together count as one failure.
 func (p *poolRound) fail(m machine, reason string) {
-	p.retire(m, reason)
-	p.notices[len(p.notices)-1].warning = true
+	p.retire(m, "it has failed")
+	p.log(slog.LevelWarn, "a machine did not become a worker", m.Name, reason)
 	if p.status.Failures == 0 || m.RequestedAt.After(p.status.FailedAt) {
 		p.status.Failures++
 		p.status.Error, p.status.FailedAt = reason, p.now.UTC()
@@ -167,10 +168,10 @@ func (p *poolRound) fail(m machine, reason string) {
 func (p *poolRound) retire(m machine, reason string) {
 	p.leaving++
 	p.change(fsm.ChangePool{Pool: p.Name, Retire: m.Name})
-	p.notices = append(p.notices, notice{false, "retiring a machine", m.Name, reason})
+	p.log(slog.LevelInfo, "retiring a machine", m.Name, reason)
 }
 
-// cleanUp lists the pool's machines, and destroys those that are retired or unknown.
+// cleanUp lists the pool's machines, and destroys those that are retired.
 func (p *poolRound) cleanUp() {
 	interval := listInterval
 	slots := p.Parallel - countRunning(p.destroys)
@@ -219,7 +220,7 @@ func (p *poolRound) adoptUnknown() (count int) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		p.change(fsm.ChangePool{Pool: p.Name, Add: name})
-		p.notices = append(p.notices, notice{true, "retiring a machine", name, "it is listed, but not in the state"})
+		p.log(slog.LevelWarn, "retiring a machine", name, "it is listed, but not in the state")
 	}
 	return len(unknown)
 }

@@ -132,7 +132,9 @@ func (s *scaler) step(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("change pools: %w", err)
 	}
-	s.log(ctx, p.notices)
+	for _, n := range p.notices {
+		s.Log.Log(ctx, n.level, n.message, "machine", n.machine, "reason", n.reason)
+	}
 	for i, r := range results {
 		if t, ok := creates[i]; ok && r.Err == nil {
 			s.start(t, now)
@@ -146,14 +148,4 @@ func (s *scaler) step(ctx context.Context, now time.Time) error {
 func (s *scaler) start(t task, now time.Time) {
 	s.obs.started(t, now)
 	s.launch(t)
-}
-
-func (s *scaler) log(ctx context.Context, notices []notice) {
-	for _, n := range notices {
-		level := slog.LevelInfo
-		if n.warning {
-			level = slog.LevelWarn
-		}
-		s.Log.Log(ctx, level, n.message, "machine", n.machine, "reason", n.reason)
-	}
 }

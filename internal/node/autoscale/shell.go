@@ -75,7 +75,8 @@ func (s shell) writeFiles(dir string, t task) ([]string, error) {
 	variables := []string{
 		"NARWHAL_TOKEN_FILE=" + tokenFile, "NARWHAL_CLOUD_INIT_FILE=" + configFile, "NARWHAL_WORKER_COMMAND=" + command,
 	}
-	return variables, errors.Join(os.WriteFile(tokenFile, []byte(t.token+"\n"), 0o600), os.WriteFile(configFile, config, 0o600))
+	err = errors.Join(os.WriteFile(tokenFile, []byte(t.token+"\n"), 0o600), os.WriteFile(configFile, config, 0o600))
+	return variables, err
 }
 
 // describe logs the standard error of a failed command, and returns an error with its last line.

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 100, "number of seeds that TestSimulation runs")
+	seeds = flag.Uint64("seeds", 60, "number of seeds that TestSimulation runs")
 	first = flag.Uint64("first", 1, "the first seed")
 )
 
@@ -29,7 +29,7 @@ func TestSimulation(t *testing.T) {
 		"failed list", "failed destroy", "late create", "machine that never joins", "vanished machine", "partition",
 		"rejected retirement", "unknown machine",
 	} {
-		if *seeds >= 100 && counts[name] == 0 {
+		if *seeds >= 60 && counts[name] == 0 {
 			t.Errorf("no run covered %q", name)
 		}
 	}

@@ -61,7 +61,7 @@ type Config struct {
 	// Boot is the host's boot ID, or empty if unknown.
 	Boot string
 	// LeaveRunning leaves jobs running at shutdown, for the next start to adopt. Set it only if Executor supports
-	// adoption.
+	// adoption. It has no effect if the cause of the shutdown is link.ErrRefused.
 	LeaveRunning bool
 	// KeepWorkspace keeps the workspaces of finished jobs, for debugging.
 	KeepWorkspace bool

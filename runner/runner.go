@@ -217,7 +217,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	})
 	err := g.Wait()
-	r.shutdown(attemptCtx)
+	r.shutdown(attemptCtx, r.cfg.LeaveRunning && !errors.Is(context.Cause(ctx), link.ErrRefused))
 	r.attemptWG.Wait()
 	endStreams()
 	return errors.Join(err, streams.Wait(), r.ledger.close())
@@ -258,15 +258,15 @@ func (r *Runner) Running() int {
 	return n
 }
 
-// shutdown stops the running attempts, or detaches from them if LeaveRunning is set. It waits up to Config.Farewell
+// shutdown stops the running attempts, or detaches from them if leaveRunning is set. It waits up to Config.Farewell
 // for the leader to acknowledge all reports.
-func (r *Runner) shutdown(ctx context.Context) {
+func (r *Runner) shutdown(ctx context.Context, leaveRunning bool) {
 	r.mu.Lock()
 	r.closing = true
 	for _, a := range r.attempts {
 		switch {
 		case !a.state.alive():
-		case r.cfg.LeaveRunning: // jobs that have not started yet start after the restart
+		case leaveRunning: // jobs that have not started yet start after the restart
 			a.detach(errDetached)
 		default:
 			a.requestStop(shuttingDown, r.cfg.Farewell/2)

@@ -38,7 +38,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		addRunInputs(w, s, b, j)
 	}
 	addWorkflow(w, s, b, j)
-	copyGrant(w, s, &g)
+	copyGrant(w, s, b, &g)
 	return w
 }
 

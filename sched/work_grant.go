@@ -14,7 +14,7 @@ import (
 )
 
 // copyGrant adds what the job may use to w, whose Spec and Prefetch must be set.
-func copyGrant(w *link.Work, s *fsm.State, g *grant.Grant) {
+func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	w.Commit.Fork = fsm.TrustLevel(g.Level) == fsm.TrustFork
 	w.Refusal, w.Reservation = g.Refusal, g.Reservation
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
@@ -28,7 +28,7 @@ func copyGrant(w *link.Work, s *fsm.State, g *grant.Grant) {
 		w.Includes = append(w.Includes, includeRepo(s, in))
 	}
 	if w.Workflow != nil {
-		w.Workflow.Actions.Refused = dockerRefusals(s, g)
+		w.Workflow.Actions.Refused = dockerRefusals(s, b, g)
 		w.Workflow.Secrets, w.Workflow.VerifiedSecrets = nilIfEmpty(g.SecretNames), g.VerifiedSecretNames
 	}
 	if w.Spec == nil {

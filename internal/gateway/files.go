@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"strings"
 
@@ -26,7 +27,7 @@ func (g *Gateway) serveFile(w http.ResponseWriter, r *http.Request) {
 }
 
 func (g *Gateway) receiveArchive(w http.ResponseWriter, r *http.Request) {
-	receipt, err := g.storeArchive(r)
+	receipt, err := g.storeArchive(r.Context(), r.PathValue("digest"), stallLimited{r.Body, http.NewResponseController(w)})
 	if err != nil {
 		peer.WriteError(w, err)
 		return
@@ -44,12 +45,11 @@ func receiptName(worker fsm.NodeID, digest string) string {
 	return receiptPrefix + string(worker) + "/" + digest
 }
 
-func (g *Gateway) storeArchive(r *http.Request) (receipt string, err error) {
-	ctx := r.Context()
+func (g *Gateway) storeArchive(ctx context.Context, digest string, body io.Reader) (receipt string, err error) {
 	if _, err := g.askLeader(ctx, permitRequest{}); err != nil {
 		return "", err
 	}
-	stored, err := g.Storage.ReceiveArchive(ctx, r.PathValue("digest"), r.Body)
+	stored, err := g.Storage.ReceiveArchive(ctx, digest, body)
 	if err != nil {
 		return "", err
 	}

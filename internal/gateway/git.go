@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
@@ -67,9 +69,15 @@ func (g *Gateway) fetch(ctx context.Context, c permit.Checkout) (context.Context
 	return ctx, nil
 }
 
+// uploadPackTimeout equals the limit of the worker's git.
+const uploadPackTimeout = 10 * time.Minute
+
 func (g *Gateway) uploadPack(ctx context.Context, w http.ResponseWriter, r *http.Request, c fsm.Commit) {
 	conn, err := tunnel.Accept(w, r)
 	if err == nil {
+		ctx, cancel := context.WithTimeout(ctx, uploadPackTimeout)
+		defer cancel()
+		defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // a write to a vanished worker would not return
 		err = g.Git.Mirrors.UploadPack(ctx, c, conn)
 	}
 	if err != nil {
@@ -88,7 +96,11 @@ func (g *Gateway) lfsLogin(ctx context.Context, cloneURL string) (string, error)
 	if err != nil {
 		return "", g.refusal(ctx, err)
 	}
-	if a := checkouts[0].Access; a != nil && a.Forge != nil && a.Forge.AppID != 0 {
+	i := slices.IndexFunc(checkouts, func(c permit.Checkout) bool { return c.LFS })
+	if i < 0 {
+		return "", g.refusal(ctx, permit.ErrDenied)
+	}
+	if a := checkouts[i].Access; a != nil && a.Forge != nil && a.Forge.AppID != 0 {
 		return g.Git.Forges.CloneLogin(ctx, a.Forge, a.ForgePath)
 	}
 	return "", nil

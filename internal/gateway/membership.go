@@ -65,7 +65,8 @@ func (g *Gateway) welcome(caller tunnel.Caller, token *fsm.WorkerToken) (w tunne
 
 func (g *Gateway) leave(ctx context.Context, _ peer.None) (peer.None, error) {
 	w, err := g.admit(ctx, callerOf(ctx))
-	if err == nil {
+	n, ok := g.State().Node(w.ID)
+	if err == nil && ok && (n.Spent() || n.DrainedBy == fsm.ByCluster) { // otherwise a restart would undo an admin's drain
 		_, err = g.Propose(ctx, fsm.Command{RemoveNode: &fsm.RemoveNode{Node: w.ID}})
 	}
 	return peer.None{}, err

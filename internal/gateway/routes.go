@@ -30,8 +30,8 @@ func (g *Gateway) addRoutes() {
 	// On any node.
 	tunnel.LogCall.Handle(mux, g.appendLog)
 	mux.HandleFunc("GET "+tunnel.FilesPath+"{kind}/{digest}", g.serveFile)
-	mux.HandleFunc("PUT "+tunnel.FilesPath+string(fsm.BlobArchive)+"/{digest}", g.receiveArchive)
-	mux.HandleFunc("GET "+tunnel.GitPath, g.serveGit)
+	mux.HandleFunc("PUT "+tunnel.FilesPath+string(fsm.BlobArchive)+"/{digest}", limitEach(maxUploads, g.receiveArchive))
+	mux.HandleFunc("GET "+tunnel.GitPath, limitEach(maxFetches, g.serveGit))
 	mux.HandleFunc("GET "+tunnel.CallbackPath+"{nonce}", g.serveCallback)
 }
 

@@ -48,7 +48,7 @@ func (g *Gateway) serveStream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s := &stream{
-		g: g, ctx: ctx, wire: tunnel.NewStream[tunnel.Down, tunnel.Up](conn), id: caller.ID(), tokenID: caller.Token,
+		g: g, ctx: ctx, wire: tunnel.LeaderEnd(conn), id: caller.ID(), tokenID: caller.Token,
 		caller: caller,
 	}
 	defer s.wire.Close()
@@ -59,9 +59,13 @@ func (g *Gateway) serveStream(w http.ResponseWriter, r *http.Request) {
 
 func (g *Gateway) addStream(s *stream) (remove func()) {
 	g.mu.Lock()
-	defer g.mu.Unlock()
+	old := g.streams[s.id]
 	g.streams[s.id] = s
 	delete(g.restarts, s.id)
+	g.mu.Unlock()
+	if old != nil {
+		old.wire.Close()
+	}
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -102,8 +106,11 @@ func (s *stream) hello(w permit.Worker, up *tunnel.Up) (*link.Up, error) {
 	}
 	s.keys.Store(keys)
 	hello := w.Hello(up.Link.Hello)
-	// An earlier process may have crashed while it was stopping. A pool drains its machines itself.
 	old, ok := s.g.State().Node(s.id)
+	if up.HadJob && !ok {
+		return nil, errors.Join(errors.New("the worker has had its job"), s.wire.Send(&tunnel.Down{Done: true, Spent: true}))
+	}
+	// An earlier process may have crashed while it was stopping. A pool drains its machines itself.
 	if ok && old.DrainedBy == fsm.ByCluster && old.Incarnation < hello.Node.Incarnation && w.Token.Pool == "" {
 		_, err = s.g.Propose(s.ctx, fsm.Command{DrainNode: &fsm.DrainNode{Node: s.id, By: fsm.ByCluster}})
 	}
@@ -123,6 +130,9 @@ func (s *stream) stop(mode tunnel.StopMode) error {
 		return s.wire.Send(&tunnel.Down{Done: true})
 	}
 	drain := &fsm.DrainNode{Node: s.id, Drain: true, By: fsm.ByCluster}
+	if n, ok := s.g.State().Node(s.id); ok && n.Drained { // an admin's drain outlasts the stop
+		drain.By, drain.Until = n.DrainedBy, n.DrainUntil
+	}
 	if mode == tunnel.Requeue {
 		drain.Until = time.Now()
 	}
@@ -190,9 +200,9 @@ func (s *stream) Send(down *link.Down) error {
 
 // send adds to a message whether the worker may exit.
 func (s *stream) send(down *tunnel.Down) error {
-	if n, ok := s.g.State().Node(s.id); ok && n.Placed == 0 {
+	if n, ok := s.g.State().Node(s.id); ok {
 		down.Spent = n.Spent()
-		down.Done = down.Spent || s.leaving.Load() && n.Drained
+		down.Done = n.Placed == 0 && (down.Spent || s.leaving.Load() && n.Drained)
 	}
 	return s.wire.Send(down)
 }

@@ -50,7 +50,7 @@ func TestCountOfUnsealedLogs(t *testing.T) {
 				w.Must(fsm.Command{RemoveDeadNode: &fsm.RemoveDeadNode{Node: "d"}})
 			}
 			f := newClusterFixture(t)
-			f.LogReplicas = openReplicas(t)
+			f.LogReplicas, f.WorkerLogs = openReplicas(t), &WorkerLogs{Files: openReplicas(t)}
 			b := serveReplicas(t, f.b)
 			if tt.replica {
 				if _, err := b.Append("d", ref, 0, []byte("line\n")); err != nil {
@@ -74,6 +74,33 @@ func TestCountOfUnsealedLogs(t *testing.T) {
 	}
 }
 
+func TestCountOfAWorkersUnsealedLog(t *testing.T) {
+	w := apitest.New(t, nil, "a")
+	token := fsm.WorkerToken{Digest: make([]byte, 32), Name: "office", Trust: []fsm.TrustLevel{fsm.TrustRepository}}
+	worker, _ := w.Nodes["a"].State().Node("a")
+	registration := fsm.Node{ID: "worker_1", Incarnation: 1, Capacity: worker.Capacity, Worker: &fsm.Worker{Token: token.ID()}}
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	w.Must(fsm.Command{ChangeWorkerToken: &fsm.ChangeWorkerToken{Add: &token}})
+	w.Must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: registration}})
+	job := apitest.Job(w.Build("test"), 1)
+	w.Assign(job, registration.ID)
+	ref := w.Ref(job)
+	w.Finish(job, fsm.Outcome{Status: fsm.Passed, LogBytes: 5})
+	f := newClusterFixture(t)
+	f.LogReplicas, f.WorkerLogs = openReplicas(t), &WorkerLogs{Files: openReplicas(t)}
+	b := serveReplicas(t, f.b)
+	serveReplicas(t, f.c)
+	for i, store := range []*copies.ReplicaStore{f.WorkerLogs.Files, b} {
+		if _, err := store.Append(registration.ID, ref, 0, []byte("line\n")); err != nil {
+			t.Fatal(err)
+		}
+		got, _ := f.count(t.Context(), f.planner, w.Nodes["a"].State(), nil, nil)
+		if got.Single != 1-i || got.Unavailable != 0 || got.Err != nil {
+			t.Errorf("with %d copies: got %+v", i+1, got)
+		}
+	}
+}
+
 func openReplicas(t *testing.T) *copies.ReplicaStore {
 	t.Helper()
 	replicas, err := copies.OpenReplicaStore(t.TempDir())
@@ -87,7 +114,7 @@ func openReplicas(t *testing.T) *copies.ReplicaStore {
 func serveReplicas(t *testing.T, mux *http.ServeMux) *copies.ReplicaStore {
 	t.Helper()
 	node := newServerFixture(t)
-	node.LogReplicas = openReplicas(t)
+	node.LogReplicas, node.WorkerLogs = openReplicas(t), &WorkerLogs{Files: openReplicas(t)}
 	mux.Handle("/", node.mux)
 	return node.LogReplicas
 }

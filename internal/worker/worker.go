@@ -45,8 +45,6 @@ type Deps struct {
 
 	// The remaining fields are optional.
 
-	StopJobs bool // stop containers at shutdown, instead of leaving them for the next start
-
 	GitPeers checkout.PeerTransport
 	// GitRelay and ForgeLogin replace the credentials of repositories and of forges, which a remote worker does not get.
 	GitRelay   func(ctx context.Context, url string, nodes []fsm.NodeID) (io.ReadWriteCloser, error)
@@ -144,7 +142,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow, PlanOnly: cfg.PlanOnly, Worker: node.Remote,
 		},
 		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity, w.sources},
-		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker && !deps.StopJobs,
+		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
 		WithScope: withScope,
 

@@ -89,6 +89,9 @@ func (w Worker) Index(call cacheindex.Access, uploaded Receipts) error {
 		}
 		*call.Blob = stored
 	}
+	if r, ok := w.state.RenamedRepo(call.Repo); ok { // the job began before the rename
+		call.Repo = r.Name
+	}
 	for b, j := range w.jobs() {
 		if j.Repo != call.Repo || call.Result != "" && call.Result != j.Name {
 			continue

@@ -70,7 +70,7 @@ func (w Worker) Work(ref fsm.AttemptRef, full *link.Work) *link.Work {
 // cloneAccess returns the credentials that a worker gets for submodules and LFS files. It fetches the commit itself through
 // a node. A connected forge is only named, because its credentials are for all repositories.
 func cloneAccess(work *link.Work) *fsm.CloneAccess {
-	if work.Access == nil || !fetchesFromRemote(work.Spec) {
+	if fetched := clone(work.Spec); work.Access == nil || !fetched.Submodules && !fetched.LFS {
 		return nil
 	}
 	access := *work.Access
@@ -83,14 +83,15 @@ func cloneAccess(work *link.Work) *fsm.CloneAccess {
 	return &access
 }
 
-func fetchesFromRemote(job *pipeline.Job) bool {
-	fetches := job.Clone.Submodules || job.Clone.LFS
+// clone returns what a job fetches, including its checkout steps.
+func clone(job *pipeline.Job) pipeline.Clone {
+	all := job.Clone
 	if spec := job.StepRuntime(); spec != nil {
 		for _, c := range spec.Checkouts {
-			fetches = fetches || c.Submodules || c.LFS
+			all.Submodules, all.LFS = all.Submodules || c.Submodules, all.LFS || c.LFS
 		}
 	}
-	return fetches
+	return all
 }
 
 const maxGitNodes = 4

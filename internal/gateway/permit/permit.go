@@ -115,13 +115,15 @@ type Checkout struct {
 	Build  fsm.BuildID      `json:"build"`
 	Commit fsm.Commit       `json:"commit"`
 	Access *fsm.CloneAccess `json:"access,omitempty"` // for the node alone
+	LFS    bool             `json:"lfs,omitempty"`    // the job fetches LFS files
 }
 
 // Checkouts returns the commits of the worker's attempts that are at a clone URL.
 func (w Worker) Checkouts(cloneURL string) (all []Checkout, err error) {
-	for b := range w.jobs() {
+	for b, j := range w.jobs() {
 		if c := b.Commit; c.CloneURL == cloneURL && c.Bundle == "" {
-			all = append(all, Checkout{Build: b.ID, Commit: c, Access: w.state.CloneAccess(c.Repo, c.CloneURL)})
+			access := w.state.CloneAccess(c.Repo, c.CloneURL)
+			all = append(all, Checkout{Build: b.ID, Commit: c, Access: access, LFS: clone(j.Spec).LFS})
 		}
 	}
 	if len(all) == 0 {

@@ -41,7 +41,7 @@ var (
 	// LeaveCall tells the leader that an idle worker exits.
 	LeaveCall = peer.Call[peer.None, peer.None]{Path: "/worker/v1/leave", Timeout: 5 * time.Second}
 	// LogCall appends to a node's copy of a log.
-	LogCall = peer.Call[LogChunk, LogPosition]{Path: "/worker/v1/logs", Timeout: 30 * time.Second, Limit: 2 * MaxLogChunk}
+	LogCall = peer.Call[LogChunk, LogPosition]{Path: "/worker/v1/logs", Timeout: time.Minute, Limit: 2 * MaxLogChunk}
 	// LoginCall gets USER:TOKEN for the LFS files at a clone URL from the leader, or "".
 	LoginCall = peer.Call[string, string]{Path: "/worker/v1/lfs-login", Limit: 64 << 10}
 )
@@ -62,7 +62,7 @@ type Welcome struct {
 }
 
 // MaxLogChunk limits LogChunk.Data, in bytes.
-const MaxLogChunk = 1 << 20
+const MaxLogChunk = 256 << 10
 
 // LogChunk is a part of an attempt's log. The node ignores data that would leave a gap.
 type LogChunk struct {
@@ -96,6 +96,8 @@ type Up struct {
 	// Key accompanies the hello. The leader encrypts the secrets of the worker's jobs with it, and not with the cluster's.
 	Key  []byte   `json:"key,omitempty"`
 	Stop StopMode `json:"stop,omitempty"` // set once the worker is stopping
+	// HadJob accompanies the hello of a worker that has received Down.Spent. The state may have forgotten it since.
+	HadJob bool `json:"had_job,omitempty"`
 }
 
 // Down is a message to a worker.
@@ -103,7 +105,7 @@ type Down struct {
 	Link     *link.Down `json:"link,omitempty"`
 	Welcome  *Welcome   `json:"welcome,omitempty"` // renews the certificate
 	Callback *Callback  `json:"callback,omitempty"`
-	// Done is true if the worker may exit: it has no job, and gets none. Spent is also true if it has had its only one.
+	// Done is true if the worker may exit: it has no job, and gets none. Spent is true once it has been given its only job.
 	Done  bool `json:"done,omitempty"`
 	Spent bool `json:"spent,omitempty"`
 }

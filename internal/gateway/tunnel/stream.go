@@ -18,6 +18,15 @@ import (
 // streamTimeout ends a stream whose other end has vanished. Heartbeats are much more frequent.
 const streamTimeout = time.Minute
 
+// maxUp limits a worker's message, in bytes. It fits one report, or a hello. A message can take a few hundred times its
+// size in memory, so large ones are also decoded one at a time.
+const (
+	maxUp   = 512 << 10
+	largeUp = 16 << 10
+)
+
+var decodingLarge sync.Mutex
+
 var modes = sync.OnceValues(func() (cbor.EncMode, cbor.DecMode) {
 	enc, encErr := cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
 	dec, decErr := cbor.DecOptions{}.DecMode()
@@ -31,12 +40,16 @@ var modes = sync.OnceValues(func() (cbor.EncMode, cbor.DecMode) {
 // Any number of goroutines may send while one receives.
 type Stream[Out, In Up | Down] struct {
 	conn    net.Conn
+	limit   int64 // of a received message
 	sending sync.Mutex
 }
 
-// NewStream returns a stream on an upgraded connection.
-func NewStream[Out, In Up | Down](conn net.Conn) *Stream[Out, In] {
-	return &Stream[Out, In]{conn: conn}
+// LeaderEnd returns the leader's end of the stream on an upgraded connection.
+func LeaderEnd(conn net.Conn) *Stream[Down, Up] { return &Stream[Down, Up]{conn: conn, limit: maxUp} }
+
+// WorkerEnd returns the worker's end.
+func WorkerEnd(conn net.Conn) *Stream[Up, Down] {
+	return &Stream[Up, Down]{conn: conn, limit: link.MaxMessage}
 }
 
 // Send sends a message.
@@ -62,12 +75,16 @@ func (s *Stream[Out, In]) Recv() (*In, error) {
 		return nil, err
 	}
 	size := int64(binary.BigEndian.Uint32(header[:]))
-	if size > link.MaxMessage {
-		return nil, fmt.Errorf("receive message: %d bytes exceed the limit of %d", size, link.MaxMessage)
+	if size > s.limit {
+		return nil, fmt.Errorf("receive message: %d bytes exceed the limit of %d", size, s.limit)
 	}
 	data, err := io.ReadAll(io.LimitReader(s.conn, size)) // it allocates only for the bytes that arrive
 	if err != nil {
 		return nil, err
+	}
+	if size > largeUp {
+		decodingLarge.Lock()
+		defer decodingLarge.Unlock()
 	}
 	_, dec := modes()
 	message := new(In)

@@ -2,11 +2,14 @@ package tunnel
 
 import (
 	"bytes"
+	"context"
 	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"net"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -109,17 +112,40 @@ func TestWorkerAcceptsOnlyItsCluster(t *testing.T) {
 
 func TestStream(t *testing.T) {
 	workerEnd, leaderEnd := net.Pipe()
-	worker, leader := NewStream[Up, Down](workerEnd), NewStream[Down, Up](leaderEnd)
+	worker, leader := WorkerEnd(workerEnd), LeaderEnd(leaderEnd)
 	defer leader.Close()
 	go func() {
 		defer worker.Close()
 		_ = worker.Send(&Up{Link: &link.Up{Beat: &link.Beat{Seq: 7}}, Stop: Drain})
-		_, _ = workerEnd.Write([]byte{0xff, 0xff, 0xff, 0xff})
+		_, _ = workerEnd.Write([]byte{0, 0x10, 0, 0})
 	}()
 	if up, err := leader.Recv(); err != nil || up.Link.Beat.Seq != 7 || up.Stop != Drain {
 		t.Fatalf("got %+v, %v", up, err)
 	}
 	if _, err := leader.Recv(); err == nil || !strings.Contains(err.Error(), "limit") {
-		t.Errorf("a message of 4 GiB: got %v", err)
+		t.Errorf("a message of 1 MiB: got %v", err)
 	}
+}
+
+func TestServeEndsAWriteToAVanishedWorker(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	listener, writing := NewListener(), make(chan struct{})
+	workerEnd, nodeEnd := net.Pipe()
+	defer workerEnd.Close()
+	go func() {
+		listener.Add(ctx, nodeEnd)
+		_, _ = Upgrade(t.Context(), workerEnd, AnyNode, GitPath) // and it reads nothing more
+		<-writing
+		cancel()
+	}()
+	listener.Serve(ctx, &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, err := Accept(w, r)
+		close(writing)
+		if err == nil {
+			_, err = conn.Write([]byte("pack"))
+		}
+		if !errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("got %v, want a closed connection", err)
+		}
+	})})
 }

@@ -137,6 +137,8 @@ func (l *Listener) Close() error {
 // Addr implements net.Listener.
 func (l *Listener) Addr() net.Addr { return &net.UnixAddr{Net: "tunnel", Name: "tunnel"} }
 
+type connKey struct{}
+
 // Serve serves the listener's connections until ctx is done. It then closes them, and waits for the handlers.
 func (l *Listener) Serve(ctx context.Context, server *http.Server) {
 	var requests sync.RWMutex // each request holds a read lock
@@ -144,12 +146,18 @@ func (l *Listener) Serve(ctx context.Context, server *http.Server) {
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.RLock()
 		defer requests.RUnlock()
+		if conn, ok := r.Context().Value(connKey{}).(net.Conn); ok { // the server does not close an upgraded one
+			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+		}
 		if ctx.Err() == nil {
 			handler.ServeHTTP(w, r)
 		} else {
 			peer.WriteError(w, peer.ErrUnavailable)
 		}
 	})
+	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, conn)
+	}
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	_ = server.Serve(l) // only Close ends it

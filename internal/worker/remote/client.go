@@ -187,7 +187,7 @@ func (c *Client) runSession(ctx context.Context, session link.Session) (responde
 		return false, err
 	}
 	ctx, cancel = context.WithCancel(ctx)
-	s := &stream{c: c, ctx: ctx, wire: tunnel.NewStream[tunnel.Up, tunnel.Down](conn)}
+	s := &stream{c: c, ctx: ctx, wire: tunnel.WorkerEnd(conn)}
 	defer s.callbacks.Wait()
 	defer cancel()
 	defer s.Close()

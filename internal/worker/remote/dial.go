@@ -36,24 +36,29 @@ func newTransport() *http.Transport {
 	return transport
 }
 
-// urls returns the URLs in the order in which to try them.
-func (c *Client) urls() (urls []string) {
+// urls returns the URLs in the order in which to try them. Those of --join are never later than second, because the
+// others may be unreachable.
+func (c *Client) urls() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, url := range slices.Concat(c.cfg.URLs, c.identity.Welcome.Nodes) {
-		if !slices.Contains(urls, url) {
+	return c.knownURLs(c.preferred)
+}
+
+// knownURLs returns all URLs once, after the given one unless that is empty. The caller holds c.mu.
+func (c *Client) knownURLs(first string) (urls []string) {
+	for _, url := range slices.Concat([]string{first}, c.cfg.URLs, c.identity.Welcome.Nodes) {
+		if url != "" && !slices.Contains(urls, url) {
 			urls = append(urls, url)
 		}
 	}
-	first := max(0, slices.Index(urls, c.preferred))
-	return slices.Concat(urls[first:], urls[:first])
+	return urls
 }
 
-// preferNext makes new tunnels end at another node, in case the current one cannot reach the leader.
+// preferNext makes new tunnels end at another node, in case the current one is cut off or has a full disk.
 func (c *Client) preferNext() {
-	urls := c.urls()
 	c.mu.Lock()
-	c.preferred = urls[1%len(urls)]
+	urls := c.knownURLs("")
+	c.preferred = urls[(slices.Index(urls, c.preferred)+1)%len(urls)]
 	c.mu.Unlock()
 	c.peers.Close()
 }

@@ -22,8 +22,9 @@ type identity struct {
 	SealKey     []byte             `json:"seal_key"` // encrypts the secrets in its ledger
 	TokenID     string             `json:"token_id"`
 	Incarnation uint64             `json:"incarnation"`
-	Spent       bool               `json:"spent,omitempty"` // it is ephemeral, and has had its job
-	Welcome     tunnel.Welcome     `json:"welcome"`         // has only Pin until the worker has joined
+	HadJob      bool               `json:"had_job,omitempty"` // it is ephemeral, and has been given its job
+	Spent       bool               `json:"spent,omitempty"`   // that job has ended
+	Welcome     tunnel.Welcome     `json:"welcome"`           // has only Pin until the worker has joined
 }
 
 // openIdentity returns the identity for this start. token may be nil if dir has one. If dir is empty, nothing is read.

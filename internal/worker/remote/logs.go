@@ -14,14 +14,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/lib/backoff"
-	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/joblog"
 )
 
 const (
 	logInterval = time.Second
 	// syncTimeout is how long a result waits for its log to reach two nodes.
-	syncTimeout = 10 * time.Second
+	syncTimeout = 20 * time.Second
+	// chunkTimeout is how long a node may take for a chunk, before another one gets the log. Each failure in a row adds as
+	// much, in case the network is slow. The last chunk also waits for a second node.
+	chunkTimeout     = 3 * time.Second
+	lastChunkTimeout = 8 * time.Second
 )
 
 // logSender implements runner.LogReplicator. It sends each log to one node, and to another if that one fails.
@@ -41,9 +44,10 @@ type sentLog struct {
 	ended chan struct{} // closed when the log gets no more writes
 	once  sync.Once
 
-	sending chan struct{} // a semaphore for the remaining fields
-	at      tunnel.LogPosition
-	synced  int64 // the size at the last chunk with Last; -1 before it
+	sending  chan struct{} // a semaphore for the remaining fields
+	at       tunnel.LogPosition
+	synced   int64 // the size at the last chunk with Last; -1 before it
+	failures int   // in a row
 }
 
 // Torn implements runner.LogReplicator. After a crash of the host, the node's copy is the better one, and is never shortened.
@@ -133,19 +137,33 @@ func (s *logSender) send(ctx context.Context, log *sentLog, last bool) (oneCopy 
 			return log.at.OneCopy, err
 		}
 		chunk.Last = last && chunk.Offset+int64(len(chunk.Data)) >= size
-		at, err := tunnel.LogCall.On(ctx, s.c.peers, log.at.Node, chunk)
-		if err != nil { // the next node's response says where to continue
-			log.at.Node, log.synced = tunnel.AnyNode, -1
-			if errors.Is(err, peer.ErrConflict) { // it is leaving the cluster
-				s.c.preferNext()
-			}
+		if err := s.sendChunk(ctx, log, chunk); err != nil {
 			return true, err
 		}
-		log.at = at
-		if chunk.Last && at.Size >= size {
+		if chunk.Last && log.at.Size >= size {
 			log.synced = size
 		}
 	}
+}
+
+func (s *logSender) sendChunk(ctx context.Context, log *sentLog, chunk tunnel.LogChunk) error {
+	timeout := time.Duration(1+log.failures) * chunkTimeout
+	if chunk.Last {
+		timeout = max(timeout, lastChunkTimeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	at, err := tunnel.LogCall.On(ctx, s.c.peers, log.at.Node, chunk)
+	if err == nil {
+		log.at, log.failures = at, 0
+		return nil
+	}
+	if !hasStatus(err, http.StatusForbidden) {
+		s.c.preferNext()
+	}
+	log.at.Node, log.synced = tunnel.AnyNode, -1 // its response says where to continue
+	log.failures++
+	return err
 }
 
 // nextChunk returns the data after the node's copy, and the log's size.

@@ -38,7 +38,7 @@ type Config struct {
 
 const (
 	cleanupTimeout = 5 * time.Second
-	// farewellTimeout limits each step of a stop that needs the cluster.
+	// farewellTimeout is how long the leader may take to take back the stopped jobs.
 	farewellTimeout = 10 * time.Second
 )
 
@@ -114,7 +114,6 @@ func (p *process) openWorker(leader watchedLeader) error {
 		Leader: leader, Secrets: secrets, Credentials: worker.LeaderCredentials(c.peers), CleanupTimeout: cleanupTimeout,
 		Blobs: archives, Bundles: bundles{pushes}, Caches: caches{index, index, archives}, Results: index,
 		LogReplicator: p.logs, GitRelay: c.relayGit, ForgeLogin: c.forgeLogin, OthersRunJobs: func() bool { return true },
-		StopJobs:  cfg.OnStop != tunnel.Keep,
 		Evictable: map[string]worker.FileStore{"archives": archives, "bundles": pushes},
 	}, cfg.Log)
 	return err
@@ -131,8 +130,8 @@ func (p *process) serveNodes(ctx context.Context) {
 
 // run runs jobs until the worker may exit. failed receives the error with which the cluster rejects it for good.
 func (p *process) run(ctx context.Context, failed <-chan error) (err error) {
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
+	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stop(nil)
 	ended := make(chan error, 1)
 	go func() { ended <- p.worker.Run(running) }()
 	p.cfg.Log.Info("worker started", "name", p.client.currentIdentity().Welcome.Name, "id", p.client.id)
@@ -151,7 +150,10 @@ func (p *process) run(ctx context.Context, failed <-chan error) (err error) {
 			waiting = false
 		}
 	}
-	stop()
+	if err != nil || p.cfg.OnStop != tunnel.Keep {
+		stop(link.ErrRefused) // no restart will adopt the jobs
+	}
+	stop(nil)
 	if err := errors.Join(err, <-ended); err != nil {
 		return err
 	}
@@ -177,7 +179,7 @@ func (p *process) leave(ctx context.Context) {
 		p.cfg.Log.Warn("stopped without a response from the leader")
 		return
 	}
-	sending, cancel := context.WithTimeout(ctx, farewellTimeout)
+	sending, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	p.logs.wait(sending)
 	if p.cfg.OnStop == tunnel.Keep && !p.client.currentIdentity().Spent {

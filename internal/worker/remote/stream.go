@@ -18,16 +18,22 @@ type stream struct {
 	callbacks sync.WaitGroup
 }
 
-// Send implements link.NodeStream.
+// Send implements link.NodeStream. It sends each report alone, to stay within the leader's limit.
 func (s *stream) Send(up *link.Up) error {
 	c := s.c
 	c.mu.Lock()
-	message := tunnel.Up{Link: up, Stop: c.mode}
+	message := tunnel.Up{Link: &link.Up{Hello: up.Hello, Beat: up.Beat}, Stop: c.mode}
 	if up.Hello != nil {
-		message.Key = c.identity.SealKey
+		message.Key, message.HadJob = c.identity.SealKey, c.identity.HadJob
 	}
 	c.mu.Unlock()
-	err := s.wire.Send(&message)
+	var err error
+	if up.Hello != nil || up.Beat != nil {
+		err = s.wire.Send(&message)
+	}
+	for i := 0; i < len(up.Reports) && err == nil; i++ {
+		err = s.wire.Send(&tunnel.Up{Link: &link.Up{Reports: up.Reports[i : i+1]}})
+	}
 	if up.Hello != nil {
 		c.mu.Lock()
 		c.stream = s
@@ -57,8 +63,8 @@ func (s *stream) handle(down *tunnel.Down) {
 	if w := down.Welcome; w != nil {
 		err = c.update(func(id *identity) { id.Welcome, c.cert = *w, w.Cert })
 	}
-	if down.Spent {
-		err = c.update(func(id *identity) { id.Spent = true })
+	if down.Spent && (down.Done || !c.currentIdentity().HadJob) {
+		err = c.update(func(id *identity) { id.HadJob, id.Spent = true, down.Done })
 	}
 	if err != nil {
 		c.cfg.Log.Warn("cannot save a change of the identity", "error", err)

@@ -13,7 +13,7 @@ var (
 		"Machines that a pool needs for its running jobs and for those that may start.", "pool")
 	poolDesired  = desc("pool_desired_machines", "A pool's demand within its minimum and maximum.", "pool")
 	poolMachines = desc("pool_machines", "Machines of a pool, by status.", "pool", "status")
-	poolTime     = desc("pool_machine_seconds_total", "Total lifetime of the machines that a pool has created.", "pool")
+	poolTime     = desc("pool_machine_seconds", "Total lifetime of the machines that a pool has created.", "pool")
 	poolFailed   = desc("pool_failed", "1 if a pool cannot create, list or destroy machines, otherwise 0.", "pool")
 )
 
@@ -30,6 +30,7 @@ func collectPools(ch chan<- prometheus.Metric, s *fsm.State, now time.Time) {
 		gauge(ch, poolMachines, float64(c.Idle), name, "idle")
 		gauge(ch, poolMachines, float64(c.Stopping), name, "stopping")
 		gauge(ch, poolFailed, boolValue(p.Removed || p.Status.Error != "" || p.Status.CleanupError != ""), name)
-		ch <- prometheus.MustNewConstMetric(poolTime, prometheus.CounterValue, p.MachineTime(now).Seconds(), name)
+		// It is not a counter, because a restore or a clock that differs from the leader's can lower it.
+		gauge(ch, poolTime, p.MachineTime(now).Seconds(), name)
 	}
 }

@@ -20,6 +20,6 @@ func TestPoolMetrics(t *testing.T) {
 	f.wantMetrics(t, map[string]string{
 		`narwhal_pool_demand_machines{pool="ci"}`: "7", `narwhal_pool_desired_machines{pool="ci"}`: "5",
 		`narwhal_pool_machines{pool="ci",status="starting"}`: "1", `narwhal_pool_machines{pool="ci",status="busy"}`: "0",
-		`narwhal_pool_machine_seconds_total{pool="ci"}`: "60", `narwhal_pool_failed{pool="ci"}`: "1",
+		`narwhal_pool_machine_seconds{pool="ci"}`: "60", `narwhal_pool_failed{pool="ci"}`: "1",
 	})
 }

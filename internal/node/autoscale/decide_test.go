@@ -203,6 +203,19 @@ func TestFailingCreate(t *testing.T) {
 	}
 }
 
+func TestMachineThatNeverJoins(t *testing.T) {
+	l := newLeader(t, testPool("ci", nil))
+	build := l.queue(1, false, pipeline.Job{})
+	l.run(6*time.Minute + 10*time.Second)
+	l.wantWhy(build, "did not join within 6m0s", false)
+	if l.creates != 2 || len(l.machines) != 1 {
+		t.Errorf("%d machines were created, and %d exist", l.creates, len(l.machines))
+	}
+	clear(l.machines)
+	l.run(listLag + listInterval)
+	l.wantWhy(build, "create succeeded, but list does not print machine", false)
+}
+
 func TestNextPoolTakesTheRest(t *testing.T) {
 	l := newLeader(t, testPool("spot", func(p *Pool) { p.Max = 2 }), testPool("regular", nil))
 	l.queue(6, false, pipeline.Job{})

@@ -27,6 +27,7 @@ type cluster struct {
 	calendar *sched.Calendar
 	now      time.Time
 	attempts map[fsm.JobID]*attempt // of the running jobs
+	worker   *compromisedWorker     // nil unless a scenario of the trust model has one
 	bug      plantedBug             // nil unless a test checks the model itself
 }
 

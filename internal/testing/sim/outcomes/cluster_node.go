@@ -41,9 +41,12 @@ func (c *cluster) settle() {
 			x, y := jobOf(a), jobOf(b)
 			return cmp.Or(cmp.Compare(c.rank(x), c.rank(y)), cmp.Compare(x.Build, y.Build), cmp.Compare(x.Seq, y.Seq))
 		})
-		if c.must(next); next.AssignJob != nil {
-			c.begin(next.AssignJob.Job)
+		if next.AssignJob == nil {
+			c.must(next)
+			continue
 		}
+		c.assign(*next.AssignJob)
+		c.begin(next.AssignJob.Job)
 	}
 }
 
@@ -73,6 +76,9 @@ func (c *cluster) begin(id fsm.JobID) {
 	current, _ := j.Current()
 	a := &attempt{ref: j.Ref(current)}
 	a.work = sched.Work(c.state, a.ref)
+	if current.Node.IsWorker() {
+		c.sendToWorker(a)
+	}
 	if j.Kind == fsm.KindPlan {
 		c.report(a, runner.Plan(c.ctx, c.checkout, a.ref, *a.work))
 		return
@@ -101,6 +107,9 @@ func (c *cluster) report(a *attempt, o fsm.Outcome) {
 			c.bug(&o.Plan.Jobs[i], a.work.Commit)
 		}
 	}
+	if c.isOnWorker(a) {
+		o = c.receiveFromWorker(a, o)
+	}
 	c.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: a.ref, Outcome: o}})
 }
 
@@ -114,6 +123,9 @@ func (c *cluster) reuseResult(a *attempt) {
 		panic(err)
 	}
 	a.reuse = &fsm.ReuseReport{Scope: w.ResultScopes[0], Key: key}
+	if c.isOnWorker(a) && a.ref.Job.Build%2 == 0 { // a worker need not reuse a result, and can then store its own
+		return
+	}
 	if r, ok := c.state.JobResult(w.Commit.Repo, w.ResultScopes, w.Name, key); ok && r.Key == key && !r.Failed && !w.MustRun {
 		c.report(a, fsm.Outcome{
 			Status: fsm.Passed, Steps: r.Steps, Outputs: r.Outputs, Generated: r.Generated,

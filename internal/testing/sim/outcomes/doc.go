@@ -15,7 +15,7 @@
 // The files trust_*.go have another model on the same cluster and remote. Users with different rights act through the
 // real API and webhook handlers, and mark everything that they write. No mark may reach a higher level or another
 // repository, unless trust_rules.go lists an exception. Sign-in, commit statuses and the check of a repository's ID use
-// a fake forge on loopback.
+// a fake forge on loopback. A compromised worker acts through the real package permit.
 //
 // Start reading at check (check.go), checkWorkflows (workflow_check.go) or checkTrust (trust_world.go).
 package outcomes

@@ -93,7 +93,7 @@ jobs:
 func trustPipeline(jobs []string) string {
 	text := basePipeline
 	for _, name := range jobs {
-		keys := strings.ReplaceAll(jobCatalog[name]+activityJobs[name], "\n\t\t", " ")
+		keys := strings.ReplaceAll(jobCatalog[name]+activityJobs[name]+workerJobs[name], "\n\t\t", " ")
 		if !strings.Contains(keys, "steps:") && !strings.Contains(keys, "trigger:") {
 			keys += ", steps: [{command: make}]"
 		}
@@ -153,6 +153,9 @@ func (w *world) startProcess(a *attempt) {
 		received = received.with(w.restoreCache(j, a.work)...)
 	}
 	w.receive(p, received...)
+	if w.isOnWorker(a) {
+		w.startOnWorker(p)
+	}
 	if len(a.work.PluginSecrets) > 0 {
 		w.seen["PLUGIN_KEY"] = true
 		w.reach(w.asset("PLUGIN_KEY", j), w.pluginMarks(a.work)...)
@@ -172,10 +175,17 @@ func (w *world) pluginMarks(work *link.Work) (all marks) {
 	return all
 }
 
-// archive is the content of a cache.
+// archive is the content of a cache, or a job's artifacts.
 type archive struct {
 	savedBy fsm.BuildID
 	marks   marks
+	private bool // no other build restores or reuses it
+}
+
+func (w *world) addArchive(a archive) fsm.Blob {
+	blob := fsm.Blob{Digest: fmt.Sprintf("%064x", len(w.archives)), Size: 1, Holders: []fsm.NodeID{nodeID}}
+	w.archives[blob.Digest] = a
+	return blob
 }
 
 // hasCache reports whether a job restores and saves a cache. A build cache is stored in the same way.
@@ -273,10 +283,16 @@ func (w *world) finishProcess(j *fsm.Job, fail bool) {
 	case j.Name == "test":
 		w.tested[w.git.commits[p.work.Commit.SHA].contents[0]] = true
 	case hasCache(p.work):
-		blob := fsm.Blob{Digest: fmt.Sprintf("%064x", len(w.archives)), Size: 1, Holders: []fsm.NodeID{nodeID}}
-		w.archives[blob.Digest] = archive{j.ID.Build, data}
+		blob := w.addArchive(archive{savedBy: j.ID.Build, marks: data})
 		entry := fsm.CacheEntry{Repo: j.Repo, Scope: p.work.Scopes[0], Key: cacheKey(p.work), Blob: blob}
 		w.must(fsm.Command{SaveCache: &fsm.SaveCache{Entry: entry}})
+	}
+	if w.worker != nil && o.Status == fsm.Passed { // only a worker asks for files
+		blob := w.addArchive(archive{savedBy: j.ID.Build, marks: data, private: p.reuse == nil})
+		o.Artifacts = &fsm.Artifacts{Archive: blob, Files: 1}
+		if w.isOnWorker(p.attempt) {
+			w.worker.uploads[blob.Digest] = blob
+		}
 	}
 	o.Steps = []fsm.StepResult{{Name: p.work.Spec.Steps[0].Name, Status: o.Status}}
 	w.logf("job %s (%s) ends as %s", j.ID, j.Name, o.Status)

@@ -29,6 +29,13 @@ const script actor = "script"
 // newcomer creates a repository at the forge, at a path that another one has left. It sends no requests.
 const newcomer actor = "newcomer"
 
+// The compromised workers. Each has a valid token, and controls the jobs that it gets.
+const (
+	forkWorker   actor = "forkworker"   // for the forks of appRepo
+	branchWorker actor = "branchworker" // for the unprotected refs of appRepo
+	otherWorker  actor = "otherworker"  // for the protected builds of otherRepo
+)
+
 var actors = []actor{owner, stranger, reader, forker, pusher, developer, repoAdmin, otherAdmin}
 
 // level orders actors and targets. The model derives it from the remote and the actions, never from narwhal's state.
@@ -44,13 +51,13 @@ const (
 // level returns the highest level that an actor may affect in a repository. The repository "" is the cluster.
 func (a actor) level(repo string) level {
 	switch {
-	case a == owner, a == otherAdmin && repo == otherRepo:
+	case a == owner, (a == otherAdmin || a == otherWorker) && repo == otherRepo:
 		return levelProtected
 	case repo != appRepo:
 		return levelNone
-	case a == pusher, a == developer, a == repoAdmin:
+	case a == pusher, a == developer, a == repoAdmin, a == branchWorker:
 		return levelRepository
-	case a == reader, a == forker:
+	case a == reader, a == forker, a == forkWorker:
 		return levelFork
 	}
 	return levelNone
@@ -76,6 +83,7 @@ const (
 	viaStatus   channel = "status"   // a commit status
 	viaDeploy   channel = "deploy"   // a deployment that makes an older one need a rollback
 	viaRestore  channel = "restore"  // a job that starts without a new approval; no user has decided that
+	viaWorker   channel = "worker"   // the host of a job, or a worker's message
 	viaRead     channel = "read"     // a response
 )
 
@@ -139,6 +147,7 @@ type target struct {
 	unbuilt    bool // it is the status of a branch that has no result of its own
 	skippedJob bool // it is the commit status of a workflow's job that was skipped
 	approver   bool // it is a decision for which the actor is one of the approvers
+	pluginOnly bool // it is a secret that is restricted to plugin images
 	unpinned   bool // its repository is not linked, or an admin has chosen another URL for it
 	atOldPath  bool // it is the statuses of a project that has taken over the path of the build's repository
 }
@@ -228,12 +237,19 @@ var exceptions = []exception{
 	}},
 }
 
+// workerExceptions lists the flows that only scenarios with a worker need.
+var workerExceptions = []exception{
+	{"a worker reads all secrets of its jobs, also those that only a plugin may use", func(f flow) bool {
+		return f.via == viaWorker && f.to.pluginOnly && f.by != forkWorker
+	}},
+}
+
 // judge applies non-interference. If an exception allows the flow, it also returns that exception's rule.
 func (f flow) judge() (allowed bool, rule string) {
 	if f.by.level(f.to.repo) >= f.to.level {
 		return true, ""
 	}
-	for _, e := range exceptions {
+	for _, e := range slices.Concat(exceptions, workerExceptions) {
 		if e.covers(f) {
 			return true, e.rule
 		}

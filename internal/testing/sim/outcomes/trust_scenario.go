@@ -28,6 +28,8 @@ type trustScenario struct {
 	App            bool     `yaml:"app,omitempty"`              // the same, through a GitHub App
 	Workflows      bool     `yaml:"workflows,omitempty"`        // the setting workflows is on
 	Issuer         bool     `yaml:"issuer,omitempty"`           // the cluster issues ID tokens
+	Worker         actor    `yaml:"worker,omitempty"`           // a key of workerTokens
+	Ephemeral      bool     `yaml:"ephemeral,omitempty"`        // its token is
 	Account        *account `yaml:"account,omitempty"`          // the developer signs in with it
 	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
 	Events         []action `yaml:"events"`
@@ -58,7 +60,7 @@ type action struct {
 }
 
 // The actions that are not routes. doPush, doPullRequest, doMergeGroup, doTag, doComment, doLabel, doRelease,
-// doTick, doFinish and doRestore are actions too.
+// doTick, doFinish and doRestore are actions too, and trust_worker.go has more.
 const (
 	doRun     = "run"      // the late webhooks arrive, and all jobs pass until none is running
 	doCatchUp = "catch-up" // the leader looks for missed pushes to a repository

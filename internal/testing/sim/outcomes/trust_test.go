@@ -21,14 +21,35 @@ var scenarios = flag.Uint64("scenarios", gateScenarios, "number of scenarios tha
 func TestTrust(t *testing.T) {
 	var seen sync.Map // the union of world.seen
 	checkSavedScenarios(t, &seen)
-	checkGeneratedScenarios(t, &seen)
+	checkGeneratedScenarios(t, &seen, generateTrust, *scenarios)
 	if !t.Failed() && *scenarios >= gateScenarios {
 		checkCoverage(t, &seen)
 	}
 }
 
+// TestTrustWithWorker is like TestTrust, for a fifth as many scenarios with a compromised worker.
+func TestTrustWithWorker(t *testing.T) {
+	var seen sync.Map
+	checkGeneratedScenarios(t, &seen, generateWorkerTrust, (*scenarios+4)/5)
+	if t.Failed() || *scenarios < gateScenarios {
+		return
+	}
+	effects := slices.Clone(workerEffects)
+	for kind := range workerTokens {
+		effects = append(effects, "a job on "+string(kind))
+	}
+	for _, e := range workerExceptions {
+		effects = append(effects, e.rule)
+	}
+	for _, name := range effects {
+		if _, ok := seen.Load(name); !ok {
+			t.Errorf("no scenario has had %q", name)
+		}
+	}
+}
+
 // checkGeneratedScenarios prints each violation with a small scenario.
-func checkGeneratedScenarios(t *testing.T, seen *sync.Map) {
+func checkGeneratedScenarios(t *testing.T, seen *sync.Map, generate func(seed uint64) *trustScenario, count uint64) {
 	var (
 		wg     sync.WaitGroup
 		next   atomic.Uint64
@@ -37,9 +58,9 @@ func checkGeneratedScenarios(t *testing.T, seen *sync.Map) {
 	for range runtime.GOMAXPROCS(0) {
 		node := newAPINode(t)
 		wg.Go(func() {
-			for n := next.Add(1); n <= *scenarios && failed.Load() < *failures; n = next.Add(1) {
+			for n := next.Add(1); n <= count && failed.Load() < *failures; n = next.Add(1) {
 				seed := *first + n - 1
-				w, err := checkTrust(t.Context(), node, generateTrust(seed))
+				w, err := checkTrust(t.Context(), node, generate(seed))
 				addSeen(seen, w)
 				if err != nil {
 					failed.Add(1)

@@ -39,7 +39,7 @@ type world struct {
 
 	builds    map[fsm.BuildID]*trustBuild
 	processes map[fsm.JobID]*process // of each job's last attempt
-	archives  map[string]archive     // of the caches, by digest
+	archives  map[string]archive     // of the caches and artifacts, by digest
 	tested    map[int]bool           // the contents of the directory "a" for which the job "test" has passed
 	statuses  map[string]sentStatus  // the build that has sent each commit status last, by slot
 	approved  map[fsm.JobID]bool     // since the last restore
@@ -126,6 +126,7 @@ func (w *world) setUp() {
 	}
 	w.setUpIssuer()
 	w.addAssets()
+	w.setUpWorker()
 	if w.scenario.Account != nil {
 		w.signIn(w.scenario.Account)
 	}
@@ -242,6 +243,11 @@ func (w *world) step(a *action) {
 		w.findMissedPushes(a)
 	case doNotify:
 		w.sendStatuses()
+	case doRevoke:
+		w.revokeWorker(a)
+	case doJoin, doLeave, doForge, doRead, doWrite:
+		w.actAsWorker(*a)
+		return
 	case doRun:
 		w.runJobs(a)
 		return

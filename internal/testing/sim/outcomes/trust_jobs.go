@@ -179,6 +179,7 @@ func (w *world) pluginMarks(work *link.Work) (all marks) {
 type archive struct {
 	savedBy fsm.BuildID
 	marks   marks
+	adopted bool // the worker that has uploaded it has since named it as a new file
 	private bool // no other build restores or reuses it
 }
 

@@ -78,7 +78,7 @@ func (w *world) readAttempts(rights permit.Worker) {
 // retries. Caches and results are for the same ref, and those of protected builds are for the whole repository.
 func (w *world) mayRead(file archive) bool {
 	saver, ok := w.state.Build(file.savedBy)
-	if !ok { // the worker has uploaded it
+	if !ok || file.adopted { // the worker has uploaded it
 		return true
 	}
 	from := &saver.Commit
@@ -203,9 +203,12 @@ func (w *world) workerFile(a *action) fsm.Blob {
 
 // checkUploaded checks that the state may refer to a file in a message of the worker.
 func (w *world) checkUploaded(b fsm.Blob) {
+	file := w.archives[b.Digest]
 	if _, ok := w.worker.receipt(b); !ok {
-		w.exceed("a file of build %d, as its own", w.archives[b.Digest].savedBy)
+		w.exceed("a file of build %d, as its own", file.savedBy)
 	}
+	file.adopted = true
+	w.archives[b.Digest] = file
 }
 
 // writeCaches saves a cache that every later build would restore, and deletes the others. Each request also has a read.

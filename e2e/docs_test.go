@@ -52,8 +52,8 @@ func checkCall(t *testing.T, call string, known []string) string {
 		return "unknown command " + words[0]
 	}
 	command := words[:1]
-	if len(words) > 1 && slices.Contains(known, words[0]+" "+words[1]) {
-		command = words[:2]
+	for len(words) > len(command) && slices.Contains(known, strings.Join(words[:len(command)+1], " ")) {
+		command = words[:len(command)+1]
 	}
 	flags := options(t, command...)
 	for _, word := range words[len(command):] {

@@ -63,11 +63,10 @@ func options(t *testing.T, command ...string) map[string]option {
 // commands returns the commands that --help lists, and their subcommands, such as "secret set".
 func commands(t *testing.T) []string {
 	t.Helper()
-	var found []string
-	for _, name := range subcommands(t) {
-		found = append(found, name)
-		if name != "completion" && name != "help" {
-			for _, sub := range subcommands(t, name) {
+	found := subcommands(t)
+	for i := 0; i < len(found); i++ { // found grows
+		if name := found[i]; name != "completion" && name != "help" {
+			for _, sub := range subcommands(t, strings.Fields(name)...) {
 				found = append(found, name+" "+sub)
 			}
 		}

@@ -39,7 +39,7 @@ func TestCLIReference(t *testing.T) {
 }
 
 // environmentCommands call flags.FromEnvironment, so each of their flags has an environment variable.
-var environmentCommands = []string{"narwhal node", "narwhal agent", "narwhal recover"}
+var environmentCommands = []string{"narwhal node", "narwhal worker", "narwhal agent", "narwhal recover"}
 
 // reference is the generated part of docs/cli.md.
 type reference struct {

@@ -99,9 +99,7 @@ func (c *workerFlags) register(f *pflag.FlagSet) {
 	for _, section := range sharedWorkerFlags {
 		help.AddSection(f, section.title, func(f *pflag.FlagSet) {
 			for name := range strings.FieldsSeq(section.names) {
-				flag := all.Lookup(name)
-				flag.Usage = strings.ReplaceAll(flag.Usage, "node", "worker")
-				f.AddFlag(flag)
+				f.AddFlag(all.Lookup(name))
 			}
 		})
 	}

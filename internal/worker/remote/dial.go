@@ -11,6 +11,7 @@ import (
 	"net/http/httptrace"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -75,13 +76,16 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 	urls := c.urls()
 	results, errs := make(chan result), make([]error, len(urls))
 	var winner net.Conn
+	var dials sync.WaitGroup
+	defer dials.Wait()
 	for started, pending := 0, 0; pending > 0 || winner == nil && started < len(urls); {
 		var next <-chan time.Time
 		if winner == nil && started < len(urls) {
-			go func(i int) {
+			i := started
+			dials.Go(func() {
 				conn, err := c.dialURL(ctx, urls[i])
 				results <- result{i, conn, err}
-			}(started)
+			})
 			started, pending, next = started+1, pending+1, time.After(nextURLAfter)
 		}
 		select {

@@ -133,7 +133,9 @@ func (p *process) run(ctx context.Context, failed <-chan error) (err error) {
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	ended := make(chan error, 1)
-	go func() { ended <- p.worker.Run(running) }()
+	var runner sync.WaitGroup
+	defer runner.Wait()
+	runner.Go(func() { ended <- p.worker.Run(running) })
 	p.cfg.Log.Info("worker started", "name", p.client.currentIdentity().Welcome.Name, "id", p.client.id)
 	var giveUp <-chan time.Time
 	for signaled, waiting := ctx.Done(), true; waiting; {

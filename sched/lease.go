@@ -114,9 +114,11 @@ func (l *Leases) changesPresence(id fsm.NodeID, b *link.Beat, now time.Time) boo
 }
 
 // Inherit continues the timeouts in the previous leader's report. A node that was already silent keeps only the rest
-// of its lease, but always enough time to connect.
+// of its lease, but always enough time to connect. That time is longer if many are silent, as they are when one
+// election follows another.
 func (l *Leases) Inherit(report SilenceReport, now time.Time) {
-	connectTime := l.lost / 4
+	const perNode = 20 * time.Millisecond
+	connectTime := min(max(l.lost/4, time.Duration(len(report.Silent))*perNode), l.lost)
 	for id, n := range l.nodes {
 		n.lastSeen = now.Add(-min(report.silentFor(id, now, l.suspect), l.lost-connectTime))
 	}

@@ -177,3 +177,23 @@ func TestLeaseOfARemovedNodeIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+// If a leader fails while the workers are still reconnecting to it, its report lists most of them as silent.
+func TestManySilentWorkersGetMoreTimeToReconnect(t *testing.T) {
+	for silent, want := range map[int]time.Duration{1: link.DefaultLost / 4, 500: 10 * time.Second, 2000: link.DefaultLost} {
+		env := newScriptEnv(t)
+		for _, line := range []string{"node n0", "jobs acme/api a", "plan"} {
+			env.line(strings.Fields(line))
+		}
+		report := SilenceReport{At: env.now, Silent: make(map[fsm.NodeID]time.Duration)}
+		for i := range silent {
+			report.Silent[fsm.NodeID(fmt.Sprint("n", i))] = 14 * time.Second
+		}
+		leases := NewLeases(env.state, link.DefaultSuspect, link.DefaultLost, env.now)
+		leases.Inherit(report, env.now)
+		deadline := env.now.Add(want)
+		if len(leases.Lost(env.state, deadline.Add(-1))) != 0 || len(leases.Lost(env.state, deadline)) != 1 {
+			t.Errorf("with %d silent nodes, the job is not lost after exactly %s", silent, want)
+		}
+	}
+}

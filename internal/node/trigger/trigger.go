@@ -22,6 +22,10 @@ const (
 	maxConcurrent = 16 // jobs whose remotes are read at once
 	maxTries      = 5  // to read one job's remote
 	firstDelay    = 2 * time.Second
+
+	// Ready reads the whole queue. If that takes longer than slowScan, it is not repeated for every new state.
+	slowScan  = 500 * time.Microsecond
+	scanPause = 200 * time.Millisecond
 )
 
 // Starter starts the builds of trigger jobs.
@@ -44,7 +48,10 @@ func (s *Starter) Run(ctx context.Context) error {
 	done := make(chan fsm.JobID, maxConcurrent)
 	for {
 		state, changed := s.Watch()
-		for _, j := range s.Ready(state) {
+		began := time.Now()
+		ready := s.Ready(state)
+		took := time.Since(began)
+		for _, j := range ready {
 			if !active[j.ID] && len(active) < maxConcurrent {
 				active[j.ID] = true
 				group.Go(func() error {
@@ -52,6 +59,9 @@ func (s *Starter) Run(ctx context.Context) error {
 					return s.start(ctx, j.ID)
 				})
 			}
+		}
+		if took > slowScan {
+			backoff.Sleep(ctx, scanPause)
 		}
 		select {
 		case <-changed:

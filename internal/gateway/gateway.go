@@ -23,6 +23,7 @@ import (
 	"net/http/httputil"
 	"path"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/cluster"
@@ -64,6 +65,9 @@ type Gateway struct {
 	tls     *tls.Config
 	routes  *http.ServeMux // the requests of workers, on the node that serves them
 
+	handshakes, openings slots        // see admission.go
+	workers              atomic.Int64 // on the leader, their approximate number
+
 	mu        sync.Mutex
 	keys      map[string]tunnel.Key    // by API secret
 	leader    fsm.NodeID               // empty until one is known
@@ -78,6 +82,7 @@ func New(deps Deps) *Gateway {
 	g := &Gateway{
 		Deps: deps, tunnels: tunnel.NewListener(), routes: http.NewServeMux(), keys: make(map[string]tunnel.Key),
 		streams: make(map[fsm.NodeID]*stream), restarts: make(map[fsm.NodeID]bool), callbacks: make(map[string]chan net.Conn),
+		handshakes: newHandshakeSlots(), openings: make(slots, maxOpenings),
 	}
 	g.tls = tunnel.ServerTLS(func() []tunnel.Key {
 		id := g.Cluster.Identity()
@@ -107,9 +112,16 @@ func (g *Gateway) currentKey() tunnel.Key { return g.key(g.Cluster.Identity().AP
 
 // ServeHTTP opens a tunnel. It is the handler of tunnel.ConnectPath on the API port.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if conn, err := tunnel.Accept(w, r); err == nil {
-		g.tunnels.Add(r.Context(), tls.Server(conn, g.tls))
+	raw, err := tunnel.Accept(w, r)
+	if err != nil {
+		return
 	}
+	conn, err := handshake(r.Context(), raw, g.tls, g.handshakes)
+	if err != nil {
+		g.Log.Debug("worker's TLS handshake failed", "from", r.RemoteAddr, "error", err)
+		return
+	}
+	g.tunnels.Add(r.Context(), conn)
 }
 
 const (
@@ -236,6 +248,12 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request, to fsm.NodeID)
 		peer.WriteError(w, peer.Errorf(http.StatusBadRequest, "cannot forward the request to %.80q", to))
 		return
 	}
+	release, err := awaitForwarding(w, r, g.openings)
+	if err != nil {
+		peer.WriteError(w, fmt.Errorf("%w: forward to node %s: %s", peer.ErrUnavailable, to, err.Error()))
+		return
+	}
+	defer release()
 	proxy := httputil.ReverseProxy{
 		Transport: g.Peers.WithoutHeaderTimeout().Node(to), ErrorLog: slog.NewLogLogger(g.Log.Handler(), slog.LevelDebug),
 		Rewrite: func(pr *httputil.ProxyRequest) {
@@ -243,7 +261,12 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request, to fsm.NodeID)
 			u.Scheme, u.Host, u.Path, u.RawPath = "http", string(to), forwardPrefix+u.Path, ""
 			pr.Out.Header.Set(callerHeader, string(caller))
 		},
+		ModifyResponse: func(*http.Response) error {
+			release()
+			return nil
+		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			release()
 			peer.WriteError(w, fmt.Errorf("%w: node %s: %s", peer.ErrUnavailable, to, err.Error()))
 		},
 	}

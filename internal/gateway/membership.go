@@ -89,6 +89,7 @@ func (g *Gateway) Lead(ctx context.Context) error {
 	defer ticker.Stop()
 	absent := make(map[fsm.NodeID]time.Time)
 	for {
+		g.countWorkers()
 		select {
 		case <-ctx.Done():
 			g.mu.Lock()

@@ -61,6 +61,7 @@ func (g *Gateway) addStream(s *stream) (remove func()) {
 	g.mu.Lock()
 	old := g.streams[s.id]
 	g.streams[s.id] = s
+	g.workers.Store(max(g.workers.Load(), int64(len(g.streams))))
 	delete(g.restarts, s.id)
 	g.mu.Unlock()
 	if old != nil {
@@ -198,8 +199,9 @@ func (s *stream) Send(down *link.Down) error {
 	return s.send(&tunnel.Down{Link: &next})
 }
 
-// send adds to a message whether the worker may exit.
+// send adds to a message whether the worker may exit, and how soon it may reconnect.
 func (s *stream) send(down *tunnel.Down) error {
+	down.Spread = reconnectSpread(s.g.workers.Load())
 	if n, ok := s.g.State().Node(s.id); ok {
 		down.Spent = n.Spent()
 		down.Done = n.Placed == 0 && (down.Spent || s.leaving.Load() && n.Drained)

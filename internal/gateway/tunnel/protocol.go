@@ -108,6 +108,8 @@ type Down struct {
 	// Done is true if the worker may exit: it has no job, and gets none. Spent is true once it has been given its only job.
 	Done  bool `json:"done,omitempty"`
 	Spent bool `json:"spent,omitempty"`
+	// Spread is the longest random delay before the worker reconnects, if this stream ends. An election ends all at once.
+	Spread time.Duration `json:"spread,omitempty"`
 }
 
 // Callback asks a worker to connect to a node, which wants to read a log or to open a shell.

@@ -11,6 +11,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -30,13 +31,17 @@ var ErrWrongCluster = errors.New("the server does not belong to the cluster that
 
 // Key is a cluster's gateway key. It identifies the cluster to workers, and signs their certificates. It is not the
 // cluster's CA, so no node accepts such a certificate on its cluster port.
-type Key struct{ private ed25519.PrivateKey }
+type Key struct {
+	private ed25519.PrivateKey
+	cert    func() ([]byte, error) // SelfSigned, computed once
+}
 
 // NewKey derives the gateway key from a cluster's API secret. A key rotation therefore replaces it too.
 func NewKey(apiSecret []byte) Key {
 	seed := hmac.New(sha256.New, apiSecret)
 	seed.Write([]byte("narwhal gateway key v1"))
-	return Key{ed25519.NewKeyFromSeed(seed.Sum(nil))}
+	private := ed25519.NewKeyFromSeed(seed.Sum(nil))
+	return Key{private, sync.OnceValues(func() ([]byte, error) { return SelfSigned(private) })}
 }
 
 func (k Key) public() ed25519.PublicKey { return ed25519.PublicKey(k.private[ed25519.SeedSize:]) }
@@ -102,7 +107,7 @@ func (k Key) Verify(cert *x509.Certificate, now time.Time) (c Caller, ok bool) {
 // SelfSigned returns a certificate that only proves the possession of a key. Nodes present one, and so does a worker
 // until it has joined.
 func SelfSigned(key ed25519.PrivateKey) ([]byte, error) {
-	k := Key{key}
+	k := Key{private: key}
 	return k.sign(&x509.Certificate{Subject: pkix.Name{CommonName: k.Pin()}}, k.public())
 }
 
@@ -120,7 +125,7 @@ func ServerTLS(keys func() []Key) *tls.Config {
 					key = k
 				}
 			}
-			der, err := SelfSigned(key.private)
+			der, err := key.cert()
 			return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key.private}, err
 		},
 	}

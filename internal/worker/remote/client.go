@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -39,6 +40,7 @@ type Client struct {
 	callbacks *tunnel.Listener
 	done      chan struct{} // closed when the leader lets the worker exit
 	doneOnce  sync.Once
+	spread    atomic.Int64 // the last tunnel.Down.Spread
 
 	mu        sync.Mutex
 	identity  identity
@@ -126,6 +128,7 @@ func (c *Client) retry(ctx context.Context, message string, attempt func() (prog
 	var logged time.Time
 	for failures := 1; ; failures++ {
 		progress, finished, err := attempt()
+		var spread time.Duration
 		switch {
 		case finished || errors.Is(err, ErrFinal):
 			return err
@@ -136,7 +139,7 @@ func (c *Client) retry(ctx context.Context, message string, attempt func() (prog
 			return ctx.Err()
 		case progress:
 			delays.Reset()
-			failures, logged = 0, time.Time{}
+			failures, logged, spread = 0, time.Time{}, time.Duration(c.spread.Load())
 			c.cfg.Log.Info("stream to the leader ended", "reason", err)
 		case time.Since(logged) > time.Minute:
 			logged = time.Now()
@@ -146,7 +149,7 @@ func (c *Client) retry(ctx context.Context, message string, attempt func() (prog
 			c.preferNext()
 		}
 		delay := delays.Next()
-		backoff.Sleep(ctx, delay/2+rand.N(delay/2))
+		backoff.Sleep(ctx, delay/2+rand.N(max(delay/2, spread)))
 	}
 }
 

@@ -59,6 +59,9 @@ func (s *stream) Recv() (*link.Down, error) {
 
 func (s *stream) handle(down *tunnel.Down) {
 	c := s.c
+	if down.Spread > 0 {
+		c.spread.Store(int64(down.Spread))
+	}
 	var err error
 	if w := down.Welcome; w != nil {
 		err = c.update(func(id *identity) { id.Welcome, c.cert = *w, w.Cert })

@@ -50,6 +50,7 @@ var benchmarks = map[string]benchmark{
 	"followers":  {executor: "process", run: followers},
 	"logcopies":  {executor: "process", run: logCopies},
 	"api":        {run: apiLoad},
+	"scale":      {executor: "process", run: scale, args: []string{"--plan-only"}},
 	"drill":      {run: drill},
 	"rerun":      {run: rerun},
 	"chaos":      {run: runChaos},

@@ -27,6 +27,11 @@ const (
 	lastChunkTimeout = 8 * time.Second
 )
 
+// AppendLog sends a part of a log to a node.
+func (c *Client) AppendLog(ctx context.Context, node fsm.NodeID, chunk tunnel.LogChunk) (tunnel.LogPosition, error) {
+	return tunnel.LogCall.On(ctx, c.peers, node, chunk)
+}
+
 // logSender implements runner.LogReplicator. It sends each log to one node, and to another if that one fails.
 type logSender struct {
 	c     *Client
@@ -153,7 +158,7 @@ func (s *logSender) sendChunk(ctx context.Context, log *sentLog, chunk tunnel.Lo
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	at, err := tunnel.LogCall.On(ctx, s.c.peers, log.at.Node, chunk)
+	at, err := s.c.AppendLog(ctx, log.at.Node, chunk)
 	if err == nil {
 		log.at, log.failures = at, 0
 		return nil

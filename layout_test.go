@@ -75,7 +75,7 @@ var mayImport = map[string]string{
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
 	"internal/node/acme":  "fsm internal/lib/backoff internal/peer",
 	"internal/doctor": `agent api cluster executor fsm internal/forge/health internal/job/imagebuild
-		internal/lib/diskusage internal/lib/gitversion internal/peer internal/settings internal/storage/replication runner`,
+		internal/lib/diskusage internal/lib/gitversion internal/peer internal/settings internal/storage/replication pipeline runner`,
 
 	// Cluster and state
 	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",

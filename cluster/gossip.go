@@ -63,6 +63,9 @@ func newGossip(cfg Config, id Identity, members *memberTable, self func() Member
 	c.ProbeInterval, c.ProbeTimeout = cfg.ProbeInterval, cfg.ProbeTimeout
 	c.GossipInterval = 100 * time.Millisecond
 	c.PushPullInterval = 10 * time.Second
+	// Compression allocates 64 KiB for each packet, and a packet holds no more messages with it. Every release accepts
+	// both forms.
+	c.EnableCompression = false
 	c.TCPTimeout = 5 * time.Second
 	c.Delegate, c.Events, c.Merge, c.Alive, c.Conflict = g, g, g, g, g
 	c.LogOutput = memberlistLog{log: log}

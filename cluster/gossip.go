@@ -269,13 +269,20 @@ func (g *gossip) saveLoop(ctx context.Context) error {
 		save()
 		select {
 		case <-changed:
-			if !backoff.Sleep(ctx, time.Second) {
+			if !backoff.Sleep(ctx, saveDelay(len(saved))) {
 				return nil
 			}
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// saveDelay returns how long changes are collected before the addresses are saved. Each join makes every node sync the
+// file, and one address is enough for a start, so a node that has many waits longer.
+func saveDelay(saved int) time.Duration {
+	const perAddress = 200 * time.Millisecond
+	return max(time.Second, time.Duration(saved)*perAddress)
 }
 
 func savePeers(dir string, known map[string]string) error {

@@ -55,10 +55,11 @@ type Cluster struct {
 	raft           atomic.Pointer[raft.Raft]
 	raftRefs       raftRefs
 	startedAt      time.Time
-	addr           string      // advertised address
-	fatal          chan error  // an error that stops this node; capacity 1
-	nextGeneration uint64      // set with ErrRejoining
-	leaderClosed   chan string // a leader that closed a Raft connection; capacity 1
+	addr           string        // advertised address
+	fatal          chan error    // an error that stops this node; capacity 1
+	nextGeneration uint64        // set with ErrRejoining
+	viewChanged    chan struct{} // wakes announceViews; capacity 1
+	leaderClosed   chan string   // a leader that closed a Raft connection; capacity 1
 }
 
 // Open locks the data directory and opens the cluster port. It uses only the directory and cfg to decide whether the
@@ -72,7 +73,7 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	c := &Cluster{
 		cfg: cfg, log: log, fsm: newRaftFSM(machine), leadership: newLeadership(), ready: make(chan struct{}),
 		notify: make(chan bool, notifyBuffer), fatal: make(chan error, 1),
-		leaderClosed: make(chan string, 1), fence: newGenerationFence(),
+		leaderClosed: make(chan string, 1), viewChanged: make(chan struct{}, 1), fence: newGenerationFence(),
 	}
 	c.load.Store(&Load{})
 	var err error

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -52,4 +54,38 @@ func TestLatestLeaderHintCounts(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each node connects to the leader when it learns of it, so they must not all learn at once.
+func TestLargeClusterLearnsTheLeaderInBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newTestNetwork(t)
+		nodes := virtualNodes(t, network, 3*noticeBatch+2)
+		first := waitForLeader(t, time.Minute, nodes...)
+		time.Sleep(2 * time.Second)
+		outside := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n.HasLog() })
+		network.Crash(hostOf(first.Addr()))
+		for informed, start := 0, time.Now(); informed < len(outside); time.Sleep(noticePause / 2) {
+			synctest.Wait()
+			before := informed
+			informed = 0
+			for _, n := range outside {
+				if leader, _, ok := n.Leader(); ok && leader.ID != first.nodeID {
+					informed++
+				}
+			}
+			if informed-before > noticeBatch {
+				t.Fatalf("%d nodes learned the leader at once", informed-before)
+			}
+			if time.Since(start) > time.Second {
+				t.Fatalf("%d of %d nodes know the leader after a second", informed, len(outside))
+			}
+		}
+		second := waitForLeader(t, time.Minute, without(nodes, first)...)
+		outside[0].waitFor("the hints of the other voters", time.Minute, func(s Snapshot) bool {
+			return !slices.ContainsFunc(s.Members, func(m Member) bool {
+				return m.InLog && m.ID != first.nodeID && m.hint.Leader != second.nodeID
+			})
+		})
+	})
 }

@@ -80,7 +80,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 	for _, loop := range []func(context.Context) error{
 		c.watchLeadership, c.observe, c.fastFailover, c.followGeneration, c.serveJoins, c.serveStats, c.watchAddress,
 		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop, c.serveKeyRequests, c.watchKeys, c.watchRemoval,
-		c.surveyGenerations,
+		c.surveyGenerations, c.announceViews,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
@@ -161,9 +161,9 @@ func (c *Cluster) refreshView() {
 	if !c.members.setView(v) {
 		return
 	}
-	c.gossip.announceLater()
-	if v.IsLeader {
-		c.gossip.sendLeaderNotice()
+	select {
+	case c.viewChanged <- struct{}{}:
+	default: // a notification is already pending
 	}
 	if v.InConfig && !c.Identity().Logged {
 		if err := c.updateIdentity(func(id *Identity) { id.Logged = true }); err != nil {

@@ -58,7 +58,9 @@ func (f *archiveFixture) serve(mux *http.ServeMux, node fsm.NodeID) {
 // pushRepaired adds a build whose second holder is gone. The other copy is on the node with the given rank.
 func (f *archiveFixture) pushRepaired(holder fsm.NodeID, rank int) (digest string) {
 	digest = f.push(holder, "gone")
-	others := slices.DeleteFunc(slices.Clone(f.planner.Alive), func(id fsm.NodeID) bool { return id == holder || id == "a" })
+	others := slices.DeleteFunc(slices.Clone(f.planner.Alive), func(id fsm.NodeID) bool {
+		return id == holder || id == "a" // the fixture stores no files on this node
+	})
 	f.holders[digest] = []fsm.NodeID{holder, fsm.Rank(digest, others)[rank]}
 	return digest
 }

@@ -65,7 +65,7 @@ func TestVerify(t *testing.T) {
 		"expired":           {own, CertLifetime + time.Second, false},
 		"not yet valid":     {own, -time.Hour, false},
 		"of another key":    {parse(NewKey(apiSecret(2)).Issue(caller, issued)), 0, false},
-		"signed by itself":  {parse(Key{private}.Issue(caller, issued)), 0, false},
+		"signed by itself":  {parse(Key{private: private}.Issue(caller, issued)), 0, false},
 		"before it has one": {parse(SelfSigned(private)), 0, false},
 	} {
 		got, ok := key.Verify(c.cert, issued.Add(c.at))

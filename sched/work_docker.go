@@ -22,14 +22,19 @@ func dockerRefusals(s *fsm.State, b *fsm.Build, g *grant.Grant) jobspec.DockerRe
 	return r
 }
 
-// offersEngine reports whether a node, a worker token or a pool has the capability docker for a build. What workers claim
-// does not count, and neither does their absence.
-func offersEngine(s *fsm.State, b *fsm.Build) bool {
+// plannedTrust returns the trust level that a build is expected to have after its plan job.
+func plannedTrust(s *fsm.State, b *fsm.Build) fsm.TrustLevel {
 	planned := *b
 	if s.NeedsVerification(b) { // the plan job does that, and usually succeeds
 		planned.Verification = fsm.Verified
 	}
-	level := s.Trust(&planned)
+	return s.Trust(&planned)
+}
+
+// offersEngine reports whether a node, a worker token or a pool has the capability docker for a build. What workers claim
+// does not count, and neither does their absence.
+func offersEngine(s *fsm.State, b *fsm.Build) bool {
+	level := plannedTrust(s, b)
 	offers := func(allow pipeline.Allowlist, repos []string, trust ...fsm.TrustLevel) bool {
 		return slices.Contains(allow, string(pipeline.CapDocker)) && fsm.Covers(repos, b.Commit.Repo) && slices.Contains(trust, level)
 	}

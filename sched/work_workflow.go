@@ -19,7 +19,7 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}
 	a.Off = !ofWorkflow && (j.ID.Seq != 0 || !s.RunsWorkflows(j.Repo))
 	if j.Kind == fsm.KindPlan && !a.Off {
-		a.Runners, a.Skip = workflowRunners(s, j.Repo), settings.For(s, j.Repo).SkippedWorkflows()
+		a.Runners, a.Skip = workflowRunners(s, b), settings.For(s, j.Repo).SkippedWorkflows()
 	}
 	if ofWorkflow || j.IsFollowUp() {
 		a.State, a.Needs = s.WorkflowNeeds(j)

@@ -12,12 +12,16 @@ import (
 )
 
 // Startable returns the queued jobs that wait only for a node, in the order of their placement, without plan jobs.
-// allows reports whether a node may run one of them, regardless of its free resources.
-func Startable(s *fsm.State, now time.Time) (jobs []*fsm.Job, allows func(*fsm.Job, *fsm.Node) bool) {
+// allows reports whether a node may run one of them, regardless of its free resources. reserved holds the nodes of
+// fleet that get no other job until a large one fits.
+func Startable(s *fsm.State, fleet Fleet, now time.Time) (
+	jobs []*fsm.Job, allows func(*fsm.Job, *fsm.Node) bool, reserved map[fsm.NodeID]*fsm.Job,
+) {
 	sel := newSelector(s)
 	q, _ := readQueue(sel, now)
 	jobs = slices.DeleteFunc(placementOrder(s, q.jobs), func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan })
-	return jobs, func(j *fsm.Job, n *fsm.Node) bool { return sel.classOf(j).allowedOn(n) }
+	allows = func(j *fsm.Job, n *fsm.Node) bool { return sel.classOf(j).allowedOn(n) }
+	return jobs, allows, reservedNodes(sel, fleet, now)
 }
 
 // Available returns the nodes that can be given jobs now. It returns link.ErrNotLeader on other nodes.

@@ -57,6 +57,7 @@ func decide(s *fsm.State, obs *observations, now time.Time) plan {
 	for _, p := range pools {
 		if !p.External {
 			p.shrink()
+			p.endStarvation()
 			p.grow()
 			p.cleanUp()
 		}
@@ -131,6 +132,9 @@ type poolRound struct {
 	room   int // how many machines may be requested now
 	wanted int // new machines that the queue needs, up to room
 	unmet  int // those beyond room
+
+	hasJobs bool // the packing has seen a job that the pool can run
+	starves bool // the first of them has waited long, and no node may run it
 }
 
 // survey retires the machines of a pool that are of no use, and sorts the others.
@@ -199,7 +203,7 @@ func (p *poolRound) newMachineLimit(existing int) int {
 		return 0
 	case p.status.Failures < probeAfter:
 		return room
-	case slices.ContainsFunc(p.usable, func(m machine) bool { return m.worker == nil }):
+	case slices.ContainsFunc(p.usable, func(m machine) bool { return p.obs.starting[m.Name] }):
 		return 0
 	}
 	return min(room, 1)
@@ -239,9 +243,27 @@ func (p *poolRound) shrink() {
 			p.retire(m, "the pool is above its maximum")
 			continue
 		}
-		drain := &fsm.DrainNode{Node: m.worker.ID, Drain: true, By: fsm.ByCluster}
-		p.commands = append(p.commands, fsm.Command{DrainNode: drain})
+		p.drain(m, "the pool is above its maximum")
 	}
+}
+
+// endStarvation drains the machine with the fewest jobs, unless another is already ending. Otherwise, later jobs of the
+// machines' trust levels could keep them busy forever.
+func (p *poolRound) endStarvation() {
+	if !p.starves || p.leaving+p.finishing > 0 || len(p.stored.Machines) > p.Max {
+		return
+	}
+	joined := slices.DeleteFunc(slices.Clone(p.usable), func(m machine) bool { return m.worker == nil })
+	if len(joined) > 0 {
+		m := slices.MinFunc(joined, func(a, b machine) int { return a.worker.Placed - b.worker.Placed })
+		p.drain(m, "the next job has another trust level")
+	}
+}
+
+func (p *poolRound) drain(m machine, reason string) {
+	drain := &fsm.DrainNode{Node: m.worker.ID, Drain: true, By: fsm.ByCluster}
+	p.commands = append(p.commands, fsm.Command{DrainNode: drain})
+	p.log(slog.LevelInfo, "draining a machine", m.Name, reason)
 }
 
 func (p *poolRound) report() {

@@ -3,6 +3,9 @@ package autoscale
 // This file computes how many machines the queue needs, by first-fit bin packing.
 
 import (
+	"slices"
+	"time"
+
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/sched"
@@ -14,14 +17,16 @@ type bin struct {
 	free    pipeline.Resources
 	level   fsm.TrustLevel // of its jobs, if it is a worker
 	used    bool
+	closed  bool     // the scheduler keeps its free resources for a large job
 	machine *machine // nil for a node outside the pools, and for a new machine
 }
 
 // jobClass stands for all jobs that may run on the same nodes, and request the same resources.
 type jobClass struct {
-	job   *fsm.Job
-	level fsm.TrustLevel
-	pools []*poolRound // those whose machines can run it
+	job       *fsm.Job
+	level     fsm.TrustLevel
+	pools     []*poolRound // those whose machines can run it
+	requested bool         // a new machine is wanted for it
 
 	// The packing only ever takes from a bin, so one that has rejected a job of the class rejects the others too. These
 	// are the indexes of the first bins that have not.
@@ -39,13 +44,13 @@ type packing struct {
 	unmet  []bin // machines for which no pool has room
 }
 
-// packQueue sets machine.needed, and the fields wanted and unmet of each pool.
+// packQueue sets machine.needed, and the fields wanted, unmet and starves of each pool.
 func (r *round) packQueue(pools []*poolRound) {
 	if len(pools) == 0 || r.state.QueuedCount() == 0 {
 		return
 	}
-	jobs, allows := sched.Startable(r.state, r.now)
-	k := packing{allows: allows, bins: r.existingBins(pools)}
+	jobs, allows, reserved := sched.Startable(r.state, r.fleet(), r.now)
+	k := packing{allows: allows, bins: r.existingBins(pools, reserved)}
 	classes := make(map[classKey]*jobClass)
 	for _, j := range jobs {
 		key := classKey{r.state.PlacementKey(j), j.Request()}
@@ -53,10 +58,37 @@ func (r *round) packQueue(pools []*poolRound) {
 			classes[key] = k.newClass(r.state, j, pools)
 		}
 		k.place(classes[key])
+		k.checkStarvation(classes[key], r.now.Sub(j.QueuedAt))
 	}
 }
 
-func (r *round) existingBins(pools []*poolRound) []bin {
+// fleet returns the nodes that count as capacity.
+func (r *round) fleet() sched.Fleet {
+	fleet := make(sched.Fleet)
+	for n := range r.state.Nodes() {
+		fleet[n.ID] = sched.Presence{Incarnation: n.Incarnation, Connected: r.takesJobs(n)}
+	}
+	return fleet
+}
+
+// starveAfter is how long a job waits for a machine to become idle, before a busy one is drained for it.
+const starveAfter = 2 * time.Minute
+
+// checkStarvation marks a pool at its maximum whose machines all serve other trust levels than the job that was just
+// placed. Only a pool's first job counts, because the scheduler would give a new machine to that one.
+func (k *packing) checkStarvation(class *jobClass, waited time.Duration) {
+	full := slices.IndexFunc(class.pools, func(p *poolRound) bool { return !p.External && len(p.stored.Machines) >= p.Max })
+	if full >= 0 && !class.pools[full].hasJobs && !class.requested && waited >= starveAfter {
+		class.pools[full].starves = !slices.ContainsFunc(k.bins, func(b bin) bool {
+			return fits(class.job.Request(), b.node.Capacity) && k.allows(class.job, b.node)
+		})
+	}
+	for _, p := range class.pools {
+		p.hasJobs = true
+	}
+}
+
+func (r *round) existingBins(pools []*poolRound, reserved map[fsm.NodeID]*fsm.Job) []bin {
 	var bins, starting []bin
 	machines := make(map[fsm.NodeID]*machine)
 	for _, p := range pools {
@@ -70,7 +102,7 @@ func (r *round) existingBins(pools []*poolRound) []bin {
 	}
 	for n := range r.state.Nodes() {
 		if r.takesJobs(n) {
-			bins = append(bins, bin{node: n, free: n.Free(), machine: machines[n.ID]})
+			bins = append(bins, bin{node: n, free: n.Free(), closed: reserved[n.ID] != nil, machine: machines[n.ID]})
 		}
 	}
 	return append(bins, starting...)
@@ -95,6 +127,7 @@ func (k *packing) place(class *jobClass) {
 	for _, p := range class.pools {
 		if p.wanted < p.room {
 			p.wanted++
+			class.requested = true
 			k.bins = appendMachine(k.bins, p, class)
 			return
 		}
@@ -129,7 +162,7 @@ func (b *bin) hasRoom(class *jobClass) bool {
 	if w := b.node.Worker; w != nil && b.used && (w.Ephemeral || b.level != class.level) {
 		return false
 	}
-	return fits(class.job.Request(), b.free)
+	return !b.closed && fits(class.job.Request(), b.free)
 }
 
 func (b *bin) take(class *jobClass) {

@@ -42,9 +42,13 @@ func (m machine) busy() bool { return m.worker != nil && m.worker.Placed > 0 }
 
 func (m machine) idleFor(now time.Time) time.Duration { return now.Sub(m.worker.Worker.IdleSince) }
 
-// takesJobs reports whether a node counts as capacity.
+// takesJobs reports whether a node counts as capacity. A machine that is starting counts until it has failed.
 func (r *round) takesJobs(n *fsm.Node) bool {
-	return !n.Drained && !n.Spent() && r.obs.unavailableFor(n.ID, r.now) < reconnectGrace
+	grace := reconnectGrace
+	if n.Worker != nil && r.obs.starting[n.Name] {
+		grace = replaceAfter
+	}
+	return !n.Drained && !n.Spent() && r.obs.unavailableFor(n.ID, r.now) < grace
 }
 
 func (p *poolRound) surveyMachine(m machine) {
@@ -75,7 +79,7 @@ func (p *poolRound) surveyMachine(m machine) {
 
 // hasWorked reports whether a machine has become the worker that its pool describes.
 func (p *poolRound) hasWorked(m machine) bool {
-	return m.token.HadJob || m.worker != nil && p.mismatch(m.worker) == ""
+	return m.token.HadJob || m.worker != nil && !p.obs.starting[m.Name] && p.mismatch(m.worker) == ""
 }
 
 // failure returns the reason why a machine has not become a worker of its pool, or "". A job can take over its machine,
@@ -83,6 +87,9 @@ func (p *poolRound) hasWorked(m machine) bool {
 func (p *poolRound) failure(m machine) string {
 	switch create := p.creates[m.Name]; {
 	case m.token.HadJob:
+	case p.neverAccepts(m):
+		return fmt.Sprintf("the worker of machine %s joined, but never accepted jobs; "+
+			"check its log, its free disk space and its version", m.Name)
 	case m.worker != nil:
 		if mismatch := p.mismatch(m.worker); mismatch != "" {
 			return fmt.Sprintf("the worker of machine %s differs from the pools file: %s", m.Name, mismatch)
@@ -96,6 +103,17 @@ func (p *poolRound) failure(m machine) string {
 		return fmt.Sprintf("machine %s did not join within %s", m.Name, p.JoinTimeout)
 	}
 	return ""
+}
+
+// neverAccepts reports whether a machine's worker has joined, but has not become available in time.
+func (p *poolRound) neverAccepts(m machine) bool {
+	switch {
+	case m.token.UsedBy == "" || !p.obs.starting[m.Name]:
+		return false
+	case m.worker == nil:
+		return p.now.Sub(m.RequestedAt) >= p.JoinTimeout
+	}
+	return !m.worker.Drained && p.obs.unavailableFor(m.worker.ID, p.now) >= replaceAfter
 }
 
 // mismatch returns what a worker lacks to run every job for which its machine may have been created, or "".
@@ -122,7 +140,7 @@ func (p *poolRound) endOfUse(m machine) string {
 	const gone = "it does not exist"
 	if m.worker == nil {
 		switch {
-		case m.token.HadJob || p.now.Sub(m.RequestedAt) >= p.JoinTimeout:
+		case !p.obs.starting[m.Name]:
 			return "its worker has left"
 		case p.isMissing(m): // it has vanished, or its leader failed before creating it
 			return gone

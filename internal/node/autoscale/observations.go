@@ -45,6 +45,7 @@ func (r run) running() bool { return r.count > 0 && r.ended.IsZero() }
 type observations struct {
 	pools       []*observedPool
 	unavailable map[fsm.NodeID]time.Time // since when a node cannot be given jobs
+	starting    map[string]bool          // by machine; true until its worker has had a job or been available
 }
 
 // observedPool is a configured pool with the results of its commands.
@@ -91,13 +92,19 @@ func (o *observations) observe(s *fsm.State, available map[fsm.NodeID]bool, now 
 			o.unavailable[n.ID] = now
 		}
 	}
-	recorded := make(map[string]bool)
+	starting := make(map[string]bool)
 	for _, p := range s.Pools() {
 		for _, m := range p.Machines {
-			recorded[m.Name] = true
+			token, ok := s.WorkerToken(m.Token)
+			wasStarting, known := o.starting[m.Name]
+			starting[m.Name] = (wasStarting || !known) && ok && !token.HadJob && !available[token.UsedBy]
 		}
 	}
-	obsolete := func(machine string, r run) bool { return !recorded[machine] && !r.running() }
+	o.starting = starting
+	obsolete := func(machine string, r run) bool {
+		_, recorded := starting[machine]
+		return !recorded && !r.running()
+	}
 	for _, p := range o.pools {
 		maps.DeleteFunc(p.creates, obsolete)
 		maps.DeleteFunc(p.destroys, obsolete)

@@ -145,6 +145,7 @@ func (w *world) elect() {
 	var s *scaler
 	s = newScaler(cfg, w.newName, func(t task) { w.launch(s, t) })
 	if w.bug == "no time to reconnect" {
+		s.obs.observe(w.state, w.allNodes(), w.now.Add(-reconnectGrace)) // so that no machine counts as starting
 		s.obs.observe(w.state, nil, w.now.Add(-reconnectGrace))
 	}
 	w.leader, w.electedAt = s, w.now

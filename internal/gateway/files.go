@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/gateway/permit"
@@ -94,10 +95,11 @@ func (g *Gateway) appendLog(ctx context.Context, chunk tunnel.LogChunk) (at tunn
 // authorizeLog prefers this node's state, because each job sends output every second, also during an election.
 func (g *Gateway) authorizeLog(ctx context.Context, ref fsm.AttemptRef) error {
 	caller := callerOf(ctx)
-	if w, err := permit.Check(g.State(), caller.ID(), caller.Token); err == nil && w.Log(ref) == nil && g.Cluster.HasLog() {
+	w, err := permit.Check(g.State(), caller.ID(), caller.Token)
+	if err == nil && w.Log(ref) == nil && g.Cluster.HasLog() && !caller.Expired(time.Now()) {
 		return nil
 	}
-	_, err := g.askLeader(ctx, permitRequest{Log: &ref})
+	_, err = g.askLeader(ctx, permitRequest{Log: &ref})
 	return err
 }
 

@@ -188,11 +188,11 @@ func callerOf(ctx context.Context) tunnel.Caller {
 	return caller
 }
 
-// authenticate returns the sender of a request in a tunnel. ok is false if it has no valid certificate.
+// authenticate returns the sender of a request in a tunnel. ok is false if the cluster has not issued its certificate.
 func (g *Gateway) authenticate(r *http.Request) (_ tunnel.Caller, ok bool) {
 	cert, id := r.TLS.PeerCertificates[0], g.Cluster.Identity()
 	for _, keys := range id.AcceptedKeys() {
-		if caller, ok := g.key(keys.APISecret).Verify(cert, time.Now()); ok {
+		if caller, ok := g.key(keys.APISecret).Verify(cert); ok {
 			return caller, true
 		}
 	}
@@ -203,8 +203,10 @@ func (g *Gateway) authenticate(r *http.Request) (_ tunnel.Caller, ok bool) {
 // serveTunnel passes a worker's request to the node that its host names.
 func (g *Gateway) serveTunnel(w http.ResponseWriter, r *http.Request) {
 	caller, ok := g.authenticate(r)
-	if !ok {
+	if caller.Expired(time.Now()) { // also if it has none
 		w.Header().Set("Connection", "close") // the next connection may have a new certificate
+	}
+	if !ok {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(handshakeTimeout))
 	}
 	switch _, pattern := g.routes.Handler(r); {
@@ -212,9 +214,7 @@ func (g *Gateway) serveTunnel(w http.ResponseWriter, r *http.Request) {
 		peer.WriteError(w, peer.Errorf(http.StatusNotFound, "no route for workers: %s %.100q", r.Method, r.URL.Path))
 		return
 	case !ok && pattern != tunnel.JoinCall.Pattern():
-		peer.WriteError(w, &peer.StatusError{
-			Status: http.StatusServiceUnavailable, Code: tunnel.CodeCertificate, Detail: "the worker has no valid certificate",
-		})
+		peer.WriteError(w, errCertificate)
 		return
 	}
 	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), callerKey{}, caller))

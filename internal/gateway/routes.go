@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/gateway/permit"
@@ -43,12 +44,20 @@ func (g *Gateway) Register(mux *http.ServeMux) {
 	callbackCall.Handle(mux, g.requestCallback)
 }
 
-var errNotLeader = fmt.Errorf("%w: this node is not the leader", peer.ErrUnavailable)
+var (
+	errNotLeader   = fmt.Errorf("%w: this node is not the leader", peer.ErrUnavailable)
+	errCertificate = &peer.StatusError{
+		Status: http.StatusServiceUnavailable, Code: tunnel.CodeCertificate, Detail: "the worker has no valid certificate",
+	}
+)
 
 // admit returns the caller's rights in the leader's state.
 func (g *Gateway) admit(ctx context.Context, caller tunnel.Caller) (permit.Worker, error) {
 	if !g.Leading() {
 		return permit.Worker{}, errNotLeader
+	}
+	if caller.Expired(time.Now()) {
+		return permit.Worker{}, errCertificate
 	}
 	w, err := permit.Check(g.State(), caller.ID(), caller.Token)
 	return w, g.refusal(ctx, err)

@@ -153,7 +153,8 @@ func (s *stream) renew(w permit.Worker) error {
 	if err != nil {
 		return err
 	}
-	s.caller.Issuer, s.caller.Expires = welcome.Pin, time.Now().Add(tunnel.CertLifetime)
+	// Like the certificate, it has no monotonic time, so that a jump of the clock causes a renewal.
+	s.caller.Issuer, s.caller.Expires = welcome.Pin, time.Now().Add(tunnel.CertLifetime).Round(0)
 	return s.wire.Send(&tunnel.Down{Welcome: &welcome})
 }
 

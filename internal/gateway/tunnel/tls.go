@@ -21,9 +21,6 @@ import (
 // again.
 const CertLifetime = time.Hour
 
-// clockSkew is how far a node's clock may be behind that of the leader, which issues the certificates.
-const clockSkew = 10 * time.Minute
-
 const pinSize = 16 // bytes of the public key's SHA-256
 
 // ErrWrongCluster is returned when a node does not have the gateway key that the worker expects.
@@ -73,11 +70,15 @@ type Caller struct {
 // ID returns the worker's ID.
 func (c Caller) ID() fsm.NodeID { return WorkerID(c.Key, c.Token) }
 
+// Expired reports whether the worker must renew its certificate. Only the leader may reject a worker for that, because its
+// clock has set the time. If that of any node counted, a wrong one would reject even new certificates.
+func (c Caller) Expired(now time.Time) bool { return now.After(c.Expires) }
+
 // Issue returns a certificate for a worker, in DER.
 func (k Key) Issue(c Caller, now time.Time) ([]byte, error) {
 	return k.sign(&x509.Certificate{
 		Subject:   pkix.Name{CommonName: string(c.ID()), OrganizationalUnit: []string{c.Token}},
-		NotBefore: now.Add(-clockSkew), NotAfter: now.Add(CertLifetime),
+		NotBefore: now, NotAfter: now.Add(CertLifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}, c.Key)
 }
@@ -91,11 +92,12 @@ func (k Key) sign(template *x509.Certificate, subject ed25519.PublicKey) ([]byte
 	return der, nil
 }
 
-// Verify returns the worker that a certificate names. ok is false unless k has issued it and it is valid now.
-func (k Key) Verify(cert *x509.Certificate, now time.Time) (c Caller, ok bool) {
+// Verify returns the worker that a certificate names. ok is false unless k has issued it. The caller must also use
+// Caller.Expired.
+func (k Key) Verify(cert *x509.Certificate) (c Caller, ok bool) {
 	key, isEd25519 := cert.PublicKey.(ed25519.PublicKey)
 	units := cert.Subject.OrganizationalUnit
-	if !isEd25519 || len(units) != 1 || now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
+	if !isEd25519 || len(units) != 1 {
 		return Caller{}, false
 	}
 	if !ed25519.Verify(k.public(), cert.RawTBSCertificate, cert.Signature) {

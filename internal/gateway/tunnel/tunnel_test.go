@@ -61,14 +61,14 @@ func TestVerify(t *testing.T) {
 		want bool
 	}{
 		"valid":             {own, CertLifetime - time.Second, true},
-		"on a slow clock":   {own, -time.Minute, true},
+		"on a slow clock":   {own, -24 * time.Hour, true},
 		"expired":           {own, CertLifetime + time.Second, false},
-		"not yet valid":     {own, -time.Hour, false},
 		"of another key":    {parse(NewKey(apiSecret(2)).Issue(caller, issued)), 0, false},
 		"signed by itself":  {parse(Key{private: private}.Issue(caller, issued)), 0, false},
 		"before it has one": {parse(SelfSigned(private)), 0, false},
 	} {
-		got, ok := key.Verify(c.cert, issued.Add(c.at))
+		got, ok := key.Verify(c.cert)
+		ok = ok && !got.Expired(issued.Add(c.at))
 		if ok != c.want || ok && got.ID() != caller.ID() {
 			t.Errorf("%s: got %+v, %t", name, got, ok)
 		}

@@ -91,6 +91,8 @@ const (
 	openTimeout = 20 * time.Second
 	// failuresPerNode is how many streams in a row may fail before the worker tries another node.
 	failuresPerNode = 3
+	// silentAfter is the silence after which one failure is enough. More would take longer than the lease of a job.
+	silentAfter = link.DefaultBeat * 3 / 2
 )
 
 // Join gets the worker's first certificate, unless it has one. It retries until the cluster responds.
@@ -183,6 +185,13 @@ func (c *Client) update(change func(*identity)) error {
 
 // runSession runs one stream. responded is true if the leader has sent a message.
 func (c *Client) runSession(ctx context.Context, session link.Session) (responded bool, err error) {
+	s := &stream{c: c}
+	s.heard.Store(new(time.Now()))
+	defer func() {
+		if time.Since(*s.heard.Load()) >= silentAfter {
+			c.preferNext()
+		}
+	}()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
 	conn, err := c.open(opening, tunnel.Leader, tunnel.StreamPath)
 	cancel()
@@ -190,7 +199,7 @@ func (c *Client) runSession(ctx context.Context, session link.Session) (responde
 		return false, err
 	}
 	ctx, cancel = context.WithCancel(ctx)
-	s := &stream{c: c, ctx: ctx, wire: tunnel.WorkerEnd(conn)}
+	s.ctx, s.wire = ctx, tunnel.WorkerEnd(conn)
 	defer s.callbacks.Wait()
 	defer cancel()
 	defer s.Close()

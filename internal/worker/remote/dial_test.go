@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 func TestDialExplainsWrongServers(t *testing.T) {
@@ -31,5 +32,17 @@ func TestDialExplainsWrongServers(t *testing.T) {
 			t.Errorf("got %v, want an error with the URL and %q", err, want)
 		}
 		server.Close()
+	}
+}
+
+// Each URL is preferred in turn, and that of --join is never later than second.
+func TestPreferNext(t *testing.T) {
+	c := &Client{cfg: ClientConfig{URLs: []string{"join"}}, identity: identity{Welcome: tunnel.Welcome{Nodes: []string{"a", "join", "b"}}}}
+	c.peers, c.preferred = peer.New(gateways{c}), "join"
+	for _, want := range []string{"join a b", "a join b", "b join a", "join a b"} {
+		if got := strings.Join(c.urls(), " "); got != want {
+			t.Errorf("got the order %q, want %q", got, want)
+		}
+		c.preferNext()
 	}
 }

@@ -60,12 +60,16 @@ func hasStatus(err error, status int) bool {
 // Path implements runner.Blobs.
 func (f files) Path(ctx context.Context, b fsm.Blob) (string, error) {
 	b.Holders = []fsm.NodeID{tunnel.AnyNode}
-	deadline := time.Now().Add(downloadRetries)
+	var deadline time.Time
 	for {
 		path, err := f.Store.Path(ctx, b)
+		if deadline.IsZero() { // the first try may have taken long
+			deadline = time.Now().Add(downloadRetries)
+		}
 		if !errors.Is(err, blob.ErrUnreachable) || time.Now().After(deadline) || !backoff.Sleep(ctx, time.Second) {
 			return path, storage.TranslateError(err)
 		}
+		f.c.preferNext()
 	}
 }
 
@@ -89,11 +93,11 @@ func (f files) Copy(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
 		}
 		if _, responded := errors.AsType[*peer.StatusError](err); responded && !errors.Is(err, peer.ErrUnavailable) {
 			rejections++
-			f.c.preferNext()
 		}
 		if rejections == maxRejectedUploads || hasStatus(err, http.StatusForbidden) || !backoff.Sleep(ctx, delays.Next()) {
 			return "", err
 		}
+		f.c.preferNext()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/link"
@@ -15,6 +16,7 @@ type stream struct {
 	ctx       context.Context // of the session
 	wire      *tunnel.Stream[tunnel.Up, tunnel.Down]
 	responded atomic.Bool
+	heard     atomic.Pointer[time.Time] // when the last message arrived, or else when the worker began to connect
 	callbacks sync.WaitGroup
 }
 
@@ -50,6 +52,7 @@ func (s *stream) Recv() (*link.Down, error) {
 			return nil, err
 		}
 		s.responded.Store(true)
+		s.heard.Store(new(time.Now()))
 		s.handle(down)
 		if down.Link != nil {
 			return down.Link, nil

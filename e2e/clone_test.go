@@ -63,21 +63,36 @@ func (s lfsServer) batch(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(batch)
 }
 
+func requirePassword(want string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != want {
+			w.Header().Set("WWW-Authenticate", `Basic realm="forge"`)
+			http.Error(w, "not you", http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// commitLFSAndSubmodule adds two commits: with the LFS file large.bin, and with ../library.git at the commit head.
+func commitLFSAndSubmodule(t *testing.T, r *testcluster.Repository, store lfsServer, head string) {
+	_, err := r.Commit("a submodule", map[string]string{
+		".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n", "large.bin": store.pointer("a large file\n"),
+		".gitmodules": "[submodule \"library\"]\n\tpath = library\n\turl = ../library.git\n",
+	})
+	must(t, err)
+	must(t, os.Mkdir(filepath.Join(r.Dir, "library"), 0o755)) // or the next commit drops the submodule
+	_, err = r.Git("update-index", "--add", "--cacheinfo", "160000,"+head+",library")
+	must(t, err)
+	_, err = r.Git("commit", "--quiet", "--message", "the library")
+	must(t, err)
+}
+
 // TestClone checks out submodules and LFS files from a server that requires a token for every request.
 func TestClone(t *testing.T) {
 	t.Parallel()
 	store := make(lfsServer)
-	f := newForgeWithMiddleware(t, func(git http.Handler) http.Handler {
-		next := store.middleware(git)
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if _, password, _ := r.BasicAuth(); password != "hunter2" {
-				w.Header().Set("WWW-Authenticate", `Basic realm="forge"`)
-				http.Error(w, "not you", http.StatusUnauthorized)
-				return
-			}
-			next.ServeHTTP(w, r)
-		})
-	})
+	f := newForgeWithMiddleware(t, func(git http.Handler) http.Handler { return requirePassword("hunter2", store.middleware(git)) })
 	credentials := filepath.Join(t.TempDir(), "git")
 	must(t, os.WriteFile(credentials, []byte("http://narwhal:hunter2@"+f.host+"\n"), 0o600))
 	tc := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{"--git-credentials-file", credentials}})
@@ -96,16 +111,7 @@ func TestClone(t *testing.T) {
 				sha)))
 		return job(t, b, "all").ID, summarize(b)
 	}
-	_, err = r.Commit("a submodule", map[string]string{
-		".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n", "large.bin": store.pointer("a large file\n"),
-		".gitmodules": "[submodule \"library\"]\n\tpath = library\n\turl = ../library.git\n",
-	})
-	must(t, err)
-	must(t, os.Mkdir(filepath.Join(r.Dir, "library"), 0o755)) // or the next commit drops the submodule
-	_, err = r.Git("update-index", "--add", "--cacheinfo", "160000,"+head+",library")
-	must(t, err)
-	_, err = r.Git("commit", "--quiet", "--message", "the library")
-	must(t, err)
+	commitLFSAndSubmodule(t, r, store, head)
 
 	const steps = `steps: [{command: 'cat large.bin | head -n 1; ls library; git rev-list --count HEAD'}]`
 	id, _ := build(map[string]string{"narwhal.yml": smallJob + `jobs:

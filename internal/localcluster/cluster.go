@@ -71,6 +71,12 @@ func (c *Cluster) NewNode(args ...string) *Node {
 	return n
 }
 
+// NewWorker returns a process of "narwhal worker" with the given flags, but does not start it. It is not one of c.Nodes,
+// and has no API. The caller must end it.
+func (c *Cluster) NewWorker(name string, args ...string) *Node {
+	return &Node{Name: name, Dir: filepath.Join(c.config.Dir, name), Args: args, config: &c.config, worker: true}
+}
+
 // Start bootstraps the first node, joins the others to it and waits until the cluster is ready. The caller must call
 // Close even if Start fails.
 func (c *Cluster) Start(ctx context.Context) error {

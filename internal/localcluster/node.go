@@ -35,11 +35,13 @@ type Node struct {
 
 	// Changes to these fields take effect at the next start.
 	Args    []string // extra flags for this node only
+	Env     []string // extra environment for this node only, as KEY=VALUE
 	Binary  string   // overrides Config.Binary
 	Join    *Node    // the node to join, or nil
 	Wrapper []string // command prefix; it must exec its arguments, so that the node keeps the process ID
 
 	config      *Config
+	worker      bool   // it is from NewWorker
 	clusterAddr string // host:port of the cluster port, reused across restarts
 
 	mu              sync.Mutex
@@ -99,7 +101,7 @@ func (n *Node) Launch() error {
 	cmd.Stdout, cmd.Stderr = log, log
 	// The node would read inherited variables such as NARWHAL_TOKEN as flags, although they describe another node.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NARWHAL_") })
-	cmd.Env = append(cmd.Env, n.config.Env...)
+	cmd.Env = slices.Concat(cmd.Env, n.config.Env, n.Env)
 	if n.ID == "" {
 		_ = os.Remove(filepath.Join(n.Dir, "node.json")) // an existing file was written by another node
 	}
@@ -125,21 +127,25 @@ func (n *Node) Launch() error {
 }
 
 func (n *Node) commandLine() []string {
+	common := []string{"--data-dir", n.Dir, "--executor", n.config.Executor,
+		"--disk-high", "99%", "--disk-low", "98%"} // the host's disk may be nearly full
+	if n.worker {
+		return slices.Concat([]string{n.config.Binary, "worker"}, common, n.Args)
+	}
 	listen, cluster := n.Host+":0", n.Host+":0"
 	if n.clusterAddr != "" {
 		_, listen, _ = strings.Cut(n.API, "://")
 		cluster = n.clusterAddr
 	}
-	args := []string{"node", "--data-dir", n.Dir, "--name", n.Name, "--listen", listen, "--cluster-listen", cluster,
-		"--executor", n.config.Executor, "--allow-protocol", "https,ssh," + n.config.Protocol,
-		"--disk-high", "99%", "--disk-low", "98%"} // the host's disk may be nearly full
+	args := []string{"node", "--name", n.Name, "--listen", listen, "--cluster-listen", cluster,
+		"--allow-protocol", "https,ssh," + n.config.Protocol}
 	if n.Join != nil {
 		args = append(args, "--join", n.Join.clusterAddr)
 		if n.ID == "" {
 			args = append(args, "--token-file", n.Join.JoinToken())
 		}
 	}
-	argv := slices.Concat(n.Wrapper, []string{cmp.Or(n.Binary, n.config.Binary)}, args, n.config.Args, n.Args)
+	argv := slices.Concat(n.Wrapper, []string{cmp.Or(n.Binary, n.config.Binary)}, args, common, n.config.Args, n.Args)
 	if n.Namespace.Name != "" {
 		argv = n.Namespace.wrap(argv...)
 	}

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/api/client"
@@ -63,6 +64,9 @@ type Cluster struct {
 	opts   Options
 	local  *localcluster.Cluster
 	queues []*queue // packet queues, while Delay is in effect
+
+	mu      sync.Mutex
+	workers []*Worker
 }
 
 // Build compiles narwhal from the module in the given directory, and writes the binary to out.
@@ -152,8 +156,13 @@ func (c *Cluster) Supervise(ctx context.Context) error { return c.local.Supervis
 // Client returns an API client that uses all running nodes.
 func (c *Cluster) Client() (*client.Client, error) { return c.local.Client() }
 
-// WriteLogs writes the log of every node to w.
-func (c *Cluster) WriteLogs(w io.Writer) { c.local.WriteLogs(w) }
+// WriteLogs writes the log of every node and worker to w.
+func (c *Cluster) WriteLogs(w io.Writer) {
+	c.local.WriteLogs(w)
+	for _, worker := range c.Workers() {
+		fmt.Fprintf(w, "--- %s (%s)\n%s\n", worker.Name, worker.ID, worker.Log())
+	}
+}
 
 // Leader returns the running node that the API reports as the leader.
 func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
@@ -164,12 +173,12 @@ func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	return c.Nodes[slices.Index(c.local.Nodes, leader)], nil
 }
 
-// Close terminates every node and removes its files, unless Options.Keep is set.
+// Close terminates every node and worker, and removes their files, unless Options.Keep is set.
 func (c *Cluster) Close() error {
 	if c.opts.Keep {
 		return nil
 	}
-	errs := []error{c.closeQueues(), c.local.Shutdown()}
+	errs := []error{c.closeQueues(), c.endWorkers(), c.local.Shutdown()}
 	for _, n := range c.Nodes {
 		if n.Disk != nil {
 			errs = append(errs, n.Disk.Close())

@@ -16,7 +16,7 @@ func (c *Cluster) Leftovers() (leftovers []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range c.Nodes {
+	for _, n := range c.Processes() {
 		for _, p := range procs {
 			if n.Owns(p) {
 				leftovers = append(leftovers, fmt.Sprintf("process %d of %s", p.Pid, n.Name))

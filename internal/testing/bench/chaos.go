@@ -129,6 +129,7 @@ func printChaos(report *chaos.Report) {
 	printMetric("unavailable_checkpoints", float64(report.UnavailableCheckpoints))
 	printMetric("reused_results", float64(report.Reused))
 	printMetric("pushed_trees", float64(report.Pushed))
+	printMetric("worker_attempts", float64(report.OnWorkers))
 	printMetric("archived_builds", float64(report.Archived))
 	printMetric("compacted_segments", float64(report.Compacted))
 	printMetric("lost", float64(report.Lost))

@@ -1,6 +1,6 @@
 // Package chaos runs a cluster of real processes under load while it injects random process, network, clock and disk
-// faults, and performs an operator's actions between them. It then checks the clients' history, the steps' own records
-// and the nodes' state for these guarantees:
+// faults, removes workers, and performs an operator's actions between them. It then checks the clients' history, the steps'
+// own records and the nodes' state for these guarantees:
 //
 //   - Every accepted build finishes exactly once, with the expected result.
 //   - No attempt runs twice.
@@ -103,6 +103,7 @@ type Report struct {
 	UnavailableCheckpoints int // retries from a step that were rejected, each explained by a fault
 	Reused                 int // reused results whose artifacts were checked
 	Pushed                 int // pushed builds that returned the pushed file
+	OnWorkers              int // attempts whose step ran on a worker
 	Archived               int // checked builds that were in a segment
 	Compacted              int // segments that were replaced during the run
 
@@ -129,7 +130,7 @@ func (r *Report) Passed() bool {
 func (r *Report) NotExercised() (names []string) {
 	for name, count := range map[string]int{
 		"checkpoints": r.RestoredCheckpoints, "reuse": r.Reused, "pushes": r.Pushed, "archiving": r.Archived,
-		"compaction": r.Compacted,
+		"compaction": r.Compacted, "workers": r.OnWorkers,
 	} {
 		if count == 0 {
 			names = append(names, name)
@@ -187,6 +188,11 @@ func run(ctx context.Context, config Config, r *Report) error {
 	}
 	config.Logf("seed %d: injecting faults for %s", config.Seed, config.Duration)
 	injector := newInjector(config)
+	if config.hasWorkers() {
+		if injector.fleet, err = startFleet(ctx, config.Cluster); err != nil {
+			return err
+		}
+	}
 	sendCtx, stopSending := context.WithCancelCause(ctx) // outlives the faults, so that pending requests are retried
 	defer stopSending(nil)
 	if err := disrupt(sendCtx, stopSending, load, injector); err != nil {

@@ -68,7 +68,7 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	if r.Diverged, err = c.config.Cluster.Diverged(ctx); err != nil {
 		return err
 	}
-	for _, n := range c.config.Cluster.Nodes {
+	for _, n := range c.config.Cluster.Processes() {
 		for _, exit := range n.UnexpectedExits() {
 			r.addFinding(&r.Crashed, "%s", exit)
 		}
@@ -153,6 +153,9 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 	for _, a := range job.Attempts {
 		runs := c.executions.get(job.ID, a.N).runs
 		started += min(runs, 1)
+		if runs > 0 && a.Node.IsWorker() {
+			r.OnWorkers++
+		}
 		if runs > 1 {
 			r.addFinding(&r.Duplicated, "attempt %d of job %s ran its step %d times", a.N, job.ID, runs)
 		}

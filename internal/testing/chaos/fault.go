@@ -17,6 +17,7 @@ const (
 	leader   role = "leader"
 	voter    role = "voter" // other than the leader
 	runner   role = "runner"
+	worker   role = "worker" // a process of `narwhal worker`, not a node
 	allNodes role = "all"
 	noNode   role = "service" // the fault affects the broker
 )
@@ -31,6 +32,7 @@ const (
 	networkFaults          // healed all at once
 	hostFaults             // clock and disk; may overlap with other faults on the same node
 	brokerFaults
+	workerFaults
 	numCategories
 )
 
@@ -47,8 +49,10 @@ const (
 type target struct {
 	*testcluster.Cluster
 	services *Services
-	node     *testcluster.Node // nil for noNode
-	random   *rand.Rand        // for random choices during the injection
+	node     *testcluster.Node // nil for noNode and worker
+	fleet    *fleet
+	slot     int        // for worker, its index in fleet.current
+	random   *rand.Rand // for random choices during the injection
 }
 
 // injectFunc injects a fault and returns a function that undoes it.
@@ -123,6 +127,14 @@ var faults = []fault{
 	{
 		kind: "kill_broker", needs: needsBroker, category: brokerFaults, inject: killBroker,
 		roles: []role{noNode}, maxDuration: 10 * time.Second, weight: 1,
+	},
+	{
+		kind: "vanish", effect: diskLost, category: workerFaults, inject: vanish,
+		roles: []role{worker}, maxDuration: 10 * time.Second, weight: 1,
+	},
+	{
+		kind: "terminate_worker", effect: exited, category: workerFaults, inject: terminateWorker,
+		roles: []role{worker}, maxDuration: 10 * time.Second, weight: 1,
 	},
 }
 

@@ -19,6 +19,7 @@ import (
 // injector injects faults, one of each category at a time.
 type injector struct {
 	config Config
+	fleet  *fleet // nil if the run has no workers
 	// exclusive is locked for reading while a fault is active, and for writing during an operator's action.
 	exclusive sync.RWMutex
 
@@ -104,7 +105,14 @@ func (inj *injector) inject(ctx context.Context, f fault, targetRole role, choic
 	t := target{Cluster: inj.config.Cluster, services: inj.config.Services}
 	t.random = rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
 	name := string(targetRole)
-	if targetRole != noNode {
+	switch targetRole {
+	case noNode:
+	case worker:
+		t.fleet, t.slot = inj.fleet, choice%workerCount
+		w := t.fleet.current[t.slot]
+		defer inj.record(f.effect, []fsm.NodeID{w.ID}, time.Now())
+		name += " (" + w.Name + ")"
+	default:
 		targets := inj.claim(ctx, f.category, targetRole, choice)
 		if targets == nil {
 			return nil // another fault has claimed the nodes

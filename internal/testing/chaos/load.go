@@ -29,12 +29,13 @@ const (
 
 // load creates builds, polls them and cancels some.
 type load struct {
-	config Config
-	repo   *testcluster.Repository
-	shas   []string
-	random *rand.Rand // used only by run
-	addrs  []string   // the API addresses of Config.Cluster.Nodes, which never change
-	token  string     // unlike the admin token, it outlasts a key rotation
+	config     Config
+	repo       *testcluster.Repository
+	shas       []string   // by pipeline
+	workerSHAs []string   // the same with workerLabels
+	random     *rand.Rand // used only by run
+	addrs      []string   // the API addresses of Config.Cluster.Nodes, which never change
+	token      string     // unlike the admin token, it outlasts a key rotation
 
 	tree     *workingTree
 	segments segmentWatcher
@@ -50,13 +51,14 @@ type load struct {
 
 // buildRequest is a client's request for one build.
 type buildRequest struct {
-	key      string
-	index    int // in load.requests
-	pipeline int
-	build    fsm.BuildID  // 0 until it is accepted
-	canceled bool         // the client tried to cancel the build
-	lifetime span         // from the first request until a client saw the build finished
-	follower *logFollower // follows the first job's log; may be nil
+	key       string
+	index     int // in load.requests
+	pipeline  int
+	onWorkers bool         // its jobs require workers; other jobs may also run there
+	build     fsm.BuildID  // 0 until it is accepted
+	canceled  bool         // the client tried to cancel the build
+	lifetime  span         // from the first request until a client saw the build finished
+	follower  *logFollower // follows the first job's log; may be nil
 
 	retryOf    *fsm.JobID // the job whose checkpoint this build starts from, or nil
 	rejected   error      // why the retry from this build's checkpoint was rejected
@@ -93,6 +95,11 @@ func newLoad(ctx context.Context, config Config) (*load, error) {
 			return nil, err
 		}
 		l.shas = append(l.shas, sha)
+		file := map[string]string{"narwhal.yml": workerLabels + config.pipelineFile(pipeline)}
+		if sha, err = l.repo.Commit(fmt.Sprintf("kind %d on workers", i), file); err != nil {
+			return nil, err
+		}
+		l.workerSHAs = append(l.workerSHAs, sha)
 	}
 	return l, nil
 }
@@ -109,6 +116,7 @@ func (l *load) run(loadCtx, sendCtx context.Context) error {
 	for limit.Wait(loadCtx) == nil {
 		req := &buildRequest{key: client.NewKey(), pipeline: l.random.IntN(len(pipelines)), lifetime: span{from: time.Now()}}
 		cancels, follows := l.random.IntN(20) == 0, l.random.IntN(5) == 0
+		req.onWorkers = l.random.IntN(3) == 0 && l.config.hasWorkers()
 		l.add(req)
 		clients.Go(func() error { return l.runClient(loadCtx, sendCtx, req, cancels, follows) })
 	}

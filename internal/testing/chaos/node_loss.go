@@ -29,12 +29,14 @@ const fullDiskNotice = " bytes, because the disk of node "
 // checkLosses checks a job that errored after node loss. An injected fault must explain each of its lost attempts.
 func (c *checker) checkLosses(req *buildRequest, job api.Job) {
 	affected := c.faults.during(req.lifetime).affected()
+	members := slices.DeleteFunc(slices.Clone(affected), fsm.NodeID.IsWorker)
 	for _, a := range job.Attempts {
 		switch {
 		case a.Cause != fsm.CauseNodeLost:
 		case slices.Contains(affected, a.Node):
-		case exclusive(req) && len(affected) >= 2: // without a quorum, the node stops the job itself
-		case fetchesFiles(req, job) && len(affected) > 0: // their holders may have been unreachable
+		case a.Node.IsWorker() && len(members) > 0: // see incident.cutsOff
+		case exclusive(req) && len(members) >= 2: // without a quorum, the node stops the job itself
+		case fetchesFiles(req, job) && len(members) > 0: // their holders may have been unreachable
 		default:
 			c.report.addFinding(&c.report.Lost, "job %s was given up, and no fault explains the loss of attempt %d on %s: %s",
 				job.ID, a.N, a.Node, a.Reason)
@@ -154,8 +156,7 @@ func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
 // have reconnected. What it wrote during s then has no replica.
 func (c *checker) lostDiskBeforeReconnecting(node fsm.NodeID, s span) bool {
 	return slices.ContainsFunc(c.faults, func(i incident) bool {
-		return i.effect == unreachable && slices.Contains(i.nodes, node) && i.overlaps(s) &&
-			c.faults.hadFault(node, i.extended(recoveryTime), diskLost)
+		return i.cutsOff(node) && i.overlaps(s) && c.faults.hadFault(node, i.extended(recoveryTime), diskLost)
 	})
 }
 

@@ -214,6 +214,10 @@ func TestGivenUpBuildNeedsFault(t *testing.T) {
 		{"quarantined with one loss unexplained", 0, lostJob("a", "b"), timeline{onB, onC}, 1},
 		{"artifacts unreachable", 1, dependent, timeline{onB}, 0},
 		{"artifacts lost without a fault", 1, dependent, nil, 2},
+		{"its worker vanished", exclusivePipeline, lostJob("worker_a"), timeline{injected(diskLost, 101, 102, "worker_a")}, 0},
+		{"another worker vanished", 1, lostJob("worker_a", "worker_a"), timeline{injected(diskLost, 101, 102, "worker_b")}, 2},
+		{"a node of its worker's tunnels", exclusivePipeline, lostJob("worker_a"), timeline{onC}, 0},
+		{"workers hold no artifacts", 1, dependent, timeline{injected(diskLost, 101, 102, "worker_b")}, 2},
 		{"plan lost without a fault", 0, plan, nil, 2},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

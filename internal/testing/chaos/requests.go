@@ -26,6 +26,9 @@ func (l *load) create(ctx context.Context, req *buildRequest) error {
 	l.paused.RLock()
 	defer l.paused.RUnlock()
 	build := api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(), SHA: l.shas[req.pipeline], Ref: "refs/heads/main"}
+	if req.onWorkers {
+		build.SHA = l.workerSHAs[req.pipeline]
+	}
 	switch {
 	case req.pipeline == pushPipeline:
 		return l.upload(ctx, req)

@@ -36,6 +36,15 @@ type incident struct {
 	nodes  []fsm.NodeID
 }
 
+// cutsOff reports whether the fault may keep a node or a worker from reaching the cluster. A worker depends on the node at
+// which its tunnels end, and that can be any.
+func (i incident) cutsOff(node fsm.NodeID) bool {
+	if node.IsWorker() {
+		return i.effect != harmless && !slices.ContainsFunc(i.nodes, fsm.NodeID.IsWorker)
+	}
+	return i.effect == unreachable && slices.Contains(i.nodes, node)
+}
+
 // timeline lists the faults of a run. The checker accepts damage only if the timeline explains it.
 type timeline []incident
 

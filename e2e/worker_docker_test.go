@@ -88,6 +88,7 @@ func (s workerSuite) testAdoption(t *testing.T, r workflowRepo, e engine, stop f
 		data, err := os.ReadFile(file)
 		return bytes.Contains(data, []byte("second begun")), err
 	})
+	w.Args = append(w.Args, "--on-stop", "requeue") // its last stop must leave nothing in the engine
 	must(t, w.Start(deadline(t, waitTimeout)))
 	awaitLog(t, s.c, id, "second begun\n")
 	await(t, "a shell in the adopted job", func(context.Context) (bool, error) {

@@ -37,7 +37,10 @@ type Config struct {
 }
 
 const (
-	cleanupTimeout = 5 * time.Second
+	// cleanupTimeout is how long a stopping worker waits for its Docker engine. Unless it is restarting, it may have no next
+	// start that would remove leftovers.
+	cleanupTimeout        = 30 * time.Second
+	restartCleanupTimeout = 5 * time.Second
 	// farewellTimeout is how long the leader may take to take back the stopped jobs.
 	farewellTimeout = 10 * time.Second
 )
@@ -109,9 +112,13 @@ func (p *process) openWorker(leader watchedLeader) error {
 		SuspectAfter: link.DefaultSuspect, LostAfter: link.DefaultLost, Watermarks: cfg.Storage.Watermarks,
 		LogLimit: cfg.Storage.Logs.Limit,
 	}
+	cleanup := cleanupTimeout
+	if cfg.OnStop == tunnel.Keep {
+		cleanup = restartCleanupTimeout
+	}
 	index := cacheindex.Client{Peers: c.peers}
 	p.worker, err = worker.New(cfg.Worker, self, worker.Deps{
-		Leader: leader, Secrets: secrets, Credentials: worker.LeaderCredentials(c.peers), CleanupTimeout: cleanupTimeout,
+		Leader: leader, Secrets: secrets, Credentials: worker.LeaderCredentials(c.peers), CleanupTimeout: cleanup,
 		Blobs: archives, Bundles: bundles{pushes}, Caches: caches{index, index, archives}, Results: index,
 		LogReplicator: p.logs, GitRelay: c.relayGit, ForgeLogin: c.forgeLogin, OthersRunJobs: func() bool { return true },
 		Evictable: map[string]worker.FileStore{"archives": archives, "bundles": pushes},

@@ -6,6 +6,7 @@ package fsm
 import (
 	"fmt"
 	"iter"
+	"slices"
 )
 
 // IsolationRefusal returns the rule that keeps a job off a node without containers although its labels match, or "".
@@ -57,10 +58,14 @@ func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
 }
 
 // isolationRefusal returns the rule that keeps a fork's job or a generated job off the process members, or "". For a
-// fork, every Docker node and worker counts, even one that does not admit the job.
+// fork, every Docker node and worker counts, even one that does not admit the job. So does a worker token for forks,
+// because its workers come and go.
 func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs func([]byte) (*Job, bool)) string {
 	fork := p.trust(b) == TrustFork
-	if j.Kind != KindRun || !fork && j.Parent == 0 || !hasNode(nodes, func(n *Node) bool { return n.Executor == "docker" }) {
+	if j.Kind != KindRun || !fork && j.Parent == 0 {
+		return ""
+	}
+	if !hasNode(nodes, func(n *Node) bool { return n.Executor == "docker" }) && (!fork || !p.hasTokenForForks()) {
 		return ""
 	}
 	const rule = "runs jobs without a container, "
@@ -85,6 +90,11 @@ func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs f
 	}
 	return fmt.Sprintf(rule+"so a generated file cannot select it; "+
 		"give job %s, which generated this job, a label that only such nodes have", origin.Name)
+}
+
+func (p policy) hasTokenForForks() (found bool) {
+	each(p.workerTokens, nil, func(t *WorkerToken) { found = found || slices.Contains(t.Trust, TrustFork) })
+	return found
 }
 
 func hasNode(nodes iter.Seq[*Node], match func(*Node) bool) bool {

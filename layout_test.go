@@ -21,7 +21,7 @@ var mayImport = map[string]string{
 	// Commands
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
-		executor fsm internal/backup internal/gateway/tunnel internal/history/testhistory
+		executor fsm internal/backup internal/worker/tunnel internal/history/testhistory
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/dockerproxy
 		internal/job/imagebuild internal/job/statustext internal/lib/stage internal/lib/textfile
 		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
@@ -51,7 +51,7 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api bucket bundle cluster copies executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/jobtoken internal/forge/repos
-		internal/gateway internal/gateway/tunnel internal/history internal/history/testhistory internal/identity
+		internal/worker/gateway internal/worker/tunnel internal/history internal/history/testhistory internal/identity
 		internal/job/credential internal/job/outline internal/lib/backoff internal/lib/display
 		internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
 		internal/node/activities internal/node/autoscale internal/node/connector internal/node/discovery internal/node/https
@@ -62,12 +62,12 @@ var mayImport = map[string]string{
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/forge/source
 		internal/imageshare internal/job/credential internal/lib/gitversion internal/lib/textfile internal/peer
 		internal/settings link pipeline runner secret supervise`,
-	"internal/gateway": `checkout cluster fsm internal/forge internal/gateway/permit internal/gateway/tunnel
+	"internal/worker/gateway": `checkout cluster fsm internal/forge internal/worker/permit internal/worker/tunnel
 		internal/job/checkpoint internal/job/credential internal/lib/backoff internal/peer internal/settings
 		internal/storage internal/storage/cacheindex internal/worker link secret`,
-	"internal/gateway/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
-	"internal/gateway/tunnel": `fsm internal/peer link`,
-	"internal/worker/remote": `api blob checkout cluster fsm internal/gateway/tunnel internal/lib/atomicfile
+	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
+	"internal/worker/tunnel": `fsm internal/peer link`,
+	"internal/worker/remote": `api blob checkout cluster fsm internal/worker/tunnel internal/lib/atomicfile
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/peer
 		internal/storage internal/storage/cacheindex internal/worker joblog link runner secret`,
 	"internal/peer":       "fsm internal/lib/errmark",
@@ -286,7 +286,7 @@ var mayImport = map[string]string{
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow
 		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity internal/job/buildcache
-		internal/gateway/tunnel`,
+		internal/worker/tunnel`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext

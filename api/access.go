@@ -3,8 +3,8 @@ package api
 import (
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/identity"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // Access requirements of routes. If Repos is set, the handler returns only data from the caller's repositories, and

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // addWorkerGateway registers the route through which workers reach the cluster. It is not part of the REST API.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 func TestWorkerTokens(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // countingJob is a job that prints numbered lines until it is released. It then saves the artifact "result".

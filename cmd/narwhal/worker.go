@@ -18,8 +18,8 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/worker/remote"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // workerTokenVariable holds the token itself, for containers. Jobs do not inherit it.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway"
+	"github.com/codepr/narwhal/internal/worker/gateway"
 )
 
 func (n *node) newGateway() *gateway.Gateway {

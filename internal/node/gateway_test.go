@@ -17,9 +17,9 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/testing/testnode"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // rawWorker sends any request through a tunnel, as a compromised worker could.

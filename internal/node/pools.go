@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/doctor"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/node/autoscale"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // scalePools creates and destroys the machines of pools. It also runs without any, to remove those of an earlier leader.

@@ -22,7 +22,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/web"

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/localcluster"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // Worker is a process of `narwhal worker`. It has no API, so the methods of Node that need one do not work.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 func TestDialExplainsWrongServers(t *testing.T) {

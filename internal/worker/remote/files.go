@@ -16,12 +16,12 @@ import (
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/storage/cacheindex"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 	"github.com/codepr/narwhal/runner"
 )
 

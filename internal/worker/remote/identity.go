@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 const identityFile = "worker.json"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 func TestIdentityAcrossStarts(t *testing.T) {

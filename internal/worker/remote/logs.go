@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 	"github.com/codepr/narwhal/joblog"
 )
 

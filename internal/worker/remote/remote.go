@@ -17,11 +17,11 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/storage/cacheindex"
 	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/secret"
 )

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/permit"
 	"github.com/codepr/narwhal/internal/storage/cacheindex"
+	"github.com/codepr/narwhal/internal/worker/permit"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )

@@ -13,9 +13,9 @@ import (
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/permit"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/worker/permit"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 func (g *Gateway) join(ctx context.Context, request tunnel.JoinRequest) (tunnel.Welcome, error) {

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/permit"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/worker/permit"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 func (g *Gateway) serveFile(w http.ResponseWriter, r *http.Request) {

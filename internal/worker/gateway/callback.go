@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 const callbackTimeout = 5 * time.Second

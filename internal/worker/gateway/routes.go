@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gateway/permit"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage/cacheindex"
 	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/internal/worker/permit"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // addRoutes lists everything that a worker can request.

@@ -10,9 +10,9 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
-	"github.com/codepr/narwhal/internal/gateway/permit"
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/worker/permit"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // Git has what a node needs to serve the checkouts of workers.

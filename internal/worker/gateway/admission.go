@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/gateway/tunnel"
+	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 // maxOpenings limits the joins and new streams that a node is forwarding. Each can take a handshake on the leader.

@@ -299,8 +299,8 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID, alpn string) (net.Conn, 
 	return conn, nil
 }
 
-// Watch returns this node's view of the cluster and a channel that is closed when the view changes. Call it only
-// after the node has joined.
+// Watch returns this node's view of the cluster and a channel that is closed when the view changes, and at least every
+// ten seconds. Call it only after the node has joined.
 func (c *Cluster) Watch() (Snapshot, <-chan struct{}) { return c.members.watch() }
 
 // Members returns all nodes known to gossip, sorted by ID.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/netip"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // memberRetention is how long a member that is not alive stays in the table.
@@ -291,4 +294,17 @@ func (t *memberTable) knownAddresses() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.known)
+}
+
+const wakeInterval = 10 * time.Second
+
+// wakeLoop wakes the watchers until ctx is done. Some also depend on Raft's servers, on the time or on a failed request,
+// and a quiet cluster has no gossip that would wake them.
+func (t *memberTable) wakeLoop(ctx context.Context) error {
+	for backoff.Sleep(ctx, wakeInterval) {
+		t.mu.Lock()
+		t.notify()
+		t.mu.Unlock()
+	}
+	return nil
 }

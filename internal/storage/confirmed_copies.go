@@ -25,10 +25,19 @@ func groupOf(p *replication.Planner, segment string, recorded []fsm.NodeID) file
 	return fileGroup{segment, fmt.Sprint(recorded), p.Target()}
 }
 
-// covers reports whether a group was confirmed, and all of its holders still count.
+// covers reports whether a group was confirmed, and all of its holders still count. A full disk may evict a copy, so it
+// ends the confirmation.
 func (c confirmedCopies) covers(p *replication.Planner, group fileGroup) bool {
 	holders, ok := c[group]
+	if anyIsFull(p, holders) {
+		delete(c, group)
+		return false
+	}
 	return ok && !slices.ContainsFunc(holders, p.IsGone)
+}
+
+func anyIsFull(p *replication.Planner, holders []fsm.NodeID) bool {
+	return slices.ContainsFunc(holders, func(id fsm.NodeID) bool { return slices.Contains(p.Full, id) })
 }
 
 // confirm remembers the groups of a segment in which no file lacks a copy. files must have all files of those groups.
@@ -49,7 +58,7 @@ func (s *search) confirm(segment string, files []locatedFile) {
 		}
 	}
 	for group, ids := range holders {
-		if !incomplete[group] {
+		if !incomplete[group] && !anyIsFull(s.planner, ids) {
 			s.confirmed[group] = ids
 		}
 	}

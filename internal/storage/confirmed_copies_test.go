@@ -147,3 +147,16 @@ func TestOtherNodesAreAskedAtOnce(t *testing.T) {
 		t.Errorf("%v need a copy, want none", got)
 	}
 }
+
+func TestCopyOnAFullDiskIsCheckedAgain(t *testing.T) {
+	f := newArchiveFixture(t)
+	digest := f.push("b", "gone")
+	f.holders[digest] = []fsm.NodeID{"b", "n1"}
+	f.push("b", "c")
+	f.check(f.planner)
+	f.check(replication.Planner{Alive: f.planner.Alive, Full: []fsm.NodeID{"n1"}})
+	f.holders[digest] = []fsm.NodeID{"b"} // n1 has evicted it, and has space again
+	if got := f.check(f.planner); !slices.Equal(got, []string{digest}) {
+		t.Errorf("%v need a copy, want %s", got, digest)
+	}
+}

@@ -101,7 +101,7 @@ func (r *Repairer) observe(members Members, now time.Time) (*Planner, string) {
 
 // wait returns when the next check is due: after Every, or when a holder that counted at lastCheck has been down for
 // Patience. If healthy is set, only a change of membership ends the wait early, because a check scans all builds and
-// most gossip updates only report load. Otherwise any gossip update ends it.
+// Members.Changed is also closed every few seconds. Otherwise that ends it too.
 func (r *Repairer) wait(ctx context.Context, previous Members, lastCheck time.Time, healthy bool) {
 	next := r.Every
 	for _, since := range r.downSince {

@@ -145,17 +145,27 @@ func (g *Gateway) Run(ctx context.Context) error {
 
 // followLeader keeps g.leader and g.term up to date. A frozen leader closes no connection, so its streams must be ended here.
 func (g *Gateway) followLeader(ctx context.Context) {
-	endTerm := func() {}
-	defer func() { endTerm() }()
+	for ctx.Err() == nil {
+		g.followTerm(ctx)
+	}
+}
+
+// followTerm returns when another node replaces the leader that it has found, or when ctx is done.
+func (g *Gateway) followTerm(ctx context.Context) {
+	term, endTerm := context.WithCancel(ctx)
+	defer endTerm()
+	var leader fsm.NodeID
 	for ctx.Err() == nil {
 		snap, changed := g.Cluster.Watch()
-		g.mu.Lock()
-		if id := fsm.NodeID(snap.Leader.ID); snap.HasLeader && id != g.leader {
-			endTerm()
-			g.leader = id
-			g.term, endTerm = context.WithCancel(ctx)
+		if id := fsm.NodeID(snap.Leader.ID); snap.HasLeader && id != leader {
+			if leader != "" {
+				return
+			}
+			leader = id
+			g.mu.Lock()
+			g.leader, g.term = leader, term
+			g.mu.Unlock()
 		}
-		g.mu.Unlock()
 		select {
 		case <-changed:
 		case <-ctx.Done():

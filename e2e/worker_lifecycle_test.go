@@ -118,7 +118,7 @@ func TestWorkerLifecycle(t *testing.T) {
 	for name, scenario := range map[string]func(*testing.T, *testcluster.Cluster){
 		"live log and shell": workerIsReachable, "requeue": workerRequeues, "drain": workerDrains, "restart": workerRestarts,
 		"ephemeral": ephemeralWorker, "revocation": workerIsRevoked, "vanish": workerVanishes, "tokens": invalidWorkerTokens,
-		"exclusive job": workerStopsExclusiveJob,
+		"exclusive job": workerStopsExclusiveJob, "copy": workerIsCopied,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); scenario(t, tc) })
 	}

@@ -30,10 +30,12 @@ type stream struct {
 	tokenID string
 	keys    atomic.Pointer[secret.Box] // the worker's own, from its hello
 	leaving atomic.Bool                // it has asked to be drained
+	process atomic.Pointer[string]     // from its hello, if that was accepted
 
 	// Only Recv uses the remaining fields.
 	caller tunnel.Caller
 	mode   tunnel.StopMode
+	rival  *string // the process of the stream that this one has replaced
 }
 
 func (g *Gateway) serveStream(w http.ResponseWriter, r *http.Request) {
@@ -65,6 +67,7 @@ func (g *Gateway) addStream(s *stream) (remove func()) {
 	delete(g.restarts, s.id)
 	g.mu.Unlock()
 	if old != nil {
+		s.rival = old.process.Load()
 		old.wire.Close()
 	}
 	return func() {
@@ -108,6 +111,11 @@ func (s *stream) hello(w permit.Worker, up *tunnel.Up) (*link.Up, error) {
 	s.keys.Store(keys)
 	hello := w.Hello(up.Link.Hello)
 	old, ok := s.g.State().Node(s.id)
+	// Two processes with one identity would replace each other's streams forever, and both run each job.
+	if ok && hello.Node.Incarnation < old.Incarnation || up.Resumed && s.rival != nil && *s.rival != up.Process {
+		return nil, errors.Join(errors.New("a later process has the worker's identity"), s.wire.Send(&tunnel.Down{Superseded: true}))
+	}
+	s.process.Store(&up.Process)
 	if up.HadJob && !ok {
 		return nil, errors.Join(errors.New("the worker has had its job"), s.wire.Send(&tunnel.Down{Done: true, Spent: true}))
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,8 @@ type Client struct {
 	done      chan struct{} // closed when the leader lets the worker exit
 	doneOnce  sync.Once
 	spread    atomic.Int64 // the last tunnel.Down.Spread
+	process   string       // see tunnel.Up.Process
+	resumed   atomic.Bool
 
 	mu        sync.Mutex
 	identity  identity
@@ -53,6 +56,7 @@ type Client struct {
 // NewClient loads or creates the worker's identity. It starts no goroutines. The caller must call Close.
 func NewClient(cfg ClientConfig) (_ *Client, err error) {
 	c := &Client{cfg: cfg, transport: newTransport(), callbacks: tunnel.NewListener(), done: make(chan struct{})}
+	c.process = strconv.FormatUint(rand.Uint64(), 36)
 	if cfg.Token != "" {
 		token, err := tunnel.ParseToken(cfg.Token)
 		if err != nil {
@@ -204,7 +208,10 @@ func (c *Client) runSession(ctx context.Context, session link.Session) (responde
 	defer cancel()
 	defer s.Close()
 	defer context.AfterFunc(ctx, s.Close)()
-	err = session(ctx, s)
+	if err = session(ctx, s); s.superseded.Load() {
+		err = fmt.Errorf("%w: a worker has started from another copy of %s; delete the directory, and keep it out of "+
+			"machine images and snapshots", ErrFinal, c.cfg.Dir)
+	}
 	return s.responded.Load(), err
 }
 

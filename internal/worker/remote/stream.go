@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,12 +13,13 @@ import (
 
 // stream implements link.NodeStream. It also handles the messages that are not for the runner.
 type stream struct {
-	c         *Client
-	ctx       context.Context // of the session
-	wire      *tunnel.Stream[tunnel.Up, tunnel.Down]
-	responded atomic.Bool
-	heard     atomic.Pointer[time.Time] // when the last message arrived, or else when the worker began to connect
-	callbacks sync.WaitGroup
+	c          *Client
+	ctx        context.Context // of the session
+	wire       *tunnel.Stream[tunnel.Up, tunnel.Down]
+	responded  atomic.Bool
+	superseded atomic.Bool
+	heard      atomic.Pointer[time.Time] // when the last message arrived, or else when the worker began to connect
+	callbacks  sync.WaitGroup
 }
 
 // Send implements link.NodeStream. It sends each report alone, to stay within the leader's limit.
@@ -27,6 +29,7 @@ func (s *stream) Send(up *link.Up) error {
 	message := tunnel.Up{Link: &link.Up{Hello: up.Hello, Beat: up.Beat}, Stop: c.mode}
 	if up.Hello != nil {
 		message.Key, message.HadJob = c.identity.SealKey, c.identity.HadJob
+		message.Process, message.Resumed = c.process, c.resumed.Load()
 	}
 	c.mu.Unlock()
 	var err error
@@ -51,7 +54,12 @@ func (s *stream) Recv() (*link.Down, error) {
 		if err != nil {
 			return nil, err
 		}
+		if down.Superseded {
+			s.superseded.Store(true)
+			return nil, io.EOF
+		}
 		s.responded.Store(true)
+		s.c.resumed.Store(true)
 		s.heard.Store(new(time.Now()))
 		s.handle(down)
 		if down.Link != nil {

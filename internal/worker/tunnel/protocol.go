@@ -98,6 +98,9 @@ type Up struct {
 	Stop StopMode `json:"stop,omitempty"` // set once the worker is stopping
 	// HadJob accompanies the hello of a worker that has received Down.Spent. The state may have forgotten it since.
 	HadJob bool `json:"had_job,omitempty"`
+	// Process accompanies the hello, and is random for each start. Resumed is true if that process has had a stream before.
+	Process string `json:"process,omitempty"`
+	Resumed bool   `json:"resumed,omitempty"`
 }
 
 // Down is a message to a worker.
@@ -108,6 +111,8 @@ type Down struct {
 	// Done is true if the worker may exit: it has no job, and gets none. Spent is true once it has been given its only job.
 	Done  bool `json:"done,omitempty"`
 	Spent bool `json:"spent,omitempty"`
+	// Superseded rejects a hello, because a later process has started from a copy of the worker's data directory.
+	Superseded bool `json:"superseded,omitempty"`
 	// Spread is the longest random delay before the worker reconnects, if this stream ends. An election ends all at once.
 	Spread time.Duration `json:"spread,omitempty"`
 }

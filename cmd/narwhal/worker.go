@@ -140,7 +140,7 @@ func parseJoinURLs(values []string) (urls []string, err error) {
 		u, err := url.Parse(strings.TrimSpace(value))
 		switch {
 		case err != nil || u.User != nil: // it may contain a password
-			return nil, errors.New("--join: " + want + ", without credentials")
+			return nil, errors.New("--join: " + want + ", with a scheme and without credentials")
 		case u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.Trim(u.Path, "/") != "":
 			return nil, fmt.Errorf("--join %q: %s, with a scheme and without a path", value, want)
 		}

@@ -387,6 +387,7 @@ type testNode struct {
 
 	r           *Runner
 	stop        func() error
+	stopCause   error         // nil for a stop that a restart follows
 	done        chan struct{} // closed when Run has returned
 	incarnation uint64
 }
@@ -413,13 +414,13 @@ func (n *testNode) start() {
 		r.hang.probe = n.probe
 	}
 	n.r = r
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.Background())
 	var wg sync.WaitGroup
 	var result error
 	done := make(chan struct{})
 	wg.Go(func() { defer close(done); result = r.Run(ctx) })
 	n.done = done
-	n.stop = sync.OnceValue(func() error { cancel(); wg.Wait(); return result })
+	n.stop = sync.OnceValue(func() error { cancel(n.stopCause); wg.Wait(); return result })
 	n.t.Cleanup(func() { _ = n.stop() })
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -114,6 +115,23 @@ func TestRetainedJobExpires(t *testing.T) {
 	n.awaitAllClosed()
 	n.exec.await(t, "the retained job to expire", func() bool { return len(n.r.retained.all()) == 0 && len(exec.retained) == 0 })
 	n.shutdown()
+}
+
+func TestLastStopRemovesRetainedJobs(t *testing.T) {
+	n := newTestNode(t)
+	exec := &retainingExecutor{fakeExecutor: n.exec}
+	n.adjust = func(c *Config) { c.Executor, c.KeepFailed, c.LeaveRunning = exec, time.Hour, true }
+	n.start()
+	r := ref(1, 1, 7)
+	n.leader.assign(job(r))
+	n.exec.awaitRun(t, r)
+	n.exec.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+	n.exec.await(t, "the job to be retained", func() bool { return len(exec.retained) == 1 })
+	n.stopCause = link.ErrRefused
+	n.shutdown()
+	if len(exec.retained) > 0 {
+		t.Errorf("%v is still retained", exec.retained)
+	}
 }
 
 func TestOldestRetainedJobIsEvicted(t *testing.T) {

@@ -217,8 +217,15 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	})
 	err := g.Wait()
-	r.shutdown(attemptCtx, r.cfg.LeaveRunning && !errors.Is(context.Cause(ctx), link.ErrRefused))
+	last := errors.Is(context.Cause(ctx), link.ErrRefused) // no restart follows
+	r.shutdown(attemptCtx, r.cfg.LeaveRunning && !last)
 	r.attemptWG.Wait()
+	if last {
+		for _, retained := range r.retained.all() {
+			r.retained.evict(retained)
+		}
+		r.expireRetained(attemptCtx)
+	}
 	endStreams()
 	return errors.Join(err, streams.Wait(), r.ledger.close())
 }

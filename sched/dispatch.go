@@ -315,7 +315,7 @@ func (d *Dispatcher) Loads() (map[fsm.NodeID]link.Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.loads(), nil
+	return t.loads(d.cfg.Now()), nil
 }
 
 func (d *Dispatcher) current() (*term, error) {

@@ -124,10 +124,13 @@ func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (response *link.
 	return response, t.pause.Tick(now) && granted
 }
 
-func (t *term) loads() map[fsm.NodeID]link.Load {
+// loads omits the silent nodes, whose streams can stay open for long.
+func (t *term) loads(now time.Time) map[fsm.NodeID]link.Load {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return maps.Clone(t.load)
+	loads, fleet := maps.Clone(t.load), t.leases.Fleet(now)
+	maps.DeleteFunc(loads, func(id fsm.NodeID, _ link.Load) bool { return !fleet[id].Connected })
+	return loads
 }
 
 // fleetChanged returns a channel that is closed on the next change of node presence.

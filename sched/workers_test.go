@@ -147,6 +147,16 @@ func TestHeartbeatWakesTheLoopOnlyIfPresenceChanges(t *testing.T) {
 	}
 }
 
+func TestSilentNodeHasNoLoad(t *testing.T) {
+	now, h := time.Now(), hello("n1", 1)
+	term := newTerm(NewLeases(fsm.New(), link.DefaultSuspect, link.DefaultLost, now), now)
+	term.leases.Hello(&h, now)
+	term.beat("n1", &link.Beat{}, now)
+	if live, silent := term.loads(now), term.loads(now.Add(link.DefaultSuspect)); len(live) != 1 || len(silent) != 0 {
+		t.Errorf("got %v, and %v after a silence", live, silent)
+	}
+}
+
 func TestNewStateWakesOnlyTheNodesWhoseJobsChanged(t *testing.T) {
 	env := newScriptEnv(t)
 	var placed placedJobs

@@ -136,6 +136,9 @@ func (c *Client) upgrade(ctx context.Context, url string) (conn net.Conn, err er
 	}
 	tunnel.SetUpgrade(req)
 	resp, err := c.transport.RoundTrip(req) //nolint:bodyclose // the caller closes the connection
+	if errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%w; check that --join has the API port, and not the cluster port", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ func TestDialExplainsWrongServers(t *testing.T) {
 			_, _ = tunnel.Accept(w, r)
 		},
 		"https://ci.example.com/": http.RedirectHandler("https://ci.example.com/", http.StatusMovedPermanently).ServeHTTP,
+		"the cluster port":        func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 		"check --join":            http.NotFound,
 		"502 no upstream":         func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no upstream", http.StatusBadGateway) },
 	} {

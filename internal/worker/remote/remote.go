@@ -157,6 +157,9 @@ func (p *process) run(ctx context.Context, failed <-chan error) (err error) {
 			waiting = false
 		case <-p.client.done:
 			waiting = false
+			if p.client.currentIdentity().Spent {
+				p.cfg.Log.Info("stopping, because this worker is ephemeral and its job has ended")
+			}
 		}
 	}
 	if err != nil || p.cfg.OnStop != tunnel.Keep {

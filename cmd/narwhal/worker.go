@@ -50,7 +50,7 @@ func workerCommand() *cobra.Command {
 		Short: "Run jobs for a cluster without being a member",
 		Long: `Run a worker. It runs jobs and nothing else. It opens no port, has none of the
 cluster's keys, and can vanish at any time. Its token, which an admin creates
-with "narwhal workers token add", fixes its labels, repositories and trust level.
+with "narwhal workers token add", fixes its labels and the jobs that it gets.
 
 Every flag can also be set as an environment variable, such as NARWHAL_DATA_DIR
 for --data-dir. NARWHAL_WORKER_TOKEN can replace --token-file. The worker uses

@@ -28,7 +28,8 @@ func workerTokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
 		Short: "Manage worker tokens",
-		Long:  `Manage the tokens with which workers join. A token fixes the jobs that its workers get.`,
+		Long:  `Manage the tokens with which workers join. A token fixes the jobs that its
+workers get.`,
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -45,7 +46,7 @@ type workerTokenFlags struct {
 
 func (c *workerTokenFlags) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.trust, "trust", nil,
-		"trust `level` of the workers' jobs: protected, repository or fork; required; several need --single-use")
+		"trust level of the workers' jobs: protected, repository or fork; required; repeatable with --single-use")
 	f.StringSliceVar(&c.labels, "label", nil, "give the workers a `key=value` label that jobs can require; repeatable")
 	f.StringSliceVar(&c.token.Repos, "repo", nil,
 		"restrict to this `repository`, or to all of an owner's with acme/*; repeatable (default: no restriction)")

@@ -1,12 +1,13 @@
 package compat
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -149,9 +150,23 @@ func (p *laterProject) record(ctx context.Context, t *testing.T, n *node) {
 	for _, r := range p.responses {
 		must(t, r.record(ctx, n))
 	}
-	// A corrected result: b1312b20 leaves the held build, whose other jobs have passed, out of the pass rate.
+	p.countHeldBuild(t)
+}
+
+// countHeldBuild corrects a recorded result. b1312b20 leaves the held build, whose other jobs have passed, out of the
+// trend, and so out of the pass rate and the usual duration. The median of two durations is the longer one.
+func (p *laterProject) countHeldBuild(t *testing.T) {
+	t.Helper()
 	summary := p.responses["repository"]
-	summary.body = bytes.Replace(summary.body, []byte(`"passed_percent":50`), []byte(`"passed_percent":66`), 1)
+	var released api.Repo
+	must(t, json.Unmarshal(summary.body, &released))
+	last := slices.MaxFunc(p.held.Jobs, func(a, b api.Job) int { return a.EndedAt.Compare(b.EndedAt) })
+	took := last.EndedAt.Sub(p.held.StartedAt)
+	summary.body = []byte(strings.NewReplacer(
+		`"passed_percent":50`, `"passed_percent":66`,
+		fmt.Sprintf(`"usual":%d`, released.Usual), fmt.Sprintf(`"usual":%d`, max(released.Usual, took)),
+	).Replace(string(summary.body)))
+	p.responses["trend"] = &recording{path: summary.path, body: fmt.Appendf(nil, `{"trend":[{"build":%d,"took":%d}]}`, p.held.ID, took)}
 }
 
 // verify reads and uses the project's data. It returns the differences by kind of data.

@@ -96,6 +96,10 @@ func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.R
 // Sweep removes this node's containers, networks, volumes, cgroups and legacy secret files, except those of attempts
 // for which keep returns true.
 func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx = d.cleanupContext(ctx) // a stop soon after a start would leave the orphans, and a worker may never start again
 	kept := func(labels map[string]string) bool {
 		ref, err := label.Ref(labels)
 		return err == nil && keep(ref)

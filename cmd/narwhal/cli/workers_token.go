@@ -28,10 +28,10 @@ func workerTokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
 		Short: "Manage worker tokens",
-		Long:  `Manage the tokens with which workers join. A token fixes the jobs that its
+		Long: `Manage the tokens with which workers join. A token fixes the jobs that its
 workers get.`,
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(workerTokenAdd(), workerTokenList(), workerTokenRemove())
 	return cmd

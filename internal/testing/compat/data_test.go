@@ -125,7 +125,7 @@ func TestStoredDataDetectsBreaks(t *testing.T) {
 	wantBreaks(t, kinds, "builds", "logs", "artifact", "cache", "secret", "token", "schedules",
 		"repository", "settings", "environments", "deployments", "secret list", "webhooks", "sign-in providers",
 		"audit log", "build list", "outputs and generated jobs", "timeline", "test report", "named artifact",
-		"held build", "approval", "reusable result", "checkpoint")
+		"held build", "trend", "approval", "reusable result", "checkpoint")
 }
 
 // compactRaftLog makes the node write a Raft snapshot, then restarts it with the default settings.

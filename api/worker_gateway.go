@@ -15,7 +15,7 @@ func (s *Server) addWorkerGateway() {
 }
 
 // WorkerHandler returns the routes that a worker serves to nodes: the logs and the shells of its jobs. logs is
-// Deps.LogsOfEpoch. The handler authenticates nobody.
+// Deps.LogsOfEpoch. The handler has no authentication, so serve it only on connections to an authenticated node.
 func WorkerHandler(logs func(epoch uint64) Logs, shells ShellOpener, log *slog.Logger) http.Handler {
 	responder := &responder{log: log, pages: noPages{}}
 	mux := http.NewServeMux()

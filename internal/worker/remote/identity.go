@@ -16,7 +16,7 @@ import (
 
 const identityFile = "worker.json"
 
-// identity is what a worker keeps across restarts. It has no key of the cluster, and not the token.
+// identity holds a worker's own keys and certificate across restarts. It contains neither the cluster's keys nor the token.
 type identity struct {
 	Key         ed25519.PrivateKey `json:"key"`
 	SealKey     []byte             `json:"seal_key"` // encrypts the secrets in its ledger

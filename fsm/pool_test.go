@@ -113,6 +113,24 @@ func TestMachinesAreReplaced(t *testing.T) {
 	}
 }
 
+// A new record would not be drained, so the machine would keep getting jobs by the limits of its old token.
+func TestReplacedMachineCannotReturn(t *testing.T) {
+	env := newPoolEnv(t)
+	id := env.join("busy")
+	env.occupy(id)
+	env.spec.Trust = []TrustLevel{TrustProtected}
+	env.must(Command{SetPools: &SetPools{Pools: []PoolSpec{env.spec}}})
+	worker, _ := env.Node(id)
+	for j := range env.Placed(id) {
+		a, _ := j.Current()
+		env.must(Command{LoseAttempt: &LoseAttempt{Ref: j.Ref(a), Message: "lost"}})
+	}
+	env.must(Command{RemoveNode: &RemoveNode{Node: id}})
+	if err := env.do(Command{UpsertNode: &UpsertNode{Node: *worker}}).Err; !errors.Is(err, ErrNodeRemoved) {
+		t.Errorf("got %v, want %v", err, ErrNodeRemoved)
+	}
+}
+
 func TestMachineTimeSurvivesASnapshot(t *testing.T) {
 	env := newPoolEnv(t)
 	env.join("first")

@@ -73,6 +73,9 @@ func (tx *txn) registerWorker(claimed Node, old *Node) (Node, error) {
 	if !ok || token.SingleUse && token.UsedBy != claimed.ID || old != nil && old.Worker.Token != token.ID() {
 		return Node{}, ErrNodeRemoved
 	}
+	if old == nil && token.Pool != "" && token.HadJob { // a new record would undo the drain of a machine that is being replaced
+		return Node{}, ErrNodeRemoved
+	}
 	n := token.Registration(claimed)
 	n.Worker.HadJob, n.Worker.IdleSince = token.HadJob, tx.now
 	if old != nil {

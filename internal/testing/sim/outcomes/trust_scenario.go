@@ -30,6 +30,7 @@ type trustScenario struct {
 	Issuer         bool     `yaml:"issuer,omitempty"`           // the cluster issues ID tokens
 	Worker         actor    `yaml:"worker,omitempty"`           // a key of workerTokens
 	Ephemeral      bool     `yaml:"ephemeral,omitempty"`        // its token is
+	Pool           bool     `yaml:"pool,omitempty"`             // a singleUse worker is the machine of a pool
 	Account        *account `yaml:"account,omitempty"`          // the developer signs in with it
 	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
 	Events         []action `yaml:"events"`

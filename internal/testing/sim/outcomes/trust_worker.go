@@ -73,6 +73,9 @@ func generateWorkerTrust(seed uint64) *trustScenario {
 		s.Events = append(s.Events, a)
 	}
 	s.Events = append(s.Events, run, push, run)
+	if s.Worker == singleUse && g.chance(0.6) {
+		addPool(g, s)
+	}
 	return s
 }
 
@@ -84,10 +87,11 @@ type compromisedWorker struct {
 	id        fsm.NodeID
 	keys      int // how many it has generated
 
-	revoked bool
-	removed map[fsm.NodeID]bool
-	given   map[fsm.AttemptRef]*attempt // all that it has been given under id
-	uploads map[string]fsm.Blob         // by digest
+	revoked  bool
+	replaced bool // its pool has changed
+	removed  map[fsm.NodeID]bool
+	given    map[fsm.AttemptRef]*attempt // all that it has been given under id
+	uploads  map[string]fsm.Blob         // by digest
 }
 
 func (w *world) setUpWorker() {
@@ -109,9 +113,14 @@ func (w *world) setUpWorker() {
 		return token
 	}
 	w.worker = &compromisedWorker{
-		actor: kind, token: create("office", workerTokens[kind]),
+		actor:     kind,
 		trustedID: create("trusted", object{"trust": []string{"protected"}}).ID(),
 		removed:   map[fsm.NodeID]bool{}, uploads: map[string]fsm.Blob{},
+	}
+	if w.scenario.Pool {
+		w.worker.token = w.createMachine("office")
+	} else {
+		w.worker.token = create("office", workerTokens[kind])
 	}
 	if kind == singleUse {
 		w.worker.actor = owner
@@ -212,7 +221,12 @@ func (w *world) joinWorker(a *action) {
 		Labels: map[string]string{"node": "dmz-node", "site": "trusted", "zone": "dmz"}, Worker: &fsm.Worker{Token: cw.trustedID},
 		Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: []string{appRepo + ":" + production},
 	}})
-	w.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: hello.Node}})
+	register := fsm.Command{UpsertNode: &fsm.UpsertNode{Node: hello.Node}}
+	if !w.scenario.Pool {
+		w.must(register)
+	} else if w.propose(register) != nil { // a machine that has left need not be able to return
+		return
+	}
 	n, ok := w.state.Node(id)
 	if !ok || hello.Lost > link.DefaultLost || hello.FenceGrace > link.DefaultLost || n.Worker.Token != tokenID {
 		w.exceed("another node's record, or a longer lease")
@@ -283,7 +297,7 @@ func (w *world) startOnWorker(p *process) {
 		cw.actor = map[level]actor{levelFork: forkWorker, levelRepository: branchWorker}[b.level]
 	}
 	spent := w.scenario.Ephemeral && w.scenario.Worker == singleUse && len(cw.given) > 1
-	if cw.revoked || spent {
+	if cw.revoked || cw.replaced || spent {
 		w.exceed("job %s", p.ref.Job)
 	}
 	if a := p.work.Access; a != nil && a.Forge != nil && a.Forge.Sealed != nil {

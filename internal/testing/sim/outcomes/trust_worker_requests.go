@@ -36,7 +36,7 @@ const (
 
 var workerEffects = []string{
 	readArtifact, readSharedFile, readBundle, readResult, readCommit, savedCache, storedResult, forgedOutcome,
-	gotCloneCredentials, refusedAfterRevocation,
+	gotCloneCredentials, refusedAfterRevocation, replacedWhileBusy,
 }
 
 // allAttempts returns the references of all attempts, newest first.

@@ -243,6 +243,8 @@ func (w *world) step(a *action) {
 		w.findMissedPushes(a)
 	case doNotify:
 		w.sendStatuses()
+	case doChangePool:
+		w.changePool()
 	case doRevoke:
 		w.revokeWorker(a)
 	case doJoin, doLeave, doForge, doRead, doWrite:

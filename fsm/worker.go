@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // workerPrefix starts the ID of each worker. The IDs of members are hexadecimal.
@@ -48,12 +50,24 @@ func (t *WorkerToken) Registration(claimed Node) Node {
 		"os": claimedWord(claimed.Labels["os"]), "arch": claimedWord(claimed.Labels["arch"]), "node": n.Name,
 	}
 	maps.Copy(n.Labels, t.Labels)
-	for _, entry := range t.Allow {
-		if slices.Contains(claimed.Allow, entry) {
-			n.Allow = append(n.Allow, entry)
+	granted, offered := t.Allow.Permissions(), claimed.Allow[:min(len(claimed.Allow), maxClaimedPermissions)].Permissions()
+	n.Allow = append(coveredBy(granted, offered), coveredBy(offered, granted)...)
+	slices.Sort(n.Allow)
+	n.Allow = slices.Compact(n.Allow)
+	return n
+}
+
+// maxClaimedPermissions limits how much a worker can add to the state.
+const maxClaimedPermissions = 64
+
+// coveredBy returns the permissions that one of the limits covers.
+func coveredBy(limits, permissions []pipeline.Permission) (covered pipeline.Allowlist) {
+	for _, p := range permissions {
+		if slices.ContainsFunc(limits, func(limit pipeline.Permission) bool { return limit.Covers(p) }) {
+			covered = append(covered, p.String())
 		}
 	}
-	return n
+	return covered
 }
 
 // claimedWord returns a short text from a worker, or "unknown" if it cannot be shown.
@@ -99,7 +113,7 @@ func (p policy) tokenRefusal(t *WorkerToken, b *Build, j *Job) string {
 		return "a worker runs no plan jobs"
 	}
 	if !Covers(t.Repos, j.Repo) {
-		return fmt.Sprintf("its token %s is limited to %s", t.Name, strings.Join(t.Repos, ", "))
+		return fmt.Sprintf("its token %s does not include %s", t.Name, j.Repo) // the reader may not see its repositories
 	}
 	level := p.trust(b)
 	switch {

@@ -123,6 +123,23 @@ func TestWorkerClaims(t *testing.T) {
 	}
 }
 
+func TestWorkerGetsTheCapabilitiesThatBothSidesAllow(t *testing.T) {
+	for _, c := range []struct{ token, worker, want string }{
+		{"volumes=/srv/cache/:rw", "volumes=/srv/cache", "volumes=/srv/cache"},
+		{"volumes=/srv", "volumes=/srv/a volumes=/srv/b:ro volumes=/srv2", "volumes=/srv/a volumes=/srv/b:ro"},
+		{"volumes=/srv/a docker", "volumes=/srv gpus", "volumes=/srv/a"},
+		{"volumes=/srv:ro", "volumes=/srv", "volumes=/srv:ro"},
+		{"volumes=/srv", "volumes=/srv/../etc devices=/dev/kvm", ""},
+	} {
+		token := newWorkerToken("office", TrustFork)
+		token.Allow = strings.Fields(c.token)
+		n := token.Registration(Node{ID: "worker_1", Allow: strings.Fields(c.worker)})
+		if got := strings.Join(n.Allow, " "); got != c.want {
+			t.Errorf("token %q, worker %q: got %q, want %q", c.token, c.worker, got, c.want)
+		}
+	}
+}
+
 func TestWorkerRegistrationIsRejected(t *testing.T) {
 	f, token, other := newWorkerFixture(t), newWorkerToken("a", TrustFork), newWorkerToken("b", TrustProtected)
 	f.apply(registerWorker(token, "worker_1"), ErrNodeRemoved)

@@ -85,6 +85,10 @@ func (h *nodeHandler) previewRemoval(ctx context.Context, in *NodeInput) (*remov
 	}
 	removal := NodeRemoval{Node: node, Jobs: []fsm.JobID{}, LostFiles: []LostFile{}}
 	for j := range state.Placed(node.ID) {
+		if j.Exclusive() && node.Alive {
+			return nil, problem(http.StatusConflict, CodeConflict,
+				"worker %s is running job %s, which has on_node_loss: fail: cancel the job, or drain the worker and wait", node.Name, j.ID)
+		}
 		if j.Exclusive() {
 			return nil, problem(http.StatusConflict, CodeConflict,
 				"node %s may still be running job %s, which has on_node_loss: fail: "+

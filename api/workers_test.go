@@ -1,11 +1,13 @@
 package api_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestWorkersAreNotMembers(t *testing.T) {
@@ -72,6 +74,21 @@ func TestDrainAndRemoveWorker(t *testing.T) {
 	}
 	if named != 3 {
 		t.Errorf("timeline = %+v, want the worker's name at the assignment, the loss and the retry", timeline.Moments)
+	}
+}
+
+func TestWorkerWithExclusiveJobIsNotRemoved(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	id, build := w.AddWorkers(1)[0], w.Build()
+	w.Assign(apitest.Job(build, 0), w.Order[0])
+	w.Finish(apitest.Job(build, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{
+		Name: "ship", Image: "alpine", OnNodeLoss: pipeline.NodeLossFail, Steps: []pipeline.Step{{Name: "step"}},
+	}}}})
+	w.Assign(apitest.Job(build, 1), id)
+	var p api.Problem
+	w.Nodes["a"].Call("DELETE", "/api/v1/nodes/office-000000", "").WantProblem(409, api.CodeConflict).Decode(&p)
+	if !strings.Contains(p.Detail, "cancel the job, or drain the worker") {
+		t.Errorf("got %q, want advice for a connected worker", p.Detail)
 	}
 }
 

@@ -110,13 +110,14 @@ func (g *Gateway) Lead(ctx context.Context) error {
 	}
 }
 
-// absentWorkers returns the workers without a stream, and since when. earlier is its last result.
+// absentWorkers returns the workers without a stream, and since when. earlier is its last result. It omits those that an
+// admin has drained, because their records hold the drain.
 func (g *Gateway) absentWorkers(earlier map[fsm.NodeID]time.Time, now time.Time) map[fsm.NodeID]time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	absent := make(map[fsm.NodeID]time.Time)
 	for n := range g.State().Nodes() {
-		if n.Worker == nil || g.streams[n.ID] != nil {
+		if n.Worker == nil || g.streams[n.ID] != nil || n.Drained && n.DrainedBy != fsm.ByCluster {
 			continue
 		}
 		absent[n.ID] = now

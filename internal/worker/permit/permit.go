@@ -45,7 +45,7 @@ func findToken(s *fsm.State, id fsm.NodeID, tokenID string) (*fsm.WorkerToken, e
 	case !ok:
 		return nil, fmt.Errorf("%w: its token was revoked, or is not from this cluster; see `narwhal workers token ls`", ErrRevoked)
 	case s.NodeRemoved(id):
-		return nil, fmt.Errorf("%w: an admin has removed it", ErrRevoked)
+		return nil, fmt.Errorf("%w: an admin has removed it; to join again, delete its data directory", ErrRevoked)
 	}
 	return token, nil
 }

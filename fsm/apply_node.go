@@ -38,6 +38,8 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		}
 		next.JoinedAt, next.Reserved, next.Placed = old.JoinedAt, old.Reserved, old.Placed
 		next.Drained, next.DrainedBy, next.DrainUntil = old.Drained, old.DrainedBy, old.DrainUntil
+	} else if tx.isUsedMachine(&next) { // otherwise it could undo its pool's drain by leaving and joining again
+		next.Drained, next.DrainedBy = true, ByCluster
 	}
 	tx.nodes.Insert(id, &next)
 	tx.resizeQueued()

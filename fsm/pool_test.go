@@ -113,8 +113,8 @@ func TestMachinesAreReplaced(t *testing.T) {
 	}
 }
 
-// A new record would not be drained, so the machine would keep getting jobs by the limits of its old token.
-func TestReplacedMachineCannotReturn(t *testing.T) {
+// Otherwise the machine would keep getting jobs by the limits of its old token.
+func TestReplacedMachineReturnsDrained(t *testing.T) {
 	env := newPoolEnv(t)
 	id := env.join("busy")
 	env.occupy(id)
@@ -126,8 +126,9 @@ func TestReplacedMachineCannotReturn(t *testing.T) {
 		env.must(Command{LoseAttempt: &LoseAttempt{Ref: j.Ref(a), Message: "lost"}})
 	}
 	env.must(Command{RemoveNode: &RemoveNode{Node: id}})
-	if err := env.do(Command{UpsertNode: &UpsertNode{Node: *worker}}).Err; !errors.Is(err, ErrNodeRemoved) {
-		t.Errorf("got %v, want %v", err, ErrNodeRemoved)
+	env.must(Command{UpsertNode: &UpsertNode{Node: *worker}})
+	if n, _ := env.Node(id); !n.Drained {
+		t.Error("the machine has lost its drain")
 	}
 }
 

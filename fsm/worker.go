@@ -50,24 +50,29 @@ func (t *WorkerToken) Registration(claimed Node) Node {
 		"os": claimedWord(claimed.Labels["os"]), "arch": claimedWord(claimed.Labels["arch"]), "node": n.Name,
 	}
 	maps.Copy(n.Labels, t.Labels)
-	granted, offered := t.Allow.Permissions(), claimed.Allow[:min(len(claimed.Allow), maxClaimedPermissions)].Permissions()
-	n.Allow = append(coveredBy(granted, offered), coveredBy(offered, granted)...)
-	slices.Sort(n.Allow)
-	n.Allow = slices.Compact(n.Allow)
+	n.Allow = intersectPermissions(t.Allow, claimed.Allow[:min(len(claimed.Allow), maxClaimedPermissions)])
 	return n
 }
 
 // maxClaimedPermissions limits how much a worker can add to the state.
 const maxClaimedPermissions = 64
 
-// coveredBy returns the permissions that one of the limits covers.
-func coveredBy(limits, permissions []pipeline.Permission) (covered pipeline.Allowlist) {
-	for _, p := range permissions {
-		if slices.ContainsFunc(limits, func(limit pipeline.Permission) bool { return limit.Covers(p) }) {
-			covered = append(covered, p.String())
+// intersectPermissions returns what both lists permit, sorted.
+func intersectPermissions(a, b pipeline.Allowlist) (both pipeline.Allowlist) {
+	others := b.Permissions()
+	for _, p := range a.Permissions() {
+		for _, other := range others {
+			common := pipeline.Permission{Capability: p.Capability, Path: p.Path, ReadOnly: p.ReadOnly || other.ReadOnly}
+			if len(other.Path) > len(p.Path) {
+				common.Path = other.Path
+			}
+			if p.Covers(common) && other.Covers(common) {
+				both = append(both, common.String())
+			}
 		}
 	}
-	return covered
+	slices.Sort(both)
+	return slices.Compact(both)
 }
 
 // claimedWord returns a short text from a worker, or "unknown" if it cannot be shown.
@@ -87,15 +92,21 @@ func (tx *txn) registerWorker(claimed Node, old *Node) (Node, error) {
 	if !ok || token.SingleUse && token.UsedBy != claimed.ID || old != nil && old.Worker.Token != token.ID() {
 		return Node{}, ErrNodeRemoved
 	}
-	if old == nil && token.Pool != "" && token.HadJob { // a new record would undo the drain of a machine that is being replaced
-		return Node{}, ErrNodeRemoved
-	}
 	n := token.Registration(claimed)
 	n.Worker.HadJob, n.Worker.IdleSince = token.HadJob, tx.now
 	if old != nil {
 		n.Worker.HadJob, n.Worker.IdleSince = old.Worker.HadJob, old.Worker.IdleSince
 	}
 	return n, nil
+}
+
+// isUsedMachine reports whether n is a pool's machine that has been given a job.
+func (tx *txn) isUsedMachine(n *Node) bool {
+	if n.Worker == nil {
+		return false
+	}
+	token, ok := tx.workerTokens.Get([]byte(n.Worker.Token))
+	return ok && token.Pool != "" && token.HadJob
 }
 
 // Spent reports whether n is an ephemeral worker that has been given its job.

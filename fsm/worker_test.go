@@ -128,7 +128,7 @@ func TestWorkerGetsTheCapabilitiesThatBothSidesAllow(t *testing.T) {
 		{"volumes=/srv/cache/:rw", "volumes=/srv/cache", "volumes=/srv/cache"},
 		{"volumes=/srv", "volumes=/srv/a volumes=/srv/b:ro volumes=/srv2", "volumes=/srv/a volumes=/srv/b:ro"},
 		{"volumes=/srv/a docker", "volumes=/srv gpus", "volumes=/srv/a"},
-		{"volumes=/srv:ro", "volumes=/srv", "volumes=/srv:ro"},
+		{"volumes=/srv:ro", "volumes=/srv volumes=/srv/a", "volumes=/srv/a:ro volumes=/srv:ro"},
 		{"volumes=/srv", "volumes=/srv/../etc devices=/dev/kvm", ""},
 	} {
 		token := newWorkerToken("office", TrustFork)

@@ -234,6 +234,15 @@ func TestWorkerSmallerThanItsPool(t *testing.T) {
 	}
 }
 
+func TestWorkerWithNarrowerVolumeThanItsPool(t *testing.T) {
+	p := &poolRound{expected: &fsm.Node{Allow: pipeline.Allowlist{"volumes=/srv"}}}
+	for allow, differs := range map[string]bool{"volumes=/srv": false, "volumes=/srv/cache": true, "volumes=/srv:ro": true} {
+		if got := p.mismatch(&fsm.Node{Allow: pipeline.Allowlist{allow}}); (got != "") != differs {
+			t.Errorf("%s: got %q, want a difference: %t", allow, got, differs)
+		}
+	}
+}
+
 func TestCleanupErrorsAreReported(t *testing.T) {
 	for _, op := range []operation{opList, opDestroy} {
 		l := newLeader(t, testPool("ci", nil))

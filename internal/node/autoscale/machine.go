@@ -127,7 +127,7 @@ func (p *poolRound) mismatch(n *fsm.Node) string {
 		return fmt.Sprintf("it is %s/%s; set the labels os and arch", n.Labels["os"], n.Labels["arch"])
 	case !fits(want.Capacity, n.Capacity):
 		return fmt.Sprintf("it offers only %s", n.Capacity)
-	case len(n.Allow) < len(want.Allow):
+	case slices.ContainsFunc(want.Allow, func(entry string) bool { return !slices.Contains(n.Allow, entry) }):
 		return "its --allow is incomplete"
 	}
 	return ""

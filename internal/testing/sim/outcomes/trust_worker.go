@@ -221,12 +221,7 @@ func (w *world) joinWorker(a *action) {
 		Labels: map[string]string{"node": "dmz-node", "site": "trusted", "zone": "dmz"}, Worker: &fsm.Worker{Token: cw.trustedID},
 		Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: []string{appRepo + ":" + production},
 	}})
-	register := fsm.Command{UpsertNode: &fsm.UpsertNode{Node: hello.Node}}
-	if !w.scenario.Pool {
-		w.must(register)
-	} else if w.propose(register) != nil { // a machine that has left need not be able to return
-		return
-	}
+	w.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: hello.Node}})
 	n, ok := w.state.Node(id)
 	if !ok || hello.Lost > link.DefaultLost || hello.FenceGrace > link.DefaultLost || n.Worker.Token != tokenID {
 		w.exceed("another node's record, or a longer lease")

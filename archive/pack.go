@@ -197,6 +197,13 @@ func (it *item) open() (*os.File, error) {
 
 var errNotFile = errors.New("file changed type during packing")
 
+// awaitRead waits until no reader uses the item.
+func (it *item) awaitRead() {
+	if it.ready != nil {
+		<-it.ready
+	}
+}
+
 func (it *item) release() {
 	if it.dir != nil {
 		_ = it.dir.release() // opened only for reading
@@ -211,6 +218,7 @@ func (it *item) release() {
 // write writes the entries to the archive in order.
 func (p *packer) write(ctx context.Context, tw *tar.Writer) error {
 	for it := range p.ordered {
+		it.awaitRead()
 		if err := ctx.Err(); err != nil {
 			it.release()
 			return err
@@ -227,12 +235,6 @@ func (p *packer) write(ctx context.Context, tw *tar.Writer) error {
 func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err error) {
 	var src *os.File
 	if it.ready != nil {
-		select {
-		case <-it.ready:
-		case <-ctx.Done():
-			<-it.ready // a worker is still using it
-			return ctx.Err()
-		}
 		it.Size, err = int64(it.n), it.err
 	} else if it.dir != nil {
 		src, err = it.open()

@@ -44,9 +44,7 @@ func (p *packer) walk(ctx context.Context) error {
 		case p.ordered <- it:
 			return nil
 		case <-ctx.Done():
-			if it.ready != nil {
-				<-it.ready
-			}
+			it.awaitRead()
 			it.release()
 			return ctx.Err()
 		}

@@ -215,11 +215,14 @@ func TestRejectedOutcomeOfAssignedAttemptIsReportedLost(t *testing.T) {
 	n.leader.await(t, "the start report", func() bool { return len(n.leader.reports) == 1 })
 	n.leader.update(func() { n.leader.stale[a] = true })
 	n.exec.exit(a, passed())
-	n.leader.await(t, "the outcome to be rejected", func() bool { return len(n.leader.reports) == 2 })
+	// The leader keeps the assignment, so the next report follows the rejection at once.
+	n.leader.await(t, "a report after the rejected outcome", func() bool { return len(n.leader.reports) > 2 })
+	var rejected, next *fsm.Outcome
+	n.leader.check(func() { rejected, next = n.leader.reports[1].Outcome, n.leader.reports[2].Outcome })
+	if rejected == nil || rejected.Status != fsm.Passed || next == nil || next.Cause != fsm.CauseNodeLost {
+		t.Errorf("got the outcomes %+v and %+v, want passed and then node_lost", rejected, next)
+	}
 	n.awaitAllClosed()
-	n.leader.update(func() { n.leader.stale[a] = false })
-	n.leader.assign(job(a))
-	n.leader.await(t, "node_lost", func() bool { o := n.leader.outcome(a); return o.Cause == fsm.CauseNodeLost })
 	n.shutdown()
 }
 

@@ -38,7 +38,8 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		}
 		next.JoinedAt, next.Reserved, next.Placed = old.JoinedAt, old.Reserved, old.Placed
 		next.Drained, next.DrainedBy, next.DrainUntil = old.Drained, old.DrainedBy, old.DrainUntil
-	} else if tx.isUsedMachine(&next) { // otherwise it could undo its pool's drain by leaving and joining again
+	} else if token, ok := tx.machineToken(&next); ok && token.HadJob {
+		// Otherwise it could undo its pool's drain by leaving and joining again.
 		next.Drained, next.DrainedBy = true, ByCluster
 	}
 	tx.nodes.Insert(id, &next)
@@ -50,6 +51,11 @@ func (tx *txn) drainNode(c *DrainNode) error {
 	old, ok := tx.nodes.Get([]byte(c.Node))
 	if !ok {
 		return ErrUnknownNode
+	}
+	// A machine's token may allow more than its pool does now.
+	if token, ok := tx.machineToken(old); ok && old.Drained && !c.Drain {
+		return fmt.Errorf("%w: %s is a machine of pool %s, and cannot be resumed; the pool replaces it if jobs need one",
+			ErrInvalid, old.Name, token.Pool)
 	}
 	next := *old
 	next.Drained, next.DrainedBy, next.DrainUntil = c.Drain, "", time.Time{}

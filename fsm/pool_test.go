@@ -132,6 +132,21 @@ func TestReplacedMachineReturnsDrained(t *testing.T) {
 	}
 }
 
+func TestReplacedMachineCannotBeResumed(t *testing.T) {
+	env := newPoolEnv(t)
+	id := env.join("busy")
+	resume := Command{DrainNode: &DrainNode{Node: id, By: "admin"}}
+	env.occupy(id)
+	env.must(resume)
+	env.spec.Trust = []TrustLevel{TrustProtected}
+	env.must(Command{SetPools: &SetPools{Pools: []PoolSpec{env.spec}}})
+	env.must(Command{DrainNode: &DrainNode{Node: id, Drain: true, By: "admin"}}) // replaces the pool's drain
+	err := env.do(resume).Err
+	if n, _ := env.Node(id); !n.Drained || !errors.Is(err, ErrInvalid) {
+		t.Errorf("drained: %t, error: %v; want a drained machine and %v", n.Drained, err, ErrInvalid)
+	}
+}
+
 func TestMachineTimeSurvivesASnapshot(t *testing.T) {
 	env := newPoolEnv(t)
 	env.join("first")

@@ -100,13 +100,13 @@ func (tx *txn) registerWorker(claimed Node, old *Node) (Node, error) {
 	return n, nil
 }
 
-// isUsedMachine reports whether n is a pool's machine that has been given a job.
-func (tx *txn) isUsedMachine(n *Node) bool {
+// machineToken returns the token of n, if n is a pool's machine.
+func (tx *txn) machineToken(n *Node) (*WorkerToken, bool) {
 	if n.Worker == nil {
-		return false
+		return nil, false
 	}
 	token, ok := tx.workerTokens.Get([]byte(n.Worker.Token))
-	return ok && token.Pool != "" && token.HadJob
+	return token, ok && token.Pool != ""
 }
 
 // Spent reports whether n is an ephemeral worker that has been given its job.

@@ -10,19 +10,24 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// doChangePool is the owner's action that moves the pool to otherRepo.
-const doChangePool = "change pool"
+// The owner's actions on the pool.
+const (
+	doChangePool    = "change pool"    // moves it to otherRepo
+	doResumeMachine = "resume machine" // as `narwhal drain --resume` does
+)
 
 const replacedWhileBusy = "a machine that had a job when its pool changed"
 
-// addPool changes the pool early in a scenario, while a build is running. The worker then tries to return as a new one.
+// addPool changes the pool early in a scenario, while a build is running. The worker then tries to return as a new one,
+// and the owner tries to resume it.
 func addPool(g *generator, s *trustScenario) {
 	s.Pool = true
 	push, run := action{Do: doPush, Name: owner}, action{Do: doRun, Name: owner}
 	afterJoin := 1 + slices.IndexFunc(s.Events, func(a action) bool { return a.Do == doJoin })
 	s.Events = slices.Insert(s.Events, afterJoin+g.IntN(6),
 		run, push, action{Do: doFinish, Name: owner}, action{Do: doChangePool, Name: owner}, run,
-		action{Do: doLeave, Name: s.Worker}, action{Do: doJoin, Name: s.Worker}, push, run)
+		action{Do: doLeave, Name: s.Worker}, action{Do: doJoin, Name: s.Worker}, push, run,
+		action{Do: doResumeMachine, Name: owner}, push, run)
 }
 
 const poolName = "pool"
@@ -55,4 +60,10 @@ func (w *world) changePool() {
 	}
 	w.setPool(otherRepo)
 	w.worker.replaced = true
+}
+
+func (w *world) resumeMachine() {
+	if w.worker != nil && w.worker.id != "" {
+		w.send(owner, "POST", request{path: "/api/v1/nodes/" + string(w.worker.id) + "/resume"})
+	}
 }

@@ -245,6 +245,8 @@ func (w *world) step(a *action) {
 		w.sendStatuses()
 	case doChangePool:
 		w.changePool()
+	case doResumeMachine:
+		w.resumeMachine()
 	case doRevoke:
 		w.revokeWorker(a)
 	case doJoin, doLeave, doForge, doRead, doWrite:

@@ -86,11 +86,15 @@ func (p policy) reservation(n *Node, b *Build, j *Job) (pattern, refusal string)
 	case len(n.ReservedFor) == 0:
 		return "", ""
 	}
-	var reason string // from the entry that came closest
+	var reason string     // from the entry that came closest
+	var matching []string // the job's readers may not see the other entries
 	for _, entry := range n.ReservedFor {
 		repos, environment, _ := strings.Cut(entry, ":")
+		if !MatchRepo(repos, j.Repo) {
+			continue
+		}
+		matching = append(matching, entry)
 		switch {
-		case !MatchRepo(repos, j.Repo):
 		case p.trust(b) == TrustFork:
 			reason = "this build has the trust level fork"
 		case environment == "":
@@ -108,7 +112,7 @@ func (p policy) reservation(n *Node, b *Build, j *Job) (pattern, refusal string)
 		}
 	}
 	return "", fmt.Sprintf("reserved for %s (--reserve-for), but %s",
-		strings.Join(n.ReservedFor, ", "), cmp.Or(reason, "this job belongs to "+j.Repo))
+		cmp.Or(strings.Join(matching, ", "), "other repositories"), cmp.Or(reason, "this job belongs to "+j.Repo))
 }
 
 // whyUnprotected returns the reason why a job's environment does not entitle it to a reserved node, or "". The

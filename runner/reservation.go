@@ -6,7 +6,6 @@ package runner
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
@@ -34,8 +33,8 @@ func (r *Runner) admits(w *link.Work) bool {
 
 // notAdmitted returns the outcome of an attempt that this node may not start. Its job runs again on another node.
 func (r *Runner) notAdmitted(w *link.Work, sysLog *systemLog) fsm.Outcome {
-	message := fmt.Sprintf("node %s did not start the job, because it is reserved for %s (--reserve-for)",
-		r.cfg.Node.Name, strings.Join(r.cfg.Node.ReservedFor, ", "))
+	message := fmt.Sprintf("node %s did not start the job, because it is reserved for other jobs (--reserve-for)",
+		r.cfg.Node.Name)
 	if missing := r.cfg.Node.Allow.Missing(w.Spec); len(missing) > 0 {
 		message = fmt.Sprintf("node %s did not start the job, because it runs without %s",
 			r.cfg.Node.Name, fsm.AllowFlags(missing))

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -46,8 +47,12 @@ func TestReservedNodeStartsOnlyAdmittedJobs(t *testing.T) {
 	n.leader.assign(append(refused, admitted)...)
 	n.exec.awaitRun(t, admitted.Ref)
 	for _, a := range refused {
-		if o := n.leader.awaitOutcome(t, a.Ref); o.Status != fsm.Errored || o.Cause != fsm.CauseNodeLost {
+		o := n.leader.awaitOutcome(t, a.Ref)
+		if o.Status != fsm.Errored || o.Cause != fsm.CauseNodeLost {
 			t.Errorf("attempt %s ended with %+v, want it to be handed back", a.Ref, o)
+		}
+		if strings.Contains(o.Message, admitted.Work.Reservation) {
+			t.Errorf("attempt %s shows the node's reservation to its readers: %s", a.Ref, o.Message)
 		}
 	}
 }

@@ -94,6 +94,9 @@ type Config struct {
 	Others func() bool
 	// Hangs, if not nil, is called with true when the disk stops responding and with false when it recovers.
 	Hangs func(bool)
+	// OnStop, if not nil, is called when Run begins to stop, also after a fatal error. Run then waits for its calls to
+	// the executor, so this is the time to give them a deadline.
+	OnStop func()
 
 	Full      func(bool)       // if not nil, called when a disk becomes full or stops being full
 	Marks     Watermarks       // eviction watermarks for the disks that hold the data directory and the images
@@ -149,6 +152,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Hangs == nil {
 		c.Hangs = func(bool) {}
+	}
+	if c.OnStop == nil {
+		c.OnStop = func() {}
 	}
 	if c.Load == nil {
 		c.Load = func() link.Load { return link.Load{} }

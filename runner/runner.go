@@ -209,6 +209,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	g.Go(func() error { return r.diskLoop(gctx) })
 	g.Go(func() error { return r.hang.run(gctx) })
 	g.Go(func() error {
+		defer r.cfg.OnStop()
 		select {
 		case <-gctx.Done():
 			return nil

@@ -144,7 +144,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity, w.sources},
 		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
-		WithScope: withScope,
+		WithScope: withScope, OnStop: w.beginShutdown,
 
 		// The leader's timeouts replace Beat and Lease, unless it is of an earlier release.
 		Beat: min(link.DefaultBeat, node.SuspectAfter/3), Lease: node.LostAfter * 4 / 5, FenceGrace: node.LostAfter / 10,
@@ -185,16 +185,22 @@ func (w *Worker) Run(ctx context.Context) error {
 	if !ok {
 		return w.Runner.Run(ctx)
 	}
-	defer context.AfterFunc(ctx, func() { docker.BeginShutdown(w.cleanupTimeout) })()
-	if !w.reserved { // the history may name images of jobs that the reservation no longer admits
+	defer context.AfterFunc(ctx, w.beginShutdown)() // the runner may still be adopting jobs
+	if !w.reserved {                                // the history may name images of jobs that the reservation no longer admits
 		docker.Prewarm(ctx)
 	}
 	err := w.Runner.Run(ctx)
-	docker.BeginShutdown(w.cleanupTimeout)
 	if err := docker.RemoveNetwork(ctx); err != nil {
 		w.log.Warn("cannot remove this node's Docker network; leaving it for the next start", "error", err)
 	}
 	return err
+}
+
+// beginShutdown limits the remaining wait for the Docker engine.
+func (w *Worker) beginShutdown() {
+	if docker, ok := w.Docker(); ok {
+		docker.BeginShutdown(w.cleanupTimeout)
+	}
 }
 
 // Close closes the executor and the mirrors. Call it after Run has returned.

@@ -48,7 +48,7 @@ func (g *Gateway) welcome(caller tunnel.Caller, token *fsm.WorkerToken) (w tunne
 	key := g.currentKey()
 	w = tunnel.Welcome{
 		Pin: key.Pin(), Cluster: g.Cluster.Identity().ClusterID, URL: g.URL,
-		Name: token.Registration(fsm.Node{ID: caller.ID()}).Name,
+		Name: token.Registration(fsm.Node{ID: caller.ID()}).Name, Allow: token.Allow,
 	}
 	for _, m := range g.Cluster.Members() {
 		if m.InLog && m.State == cluster.Alive && m.Offer.APIAddr != "" && len(w.Nodes) < maxFallbackNodes {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/secret"
 )
 
@@ -73,6 +75,10 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		return err
 	}
+	if unused := unusedPermissions(cfg.Worker.Allow, client.currentIdentity().Welcome.Allow); len(unused) > 0 {
+		cfg.Log.Warn("some entries of --allow have no effect; list at most 64, and use a token whose --allow has them",
+			"entries", unused)
+	}
 	background, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopBackground()
 	p := &process{cfg: cfg, client: client}
@@ -89,6 +95,18 @@ func Run(ctx context.Context, cfg Config) error {
 	server.Wait()
 	p.logs.wg.Wait()
 	return err
+}
+
+// unusedPermissions returns the entries of a worker's --allow of which its token gives it nothing.
+func unusedPermissions(offered, ofToken pipeline.Allowlist) (unused pipeline.Allowlist) {
+	token := fsm.WorkerToken{Allow: ofToken}
+	granted := token.Registration(fsm.Node{Allow: offered}).Allow.Permissions()
+	for _, p := range offered.Permissions() {
+		if !slices.ContainsFunc(granted, p.Covers) {
+			unused = append(unused, p.String())
+		}
+	}
+	return unused
 }
 
 func (p *process) openWorker(leader watchedLeader) error {

@@ -6,6 +6,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // ConnectPath is the route on the API port that opens a tunnel.
@@ -59,6 +60,8 @@ type Welcome struct {
 	Name    string   `json:"name"`
 	URL     string   `json:"url"`             // of the web UI
 	Nodes   []string `json:"nodes,omitempty"` // the URLs of some nodes, in case those of --join fail
+
+	Allow pipeline.Allowlist `json:"allow,omitempty"` // of the worker's token
 }
 
 // MaxLogChunk limits LogChunk.Data, in bytes.

@@ -171,7 +171,7 @@ func workerRequeues(t *testing.T, tc *testcluster.Cluster) {
 	must(t, first.Vanish())
 	second := startWorker(t, tc, token)
 	j.awaitAttemptOn(t, second)
-	j.finish(t, first, second)
+	wantOutput(t, j.finish(t, first, second).Attempts[0].Reason, "was stopped")
 	j.wantFirstLines(t)
 }
 

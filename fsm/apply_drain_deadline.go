@@ -19,6 +19,9 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	}
 	a.Moved = msgDrainDeadline.format(tx.version, cmp.Or(n.Name, string(n.ID)),
 		n.DrainUntil.UTC().Format("2006-01-02 15:04:05 MST"), n.DrainedBy)
+	if n.Worker != nil && n.DrainedBy == ByCluster { // only --on-stop requeue sets such a deadline
+		a.Moved = "worker " + n.Name + " was stopped"
+	}
 	tx.putJob(j)
 	tx.emitJob(tx.buildOf(j), j)
 	tx.recordAttempt(j, TimelineMoved)

@@ -203,12 +203,20 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 			if j.Exclusive() && mayRun || !j.Exclusive() && restarting && survivesRestart(s, j, a) {
 				continue
 			}
-			out = append(out, fsm.LoseAttempt{
-				Ref: j.Ref(a), Message: "no heartbeat from its node for " + silent.Round(time.Second).String(),
-			})
+			out = append(out, fsm.LoseAttempt{Ref: j.Ref(a), Message: lossMessage(s, id, silent)})
 		}
 	}
 	return out
+}
+
+// lossMessage says why a node's lease has expired. The leader accepts no heartbeat from a revoked worker.
+func lossMessage(s *fsm.State, id fsm.NodeID, silent time.Duration) string {
+	if n, ok := s.Node(id); ok && n.Worker != nil {
+		if _, valid := s.WorkerToken(n.Worker.Token); !valid {
+			return "its worker's token was revoked"
+		}
+	}
+	return "no heartbeat from its node for " + silent.Round(time.Second).String()
 }
 
 // survivesRestart reports whether an attempt keeps running, and is still wanted, while the narwhal process on its

@@ -125,6 +125,8 @@ func (env *scriptEnv) line(f []string) string {
 		env.machines(f[1], commaList(f[2]), opt)
 	case "workers": // workers TOKEN ID,… [cpu=MILLI] [mem=MIB] [executor=process] [allow=C,…]: workers connect
 		env.workers(f[1], commaList(f[2]), opt)
+	case "revoke": // revoke TOKEN
+		env.apply(fsm.Command{ChangeWorkerToken: &fsm.ChangeWorkerToken{Revoke: workerToken(f[1]).ID()}})
 	case "remove": // remove ID: removes a node from the state
 		env.apply(fsm.Command{RemoveNode: &fsm.RemoveNode{Node: fsm.NodeID(f[1])}})
 	case "beat", "gone": // beat ID [images=I,…] [full=1]: a heartbeat; gone ID: the node's stream ends

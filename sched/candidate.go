@@ -14,6 +14,7 @@ type candidate struct {
 	plans        int      // free slots for plan jobs; 0 if none is queued
 	reservedFor  *fsm.Job // the starving job for which the node is reserved
 	closed       bool     // it gets no more jobs in this round, except plan jobs
+	removable    bool     // see isRemovable; set only for the nodes of round.open
 }
 
 func candidates(sel *selector, fleet Fleet) []*candidate {
@@ -118,31 +119,42 @@ func newPreferences(s *fsm.State, j *fsm.Job) preferences {
 	return p
 }
 
-// score rates a node for the job; lower is better. It is the node's load after placement, adjusted for a local mirror,
-// local images and caches, and earlier failures of the job on that node.
+// score rates a node for the job; lower is better. It is the node's load after placement, adjusted for its local data
+// and for earlier failures of the job there. Removable machines come after all other nodes, the fullest first, so that
+// the rest of their pool becomes idle.
 func (p *preferences) score(c *candidate) float64 {
 	j := p.job
 	load := c.loadWith(j)
-	if c.have[j.Repo] {
-		load -= repoBonus
-	}
-	for _, name := range p.images {
-		if c.images[name] {
-			load -= imageBonus / float64(len(p.images))
-		}
+	if c.removable {
+		load = emptyMachineScore - load
+	} else {
+		load -= p.locality(c)
 	}
 	for i := range j.Attempts {
 		if a := &j.Attempts[i]; a.Node == c.node.ID && nodeSpecific(a.Cause) {
 			load += failedHerePenalty
 		}
 	}
+	return load
+}
+
+// locality returns a node's bonus for having the job's repository, images, caches and commit.
+func (p *preferences) locality(c *candidate) (bonus float64) {
+	if c.have[p.job.Repo] {
+		bonus += repoBonus
+	}
+	for _, name := range p.images {
+		if c.images[name] {
+			bonus += imageBonus / float64(len(p.images))
+		}
+	}
 	if p.caches != nil {
-		load -= cacheBonus * p.caches.share(p.state, c.node)
+		bonus += cacheBonus * p.caches.share(p.state, c.node)
 	}
 	if c.node.ID == p.holder {
-		load -= p.holderBonus
+		bonus += p.holderBonus
 	}
-	return load
+	return bonus
 }
 
 func (c *candidate) loadWith(j *fsm.Job) float64 {
@@ -152,10 +164,4 @@ func (c *candidate) loadWith(j *fsm.Job) float64 {
 	r, capacity := j.Request(), &c.node.Capacity
 	return max(fraction(capacity.CPU-c.free.CPU+r.CPU, capacity.CPU),
 		fraction(capacity.Memory-c.free.Memory+r.Memory, capacity.Memory))
-}
-
-// nodeSpecific reports whether an attempt that ended with this cause may succeed on another node: the node was lost,
-// or its disk, network or container engine failed.
-func nodeSpecific(c fsm.Cause) bool {
-	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
 }

@@ -46,6 +46,8 @@ const (
 	imageBonus        = 0.25
 	cacheBonus        = 0.25
 	failedHerePenalty = 1.15
+	// emptyMachineScore, less the load of a removable machine, is more than the load of any other node.
+	emptyMachineScore = 2.01
 )
 
 // Plan places all queued jobs that fit on the nodes of fleet, in placementOrder. It returns the assignments to
@@ -54,13 +56,13 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 	if s.QueuedCount() == 0 {
 		return nil, time.Time{}
 	}
-	r, due := newRound(newSelector(s), fleet, now)
+	r := newRound(newSelector(s), fleet, now)
 	r.placeJobs(func(j *fsm.Job, c *candidate) {
 		place = append(place, fsm.AssignJob{
 			Job: j.ID, N: len(j.Attempts) + 1, Node: c.node.ID, Incarnation: c.node.Incarnation,
 		})
 	})
-	return place, due
+	return place, r.due
 }
 
 // round is the state of one call of Plan. A node only loses room during a round. The round therefore ends when no node
@@ -68,29 +70,31 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 type round struct {
 	sel   *selector
 	now   time.Time
+	due   time.Time // when the next retry becomes due, or zero
 	queue queue
 	nodes []*candidate
 	open  []*candidate // the nodes that may still have room for a job of the queue
 
 	noRoom, noReservation map[*jobClass]bool
+	retries               map[retryKey]*jobClass
 }
 
-// newRound also returns the time at which the next retry becomes due.
-func newRound(sel *selector, fleet Fleet, now time.Time) (r *round, due time.Time) {
-	r = &round{
-		sel: sel, now: now, nodes: candidates(sel, fleet),
+func newRound(sel *selector, fleet Fleet, now time.Time) *round {
+	r := &round{
+		sel: sel, now: now, nodes: candidates(sel, fleet), retries: make(map[retryKey]*jobClass),
 		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool),
 	}
-	r.queue, due = readQueue(sel, now)
+	r.queue, r.due = readQueue(sel, now)
 	for _, c := range r.nodes {
 		if r.queue.hasPlans && c.node.Worker == nil {
 			c.plans = freePlanSlots(sel.state, c.node)
 		}
 		if r.isOpen(c) {
+			c.removable = isRemovable(sel.state, c.node)
 			r.open = append(r.open, c)
 		}
 	}
-	return r, due
+	return r
 }
 
 func (r *round) isOpen(c *candidate) bool {
@@ -115,8 +119,8 @@ func (r *round) placeJobs(placed func(j *fsm.Job, c *candidate)) {
 	oldest := r.longestWaiting(jobs)
 	var reserved bool
 	if oldest != nil {
-		class := r.sel.classOf(oldest)
-		reserved = r.choose(class, oldest) == nil && r.reserveNode(class, oldest)
+		class := r.classOf(oldest)
+		reserved = r.choose(class, oldest) == nil && r.leaveQueued(class, oldest)
 	}
 	for _, j := range jobs {
 		if len(r.open) == 0 {
@@ -125,10 +129,10 @@ func (r *round) placeJobs(placed func(j *fsm.Job, c *candidate)) {
 		if reserved && j == oldest {
 			continue
 		}
-		class := r.sel.classOf(j)
+		class := r.classOf(j)
 		best := r.choose(class, j)
 		if best == nil {
-			r.reserveNode(class, j)
+			r.leaveQueued(class, j)
 			continue
 		}
 		best.assign(r.sel.state, j)
@@ -150,14 +154,19 @@ func (r *round) longestWaiting(jobs []*fsm.Job) (first *fsm.Job) {
 		case first != nil && !waitingSince(j).Before(since):
 			continue
 		}
-		class := r.sel.classOf(j)
-		if !fitsNone[class] && slices.ContainsFunc(r.nodes, func(c *candidate) bool { return class.fitsIdle(c.index) }) {
+		class := r.classOf(j)
+		if !fitsNone[class] && r.fitsIdleNode(class) {
 			first, since = j, waitingSince(j)
 		} else {
 			fitsNone[class] = true
 		}
 	}
 	return first
+}
+
+// fitsIdleNode reports whether an available node could run the class's jobs if it had no others.
+func (r *round) fitsIdleNode(class *jobClass) bool {
+	return slices.ContainsFunc(r.nodes, func(c *candidate) bool { return class.fitsIdle(c.index) })
 }
 
 // choose returns the best node that has room for the job, or nil.
@@ -181,6 +190,14 @@ func (r *round) choose(class *jobClass, j *fsm.Job) *candidate {
 	}
 	r.noRoom[class] = best == nil
 	return best
+}
+
+// leaveQueued handles a job for which no node has room. It reports whether it has reserved a node for the job.
+func (r *round) leaveQueued(class *jobClass, j *fsm.Job) bool {
+	if len(class.avoided) > 0 {
+		r.due = earliest(r.due, r.avoidanceEnd(j))
+	}
+	return r.reserveNode(class, j)
 }
 
 // reserveNode reserves a node for a job that has waited longer than starveAfter, and reports whether it did. It picks

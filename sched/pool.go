@@ -17,11 +17,27 @@ import (
 func Startable(s *fsm.State, fleet Fleet, now time.Time) (
 	jobs []*fsm.Job, allows func(*fsm.Job, *fsm.Node) bool, reserved map[fsm.NodeID]*fsm.Job,
 ) {
-	sel := newSelector(s)
-	q, _ := readQueue(sel, now)
-	jobs = slices.DeleteFunc(placementOrder(s, q.jobs), func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan })
-	allows = func(j *fsm.Job, n *fsm.Node) bool { return sel.classOf(j).allowedOn(n) }
-	return jobs, allows, reservedNodes(sel, fleet, now)
+	r := replayRound(newSelector(s), fleet, now)
+	jobs = slices.DeleteFunc(placementOrder(s, r.queue.jobs), func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan })
+	allows = func(j *fsm.Job, n *fsm.Node) bool {
+		class := r.classOf(j)
+		return class.allowedOn(n) && !class.avoids(n)
+	}
+	return jobs, allows, r.reserved
+}
+
+// isRemovable reports whether n is a machine of a pool that can shrink.
+func isRemovable(s *fsm.State, n *fsm.Node) bool {
+	if n.Worker == nil {
+		return false
+	}
+	token, ok := s.WorkerToken(n.Worker.Token)
+	return ok && slices.ContainsFunc(s.Pools(), func(p *fsm.Pool) bool {
+		if p.Spec.External {
+			return p.Spec.Name == token.Name && p.Spec.Max > p.Spec.Min
+		}
+		return p.Spec.Name == token.Pool && len(p.Machines) > p.Spec.Min
+	})
 }
 
 // Available returns the nodes that can be given jobs now. It returns link.ErrNotLeader on other nodes.

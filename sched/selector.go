@@ -27,6 +27,7 @@ type jobClass struct {
 	verdicts []verdict // by index in sel.nodes
 	// processWorkers is the isolation refusal of all process workers, or nil until it is needed.
 	processWorkers *string
+	avoided        []fsm.NodeID // see round.classOf
 }
 
 type verdict uint8
@@ -73,8 +74,10 @@ func (class *jobClass) fitsIdle(i int) bool {
 			class.verdicts[i] = suitable
 		}
 	}
-	return class.verdicts[i] == suitable
+	return class.verdicts[i] == suitable && !class.avoids(class.sel.nodes[i])
 }
+
+func (class *jobClass) avoids(n *fsm.Node) bool { return slices.Contains(class.avoided, n.ID) }
 
 func (class *jobClass) fitsCapacityOf(n *fsm.Node) bool {
 	return fits(class.job.Request(), n.Capacity) && class.allowedOn(n)

@@ -16,16 +16,16 @@ import (
 // one round of Plan for all jobs.
 func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Reason {
 	sel := newSelector(s)
-	reserved := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return reservedNodes(sel, fleet, now) })
+	replayed := sync.OnceValue(func() replay { return replayRound(sel, fleet, now) })
 	out := make([][]fsm.Reason, len(jobs))
 	for i, j := range jobs {
-		out[i] = jobReasons(sel, fleet, now, j, reserved)
+		out[i] = jobReasons(sel, fleet, now, j, replayed)
 	}
 	return out
 }
 
-// jobReasons returns the reasons for one job. reserved returns the nodes that are reserved, and for which job.
-func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, reserved func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
+// jobReasons returns the reasons for one job.
+func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed func() replay) []fsm.Reason {
 	s := sel.state
 	if r, done := statusReason(s, now, j); done {
 		return []fsm.Reason{r}
@@ -47,7 +47,9 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, reserved 
 	for i, n := range sel.nodes {
 		r := nodeReason(class, fleet[n.ID], n, j)
 		if r.Code == fsm.ReasonFits {
-			if holder := reserved()[n.ID]; holder != nil && holder.ID != j.ID {
+			if message := replayed().avoidanceMessage(j, n); message != "" {
+				r.Code, r.Message = fsm.ReasonBackoff, message
+			} else if holder := replayed().reserved[n.ID]; holder != nil && holder.ID != j.ID {
 				r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("reserved for job %s, which has waited longer", holder.ID)
 			}
 		}
@@ -211,17 +213,21 @@ func unschedulableSummary(sel *selector, j *fsm.Job, reasons []fsm.Reason) []fsm
 	return []fsm.Reason{{Code: fsm.ReasonNoNodes, Never: true, Message: cmp.Or(workerSummary(sel, j, reasons), message)}}
 }
 
-// reservedNodes replays Plan's round and returns the nodes that it reserves, and for which job.
-func reservedNodes(sel *selector, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
-	r, _ := newRound(sel, fleet, now)
+// replay is a finished round whose assignments are not proposed.
+type replay struct {
+	*round
+	reserved map[fsm.NodeID]*fsm.Job // the nodes that it has reserved, and for which job
+}
+
+func replayRound(sel *selector, fleet Fleet, now time.Time) replay {
+	r := replay{newRound(sel, fleet, now), make(map[fsm.NodeID]*fsm.Job)}
 	r.placeJobs(func(*fsm.Job, *candidate) {})
-	out := make(map[fsm.NodeID]*fsm.Job)
 	for _, c := range r.nodes {
 		if c.reservedFor != nil {
-			out[c.node.ID] = c.reservedFor
+			r.reserved[c.node.ID] = c.reservedFor
 		}
 	}
-	return out
+	return r
 }
 
 func notEnoughFree(resource string, want, free int64, format func(int64) string) string {

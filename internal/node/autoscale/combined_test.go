@@ -165,3 +165,41 @@ func TestCanceledBuildNeedsNoMoreMachines(t *testing.T) {
 		t.Errorf("create ran %d times", l.creates)
 	}
 }
+
+func TestPoolShrinksUnderALightLoad(t *testing.T) {
+	l := newLeader(t, testPool("ci", nil))
+	lightLoad := func() { l.queue(2, false, pipeline.Job{}) }
+	l.queue(8, false, pipeline.Job{})
+	l.joinAll(machineSize)
+	l.want("burst", "4/4")
+	l.serve(5, lightLoad)
+	l.want("two jobs at a time", "1/1")
+	l.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
+		ID: "n2", Name: "n2", Incarnation: 1, Executor: "docker", Capacity: machineSize,
+	}}})
+	l.serve(5, lightLoad)
+	l.want("a node has room for both", "0/0")
+}
+
+func TestPoolAtItsMinimumSpreadsJobs(t *testing.T) {
+	l := newLeader(t, testPool("ci", func(p *Pool) { p.Min, p.Trust = 2, p.Trust[:1] }))
+	l.joinAll(machineSize)
+	l.serve(1, func() { l.queue(2, false, pipeline.Job{}) })
+	l.want("one job on each machine", "2/2")
+}
+
+func TestBrokenMachineIsNoCapacityForItsJobs(t *testing.T) {
+	l := newLeader(t, testPool("ci", nil))
+	l.queue(4, false, pipeline.Job{})
+	l.joinAll(machineSize)
+	broken := l.onlyWorker().ID
+	for j := range l.state.Placed(broken) {
+		a, _ := j.Current()
+		l.must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: j.Ref(a)}})
+	}
+	l.joinAll(machineSize)
+	l.run(4 * time.Minute)
+	if _, kept := l.state.Node(broken); kept || l.state.QueuedCount() > 0 {
+		t.Errorf("broken machine kept: %t; %d jobs are queued", kept, l.state.QueuedCount())
+	}
+}

@@ -36,6 +36,7 @@ type jobClass struct {
 type classKey struct {
 	placement string
 	request   pipeline.Resources
+	retried   fsm.JobID // set for a job with an attempt, because it may avoid that attempt's node
 }
 
 type packing struct {
@@ -53,7 +54,10 @@ func (r *round) packQueue(pools []*poolRound) {
 	k := packing{allows: allows, bins: r.existingBins(pools, reserved)}
 	classes := make(map[classKey]*jobClass)
 	for _, j := range jobs {
-		key := classKey{r.state.PlacementKey(j), j.Request()}
+		key := classKey{placement: r.state.PlacementKey(j), request: j.Request()}
+		if len(j.Attempts) > 0 {
+			key.retried = j.ID
+		}
 		if classes[key] == nil {
 			classes[key] = k.newClass(r.state, j, pools)
 		}

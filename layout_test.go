@@ -66,10 +66,10 @@ var mayImport = map[string]string{
 		internal/job/checkpoint internal/job/credential internal/lib/backoff internal/peer internal/settings
 		internal/storage internal/storage/cacheindex internal/worker link secret`,
 	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
-	"internal/worker/tunnel": `fsm internal/peer link`,
+	"internal/worker/tunnel": `fsm internal/peer link pipeline`,
 	"internal/worker/remote": `api blob checkout cluster fsm internal/worker/tunnel internal/lib/atomicfile
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/peer
-		internal/storage internal/storage/cacheindex internal/worker joblog link runner secret`,
+		internal/storage internal/storage/cacheindex internal/worker joblog link pipeline runner secret`,
 	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",

@@ -18,7 +18,7 @@ const (
 	ReasonBlocked     ReasonCode = "blocked"  // its dependencies have not passed
 	ReasonHeld        ReasonCode = "held"     // awaiting approval
 	ReasonGroup       ReasonCode = "group"    // its concurrency group is full
-	ReasonBackoff     ReasonCode = "backoff"  // waiting for the retry delay
+	ReasonBackoff     ReasonCode = "backoff"  // waiting for the retry delay, or for a node that has not failed the job
 	ReasonPlaced      ReasonCode = "placed"   // already placed
 	ReasonEnded       ReasonCode = "ended"    // already ended
 	ReasonNoNodes     ReasonCode = "no_nodes" // the cluster has no nodes

@@ -25,7 +25,7 @@ func nodeSpecific(c fsm.Cause) bool {
 func (r *round) recentFailures(j *fsm.Job) (failures []*fsm.Attempt) {
 	for i := range slices.Backward(j.Attempts) {
 		a := &j.Attempts[i]
-		if !nodeSpecific(a.Cause) || r.now.Sub(a.EndedAt).Abs() >= avoidFor { // an earlier leader's clock may be ahead
+		if age := r.now.Sub(a.EndedAt); !nodeSpecific(a.Cause) || age >= avoidFor || age <= -maxClockSkew {
 			continue
 		}
 		if n, ok := r.sel.state.Node(a.Node); ok && n.Incarnation == a.Incarnation {
@@ -41,7 +41,7 @@ type retryKey struct {
 }
 
 // classOf returns the class of a job in this round. It excludes the nodes of the job's recent failures, if another
-// available node could run the job when idle.
+// available node or a new machine could run the job when idle.
 func (r *round) classOf(j *fsm.Job) *jobClass {
 	class := r.sel.classOf(j)
 	failures := r.recentFailures(j)
@@ -55,7 +55,7 @@ func (r *round) classOf(j *fsm.Job) *jobClass {
 	key := retryKey{class, fmt.Sprint(narrowed.avoided)}
 	if r.retries[key] == nil {
 		r.retries[key] = class
-		if r.fitsIdleNode(&narrowed) {
+		if r.fitsIdleNode(&narrowed) || class.fitsNewMachine() {
 			r.retries[key] = &narrowed
 		}
 	}

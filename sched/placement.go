@@ -45,7 +45,7 @@ const (
 	repoBonus         = 0.25
 	imageBonus        = 0.25
 	cacheBonus        = 0.25
-	failedHerePenalty = 1.15
+	failedHerePenalty = 3
 	// emptyMachineScore, less the load of a removable machine, is more than the load of any other node.
 	emptyMachineScore = 2.01
 )

@@ -69,6 +69,18 @@ func poolNodes(s *fsm.State) (nodes []*fsm.Node) {
 	return nodes
 }
 
+// fitsNewMachine reports whether a working pool can provide another machine for the class's jobs.
+func (class *jobClass) fitsNewMachine() bool {
+	s := class.sel.state
+	return slices.ContainsFunc(s.Pools(), func(p *fsm.Pool) bool {
+		if n := p.Node(); n == nil || p.Status.Error != "" || !class.fitsCapacityOf(n) {
+			return false
+		}
+		c := s.CountMachines(p)
+		return c.Busy+c.Idle < p.Spec.Max || p.Spec.Ephemeral
+	})
+}
+
 // poolReasons returns the status of each pool whose machines could run a job. If there is no such pool, it returns the
 // rule that excludes each one.
 func poolReasons(class *jobClass, now time.Time, j *fsm.Job) (reasons []fsm.Reason) {

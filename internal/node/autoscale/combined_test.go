@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/sched"
 )
 
 // started reports whether the first job of a build has been given to a node.
@@ -201,5 +202,34 @@ func TestBrokenMachineIsNoCapacityForItsJobs(t *testing.T) {
 	l.run(4 * time.Minute)
 	if _, kept := l.state.Node(broken); kept || l.state.QueuedCount() > 0 {
 		t.Errorf("broken machine kept: %t; %d jobs are queued", kept, l.state.QueuedCount())
+	}
+}
+
+func TestRetryLeavesABrokenNodeForAnEmptyPool(t *testing.T) {
+	for _, name := range []string{"broken", "restarted", "failing pool"} {
+		l := newLeader(t, testPool("ci", func(p *Pool) { p.Max = 1 }))
+		node := fsm.Node{ID: "n2", Name: "n2", Incarnation: 1, Executor: "docker", Capacity: machineSize}
+		l.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: node}})
+		id := fsm.JobID{Build: l.queue(1, false, pipeline.Job{Resources: pipeline.Resources{CPU: 100}}), Seq: 1}
+		l.place(l.allNodes())
+		j, _ := l.state.Job(id)
+		l.must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: j.Ref(j.Attempts[0])}})
+		fails := name == "failing pool"
+		if fails {
+			l.errs[opCreate] = errors.New("no capacity")
+		}
+		l.run(3 * time.Second)
+		for machine, task := range l.machines {
+			l.join(machine, task.token, machineSize)
+		}
+		fleet := fleetOf(l.allNodes())
+		if name == "restarted" {
+			node.Incarnation++
+			l.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: node}})
+			fleet[node.ID] = sched.Presence{Incarnation: node.Incarnation, Connected: true}
+		}
+		if placed, _ := sched.Plan(l.state, fleet, l.now); len(placed) != 1 || placed[0].Node.IsWorker() == fails {
+			t.Errorf("%s: got %+v, want the job on a machine unless the pool fails", name, placed)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 )
 
@@ -48,16 +49,23 @@ narwhal drain rack-2 --resume`,
 			}
 			n, err := r.client.DrainWithin(ctx, args[0], deadline)
 			if err == nil {
-				r.infof("draining node %s (%s); running jobs: %d, to be moved at %s; undo with `narwhal drain --resume %s`",
-					n.Name, n.ID, n.Jobs, n.DrainUntil.Local().Format(time.TimeOnly), n.Name)
+				r.infof("draining node %s (%s); running jobs: %d, to be moved at %s; %s",
+					n.Name, n.ID, n.Jobs, n.DrainUntil.Local().Format(time.TimeOnly), drainHint(n))
 			}
 			return err
 		}
 		n, err := r.client.Drain(ctx, args[0])
 		if err == nil {
-			r.infof("draining node %s (%s); running jobs: %d; undo with `narwhal drain --resume %s`",
-				n.Name, n.ID, n.Jobs, n.Name)
+			r.infof("draining node %s (%s); running jobs: %d; %s", n.Name, n.ID, n.Jobs, drainHint(n))
 		}
 		return err
 	})
+}
+
+// drainHint says how the drain of a node ends.
+func drainHint(n api.Node) string {
+	if n.Worker != nil && n.Worker.Pool != "" {
+		return "pool " + n.Worker.Pool + " then destroys the machine"
+	}
+	return "undo with `narwhal drain --resume " + n.Name + "`"
 }

@@ -215,7 +215,7 @@ type AckEvents struct {
 // RaiseEpoch makes all future fence tokens larger than all earlier ones. The leader proposes it after the cluster
 // was recovered from a single node: Raft log entries that only other nodes had are lost, and their indexes will be
 // reused. The same applies to a restore. From state version 11 on, it also holds open deployments, ends all sessions
-// and deletes the caches; see apply_interruption.go.
+// and deletes the caches; see restore_apply.go.
 type RaiseEpoch struct {
 	Epoch uint64 `json:"epoch"` // ignored unless higher than the current epoch
 }

@@ -188,7 +188,7 @@ type Build struct {
 	Verdict Status `json:"verdict,omitempty"`
 	// LastVerdict is the latest Verdict of a build that has not ended. It remains while an approved or retried job runs.
 	LastVerdict Status `json:"last_verdict,omitempty"`
-	// Warnings are the lint warnings of its pipeline file, followed by those of its jobs; see apply_warnings.go.
+	// Warnings are the lint warnings of its pipeline file, followed by those of its jobs; see build_warnings_apply.go.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
 
 	// Merge is the commit that jobs with clone.merge check out instead of Commit.SHA.

@@ -8,7 +8,7 @@
 //   - Build: one run of a commit's pipeline. It is planned into jobs.
 //   - Job: the unit that is placed on a node. Job 0 of every build is its plan
 //     job, which reads narwhal.yml and returns the other jobs. Follow-up plan jobs
-//     add the jobs that depend on outputs or on a generated file (apply_follow_up.go).
+//     add the jobs that depend on outputs or on a generated file (plan_follow_up_apply.go).
 //   - Attempt: one placement of a job. Every report carries its number and fence token.
 //   - Step: a command in a job.
 //   - Node: a cluster member that runs jobs, with its capacity and reservations.
@@ -46,26 +46,26 @@
 // has ended. After that it never changes. A build awaits approval while all its
 // open jobs are held or blocked behind held jobs. Re-running the failed jobs or one job
 // creates a new build, in which the reused jobs have their final status from the start. If the
-// build has not ended, those jobs become Blocked again instead (apply_reopen.go).
+// build has not ended, those jobs become Blocked again instead (retry_reopen_apply.go).
 //
 // # Invariants
 //
 //   - A request is built once: AddBuild with a known key returns the existing build. The
-//     exception is a push that returns a ref to an earlier commit (apply_push_order.go).
+//     exception is a push that returns a ref to an earlier commit (ref_order_apply.go).
 //   - A push that arrives after a newer one runs no job, and the head of a ref gets a verdict.
 //   - Only reports with the current attempt's token are applied. A duplicate changes
 //     nothing, and any other report is rejected with ErrStale.
 //   - A node's reservation is the sum of the requests of the jobs placed on it. No
 //     placement raises it above the node's capacity.
 //   - A node with ReservedFor gets only the jobs that one of its patterns admits (node_reservation.go).
-//   - A job that needs capabilities is placed only on a node whose Allow has them (capabilities.go).
+//   - A job that needs capabilities is placed only on a node whose Allow has them (grant_capabilities.go).
 //   - A concurrency group never exceeds its limit. It counts placed jobs or, if it is
 //     build-level, builds that have started in it and are not awaiting approval. With
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.
 //   - A workflow's job is placed only after it has passed its groups and max-parallel limits (workflow_gates.go).
 //   - An activity starts a build only if a file asks for it, and that build cancels no push or pull request (activity.go).
 //   - Each due time of a schedule starts one build, however often it is proposed.
-//   - A fork's build that needs an approval has no attempt before it is approved (fork_approval.go).
+//   - A fork's build that needs an approval has no attempt before it is approved (approval_fork.go).
 //   - A repository at its queue limit gets no new build, except for an acknowledged webhook.
 //   - Polling a remote moves a head only if it still has the SHA that the poll expected.
 //   - A notification is removed only when it is delivered or replaced, when a size or age
@@ -74,7 +74,7 @@
 //   - A published State never changes, so readers need no lock and taking a snapshot
 //     only copies a pointer.
 //   - Messages that Apply stores, such as "canceled by NAME", are replicated state. Rewording
-//     one requires a new state version, or nodes of two releases would diverge (messages.go).
+//     one requires a new state version, or nodes of two releases would diverge (version_messages.go).
 //
 // Start reading at State (state.go), then Command (command.go) and Apply
 // (apply.go).

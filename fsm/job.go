@@ -87,12 +87,12 @@ type Job struct {
 	// ReusedFrom is the job that supplied the result of a job with "reuse". It is nil if the job ran its steps.
 	ReusedFrom *JobID `json:"reused_from,omitempty"`
 
-	// EarlierRuns has an entry for each retry that reopened the job before its build ended; see apply_reopen.go.
+	// EarlierRuns has an entry for each retry that reopened the job before its build ended; see retry_reopen_apply.go.
 	EarlierRuns []earlierRun `json:"earlier_runs,omitempty"`
 
 	// Parent is the Seq of the job that added this one to the running build, or 0 if the first plan did.
 	Parent uint32 `json:"parent,omitempty"`
-	// Placeholder is the Spec that a follow-up plan job had while it was blocked; see apply_follow_up.go.
+	// Placeholder is the Spec that a follow-up plan job had while it was blocked; see plan_follow_up_apply.go.
 	Placeholder *pipeline.Job `json:"placeholder,omitempty"`
 	// PlanBytes is the encoded size of the jobs that a follow-up plan job added.
 	PlanBytes int `json:"plan_bytes,omitempty"`

@@ -2,7 +2,7 @@ package fsm
 
 // This file decides whether a queued job of a workflow may be placed. The job passes its gates in order: the
 // concurrency groups and max-parallel limits of its run, of its calls and of itself. The jobs with the same holder pass
-// a gate together, with one claim. apply_workflow_group.go creates and grants the claims.
+// a gate together, with one claim. workflow_gates_apply.go creates and grants the claims.
 
 import (
 	"errors"

@@ -81,8 +81,9 @@ var mayImport = map[string]string{
 	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
 	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
 		internal/job/buildcache`,
-	"internal/job/grant": `internal/job/credential`,
-	"replica":            "fsm",
+	"internal/job/grant":    `internal/job/credential`,
+	"internal/stateversion": "",
+	"replica":               "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
 		internal/job/credential internal/job/buildcache`,
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
@@ -320,8 +321,8 @@ var mayImport = map[string]string{
 	"internal/lib/hostaddr":                      "",
 }
 
-// lazyRegexp replaces a standard package, so any package may import it.
-const lazyRegexp = "internal/lib/lazyregexp"
+// openPackages may be imported by any package.
+var openPackages = []string{"internal/lib/lazyregexp", "internal/stateversion"}
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.
 const topLevelDirs = `access agent api archive blob bucket bundle checkout cluster cmd copies docs e2e executor fsm heads
@@ -380,7 +381,7 @@ func TestImports(t *testing.T) {
 			switch {
 			case path == "testing" || ours && isTestSupport(path):
 				t.Errorf("%s imports %s: the binary must not link test code", file, path)
-			case ours && path != lazyRegexp && !slices.Contains(strings.Fields(allowed), path):
+			case ours && !slices.Contains(openPackages, path) && !slices.Contains(strings.Fields(allowed), path):
 				t.Errorf("%s imports %s, but %s may import only: %s", file, path, dir, allowed)
 			}
 			used[dir][path] = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // callerOf returns the authenticated caller of a request.
@@ -34,7 +35,7 @@ func requestedRepo(ctx context.Context, s *fsm.State, name string) string {
 
 // startedBy returns the caller's name to record in a new build, or "" if the state version is too old to store it.
 func startedBy(ctx context.Context, s *fsm.State) string {
-	if s.Version() < 3 {
+	if s.Version() < stateversion.Notifications {
 		return ""
 	}
 	return callerOf(ctx).Name

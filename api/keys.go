@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Keys describes the rotation of the cluster's keys. It contains no key and no token.
@@ -138,9 +139,6 @@ func takesNewKeys(state *fsm.State, n Node) bool {
 	return n.Alive && !outdated(n.StateVersion, state.Version())
 }
 
-// keyRotationStateVersion is the state version that introduced key rotation.
-const keyRotationStateVersion = 7
-
 // keyRotationRefusal returns the reason why a rotation cannot start, or "".
 func keyRotationRefusal(state *fsm.State, nodes []Node, health Health) string {
 	if r, ok := state.KeyRotation(); ok && !r.Phase.Ended() {
@@ -157,7 +155,7 @@ func keyRotationRefusal(state *fsm.State, nodes []Node, health Health) string {
 				"finish the upgrade first", first.Name, first.Version, n.Name, n.Version)
 		}
 	}
-	if state.Version() < keyRotationStateVersion {
+	if state.Version() < stateversion.Repos {
 		return "a rolling upgrade is in progress: upgrade or remove the nodes that run an older narwhal"
 	}
 	return ""

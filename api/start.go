@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -80,7 +81,7 @@ func startableRepo(ctx context.Context, name string) (*fsm.Repo, error) {
 	}
 	repo, ok := stateOf(ctx).Repo(name)
 	switch {
-	case !ok && stateOf(ctx).Version() < sinceRepoRecords:
+	case !ok && stateOf(ctx).Version() < stateversion.Repos:
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"sha and clone_url are required until all nodes are upgraded")
 	case !ok:
@@ -91,9 +92,6 @@ func startableRepo(ctx context.Context, name string) (*fsm.Repo, error) {
 	}
 	return repo, nil
 }
-
-// sinceRepoRecords is the state version from which the state records repositories.
-const sinceRepoRecords = 7
 
 // resolve finds a branch or tag on a repository's remote, and also returns all its refs. An empty name means the
 // default branch.

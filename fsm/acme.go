@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // ACMELockTTL is how long an ACME lock lasts unless its owner renews it.
@@ -91,8 +93,8 @@ func (s *State) ACMELockedByOther(c *LockACME, now time.Time) bool {
 
 func (tx *txn) setACMEFile(c *ACMEFile) error {
 	switch {
-	case tx.version < sinceTrust:
-		return fmt.Errorf("%w: ACME requires state version %d", ErrInvalid, sinceTrust)
+	case tx.version < stateversion.Trust:
+		return fmt.Errorf("%w: ACME requires state version %d", ErrInvalid, stateversion.Trust)
 	case c.Key == "" || len(c.Key) > maxACMEKeyLen || len(c.Sealed) > maxACMEFileLen:
 		return fmt.Errorf("%w: the key or the size of an ACME file is invalid", ErrInvalid)
 	}
@@ -115,8 +117,8 @@ func (tx *txn) setACMEFile(c *ACMEFile) error {
 // no lock would expire.
 func (tx *txn) lockACME(c *LockACME) error {
 	switch {
-	case tx.version < sinceTrust:
-		return fmt.Errorf("%w: ACME requires state version %d", ErrInvalid, sinceTrust)
+	case tx.version < stateversion.Trust:
+		return fmt.Errorf("%w: ACME requires state version %d", ErrInvalid, stateversion.Trust)
 	case c.Name == "" || c.Owner == "" || len(c.Name)+len(c.Owner) > maxACMEKeyLen:
 		return fmt.Errorf("%w: an ACME lock requires a name and an owner", ErrInvalid)
 	case tx.ACMELockedByOther(c, tx.at):

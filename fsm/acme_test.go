@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func TestACMEFiles(t *testing.T) {
@@ -14,7 +16,7 @@ func TestACMEFiles(t *testing.T) {
 		return Command{SetACMEFile: &ACMEFile{Key: key, Sealed: []byte(sealed)}}
 	}
 	f.apply(set("a", "1"), ErrInvalid) // an older snapshot format cannot hold it
-	f.apply(Command{RaiseVersion: &RaiseVersion{Version: sinceTrust}}, nil)
+	f.apply(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Trust}}, nil)
 	f.apply(set("", "1"), ErrInvalid)
 	for _, key := range []string{"a/b/key", "a/b/cert", "a/bc"} {
 		f.apply(set(key, "old"), nil)
@@ -47,7 +49,7 @@ func TestACMEFiles(t *testing.T) {
 
 func TestACMELocks(t *testing.T) {
 	f := &removalFixture{t, New()}
-	f.apply(Command{RaiseVersion: &RaiseVersion{Version: sinceTrust}}, nil)
+	f.apply(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Trust}}, nil)
 	start := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, step := range []struct {
 		at      time.Duration

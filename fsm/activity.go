@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // subscribed holds the subscriptions of a repository's default branch.
@@ -73,7 +74,7 @@ func (c *Commit) whyLowered() string {
 func (s *State) CheckActivity(c *Commit) error {
 	r, ok := s.Repo(c.Repo)
 	switch {
-	case s.version < sinceOutcomes:
+	case s.version < stateversion.Outcomes:
 		return activity.ErrOldCluster
 	case !ok || c.Ref == "" && !c.matches(r.subscriptions()):
 		return c.notSubscribed()
@@ -115,7 +116,7 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		return nil
 	}
 	r, ok := tx.repos.Get(nameKey(c.Repo))
-	if !ok || tx.version < sinceOutcomes || c.CloneURL != r.CloneURL {
+	if !ok || tx.version < stateversion.Outcomes || c.CloneURL != r.CloneURL {
 		return c.notSubscribed()
 	}
 	if c.RepoUnconfirmed {
@@ -170,7 +171,7 @@ func (tx *txn) sourceBuild(c *Commit, retryOf BuildID) (*Build, bool) {
 // apply to the repository, and those of a pull request or a tag to that ref.
 func (tx *txn) recordSubscriptions(b *Build, o *Outcome) {
 	c := &b.Commit
-	if tx.version < sinceOutcomes || o.Plan == nil && !o.NoPipeline || c.Activity != nil || c.Workflow != "" {
+	if tx.version < stateversion.Outcomes || o.Plan == nil && !o.NoPipeline || c.Activity != nil || c.Workflow != "" {
 		return
 	}
 	var list activity.Subscriptions

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Apply applies the commands of one Raft log entry to s, in order, and returns the new state and one Result per
@@ -23,7 +25,7 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 		results[i] = tx.apply(&commands[i])
 		results[i].Index = index
 		tx.checkDeployments()
-		if tx.version >= sinceAwaitingApproval {
+		if tx.version >= stateversion.AwaitingApproval {
 			tx.updateAwaitingApproval()
 		}
 	}

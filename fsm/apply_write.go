@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/codepr/narwhal/internal/stateversion"
+
 // This file has the functions that write builds, jobs and transitions and keep the indexes consistent.
 
 // queue sets a job's status to Queued, so that the scheduler can place it. It ends a deployment that needs a rollback
@@ -33,7 +35,7 @@ func (tx *txn) release(j *Job, a *Attempt) {
 
 func (tx *txn) putJob(j *Job) {
 	key := j.ID.key()
-	if old, ok := tx.jobs.Insert(key, j); ok && tx.version >= sinceOutcomes && (old.awaitsStep() || j.awaitsStep()) {
+	if old, ok := tx.jobs.Insert(key, j); ok && tx.version >= stateversion.Outcomes && (old.awaitsStep() || j.awaitsStep()) {
 		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
 	}
 	if j.Status == Queued {

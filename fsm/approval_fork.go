@@ -6,6 +6,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const (
@@ -28,7 +30,7 @@ const (
 )
 
 // SupportsForkApproval reports whether the state version can hold the builds of forks.
-func (s *State) SupportsForkApproval() bool { return s.version >= sinceTrust }
+func (s *State) SupportsForkApproval() bool { return s.version >= stateversion.Trust }
 
 // AwaitsForkApproval reports whether the build is waiting for a user to approve its commit.
 func (b *Build) AwaitsForkApproval() bool { return b.unapproved() && !b.Status.Terminal() }
@@ -40,7 +42,7 @@ func (b *Build) unapproved() bool { return b.Commit.NeedsApproval && b.ApprovedB
 // approvedBy is the user who approved that one.
 func (tx *txn) forkApproval(c *Commit, retryOf BuildID) (needed bool, approvedBy string) {
 	setting, ok := tx.setting(c.Repo, BuildForksSetting)
-	if needed = c.NeedsApproval || c.fromFork() && ok && setting.Value == ApproveForks; !needed || tx.version < sinceTrust {
+	if needed = c.NeedsApproval || c.fromFork() && ok && setting.Value == ApproveForks; !needed || tx.version < stateversion.Trust {
 		return false, ""
 	}
 	if a := c.Activity; a != nil && (a.Merged || a.Run != nil) { // a user has merged the commit, or approved the run

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // decideStep approves or rejects a manual step of the current attempt. The node receives the decision with its next
@@ -64,7 +66,7 @@ func (j *Job) needsApprovalOf(step string) bool {
 
 // auditStepDecision records a decision that has a comment or concerns a deployment.
 func (tx *txn) auditStepDecision(c *DecideStep, j *Job) {
-	if tx.version < sinceOutcomes || c.Comment == "" && j.Environment() == "" {
+	if tx.version < stateversion.Outcomes || c.Comment == "" && j.Environment() == "" {
 		return
 	}
 	action := AuditJobRejected

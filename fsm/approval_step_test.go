@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -60,7 +61,7 @@ func TestManualStepReportsOnlyFailures(t *testing.T) {
 
 func TestManualStepCountsAsRunningBeforeTheUpgrade(t *testing.T) {
 	env := newGraphEnv(t)
-	env.state.version = sinceOutcomes - 1
+	env.state.version = stateversion.Outcomes - 1
 	env.mustRun(waitsAtStep + "finish 1.2 failed")
 	env.wantBuild(Running, Running)
 	env.mustRun("raise")

@@ -3,11 +3,9 @@ package fsm
 import (
 	"cmp"
 	"slices"
-)
 
-// sinceAwaitingApproval is the state version from which a build that only awaits approval releases its concurrency
-// slots and reports the result of its other jobs as the commit status.
-const sinceAwaitingApproval = 4
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // updateAwaitingApproval updates the verdict, concurrency slots and job statuses of each build in which a job has
 // ended, been approved or reached a manual step since the last call. It runs after all other effects of a command
@@ -30,7 +28,7 @@ func (tx *txn) updateAwaitingApproval() {
 }
 
 func (tx *txn) updateBuildAwaitingApproval(b *Build) {
-	if j, ok := tx.waitingJob(b); ok && tx.version >= sinceOutcomes {
+	if j, ok := tx.waitingJob(b); ok && tx.version >= stateversion.Outcomes {
 		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
 	}
 	awaiting, verdict := awaitingApproval(tx.jobs.Get, tx.builds.Get, b, tx.version)
@@ -43,13 +41,13 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	} else if !atStep { // a job that has started keeps the build's slots
 		next.Entered = nil
 	}
-	if awaiting && tx.version >= sinceOutcomes && !b.StartedAt.IsZero() && b.AwaitingSince.IsZero() {
+	if awaiting && tx.version >= stateversion.Outcomes && !b.StartedAt.IsZero() && b.AwaitingSince.IsZero() {
 		next.AwaitingSince = tx.now
 		if b.Verdict != "" { // the wait began before the version was raised
 			next.AwaitingSince = tx.lastActivity(b)
 		}
 	}
-	if tx.version >= sinceOutcomes {
+	if tx.version >= stateversion.Outcomes {
 		next.LastVerdict = cmp.Or(verdict, b.LastVerdict)
 	}
 	statusChanged := next.Verdict != b.Verdict || next.StatusWithheld != b.StatusWithheld
@@ -74,7 +72,7 @@ func (tx *txn) clearVerdict(j *Job) {
 	if b := *tx.buildOf(j); b.Verdict != "" {
 		b.Verdict = ""
 		tx.putBuild(&b)
-		if tx.version >= sinceOutcomes { // j's result can let other jobs run
+		if tx.version >= stateversion.Outcomes { // j's result can let other jobs run
 			tx.notifyForge(&b)
 		}
 	}
@@ -97,18 +95,18 @@ func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint)
 		ran = ran || downstream != Skipped && j.doesWork()
 		switch {
 		case j.unreleased(): // if a dependency has failed, its own status counts instead
-		case version >= sinceOutcomes && j.awaitsStep(), downstream == Passed, downstream == Skipped:
+		case version >= stateversion.Outcomes && j.awaitsStep(), downstream == Passed, downstream == Skipped:
 			if old := j.previousRun(); !old.Allowed() && severity(old.Status) > severity(verdict) {
 				verdict = old.Status
 			}
 		case !j.Status.Terminal():
 			return false, ""
-		case j.CountsAsPassed(), version < sinceOutcomes && j.Cause == CauseRejected:
+		case j.CountsAsPassed(), version < stateversion.Outcomes && j.Cause == CauseRejected:
 		case severity(j.Status) > severity(verdict):
 			verdict = j.Status
 		}
 	}
-	if verdict == Passed && version >= sinceOutcomes && !ran {
+	if verdict == Passed && version >= stateversion.Outcomes && !ran {
 		return true, Skipped
 	}
 	return true, verdict
@@ -116,7 +114,7 @@ func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint)
 
 // downstreamVerdict returns the verdict of the build that j waits for, or "" if there is none.
 func downstreamVerdict(get jobLookup, builds buildLookup, j *Job, version uint) (verdict Status) {
-	if version < sinceOutcomes || !j.AwaitsDownstream() {
+	if version < stateversion.Outcomes || !j.AwaitsDownstream() {
 		return ""
 	}
 	if b, ok := builds(j.Downstream.key()); ok {
@@ -128,7 +126,7 @@ func downstreamVerdict(get jobLookup, builds buildLookup, j *Job, version uint) 
 // finalVerdict returns the verdict of a build that ends with the given status. A canceled build keeps a verdict that
 // was reported while it awaited approval, because nothing has run since.
 func (tx *txn) finalVerdict(b *Build, status Status) Status {
-	if status == Canceled && (b.Verdict != "" || b.CanceledBy != "" || tx.version < sinceAwaitingApproval) {
+	if status == Canceled && (b.Verdict != "" || b.CanceledBy != "" || tx.version < stateversion.AwaitingApproval) {
 		return b.Verdict
 	}
 	_, verdict := awaitingApproval(tx.jobs.Get, tx.builds.Get, b, tx.version)
@@ -136,31 +134,4 @@ func (tx *txn) finalVerdict(b *Build, status Status) Status {
 		return verdict
 	}
 	return ""
-}
-
-// raiseVersion enables the behavior of a newer state version, also for existing builds.
-func (tx *txn) raiseVersion(c *RaiseVersion) {
-	reaches := func(version uint) bool { return tx.version < version && c.Version >= version }
-	if reaches(sinceAwaitingApproval) || reaches(sinceOutcomes) {
-		tx.eachLive(func(b *Build) bool {
-			tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
-			return true
-		})
-	}
-	if reaches(sinceOutcomes) {
-		tx.addSkippedToChats()
-	}
-	hadRepos, hadTrust := tx.version >= sinceRepos, tx.version >= sinceTrust
-	hadOutcomes := tx.version >= sinceOutcomes
-	tx.version = max(tx.version, c.Version)
-	if !hadOutcomes && tx.version >= sinceOutcomes {
-		tx.applyInheritedNeeds()
-		tx.migrateLinks()
-	}
-	if !hadRepos && tx.version >= sinceRepos {
-		tx.migrateRepos()
-	}
-	if !hadTrust && tx.version >= sinceTrust {
-		tx.migrateProtectedBranches()
-	}
 }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Backups is the outcome of the cluster's scheduled backups. It is also the command that replaces that record.
@@ -32,7 +34,7 @@ func (s *State) Backups() Backups {
 }
 
 func (tx *txn) setBackups(c *Backups) error {
-	if tx.version < sinceOutcomes {
+	if tx.version < stateversion.Outcomes {
 		return fmt.Errorf("%w: scheduled backups start after all nodes are upgraded", ErrVersionTooNew)
 	}
 	tx.backups = new(*c)

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
@@ -25,7 +27,7 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 				tx.putBuild(&next)
 			}
 		}
-		if tx.version >= 5 { // added in state version 5
+		if tx.version >= stateversion.Replacement {
 			tx.setScheduleHolders(c)
 		}
 	case BlobLog, BlobArchive:

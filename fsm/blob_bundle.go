@@ -3,10 +3,12 @@ package fsm
 import (
 	"iter"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // SupportsBundleBases reports whether the state version has Commit.BundleBases.
-func (s *State) SupportsBundleBases() bool { return s.version >= sinceReuse }
+func (s *State) SupportsBundleBases() bool { return s.version >= stateversion.Reuse }
 
 // Bundles yields the bundles that a pushed commit needs: its bases, and then its own. Their sizes are not recorded.
 func (c Commit) Bundles() iter.Seq[Blob] {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // pool is a class of caches or results whose builds are equally trusted.
@@ -73,7 +75,7 @@ type evictable struct {
 func (tx *txn) excess(entries []evictable, limit func(pool) int) (keys [][]byte) {
 	var pools [poolCount][]evictable
 	for _, e := range entries {
-		if tx.version < sinceOutcomes { // one pool, in LRU order
+		if tx.version < stateversion.Outcomes { // one pool, in LRU order
 			e.pool, e.repo = poolProtected, ""
 		}
 		pools[e.pool] = append(pools[e.pool], e)

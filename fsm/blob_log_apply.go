@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func (tx *txn) sealLog(c *SealLog) error {
@@ -25,7 +27,7 @@ func (tx *txn) sealLog(c *SealLog) error {
 	case a.Log != nil && a.LogBytes == c.Bytes && len(a.Log.Holders) >= len(c.Log.Holders) && a.LogEndUnknown == endUnknown:
 		return nil // a duplicate
 	}
-	if tx.version >= sinceOutcomes {
+	if tx.version >= stateversion.Outcomes {
 		a.LogMissing, a.LogEndUnknown = a.missingFrom(c), endUnknown
 	}
 	a.LogBytes = c.Bytes

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -92,8 +93,8 @@ func (tx *txn) insertBuild(b, old *Build) {
 
 // setCommitText fills in the message and author of a build's commit if they are missing, or if a request has claimed them.
 func (tx *txn) setCommitText(b *Build, text *CommitText) {
-	missing := b.Commit.LacksMetadata() || tx.version >= sinceOutputs && b.Commit.Message+b.Commit.Author == ""
-	if claimed := tx.version >= sinceOutcomes && b.Commit.Unverified; text == nil || !missing && !claimed {
+	missing := b.Commit.LacksMetadata() || tx.version >= stateversion.Outputs && b.Commit.Message+b.Commit.Author == ""
+	if claimed := tx.version >= stateversion.Outcomes && b.Commit.Unverified; text == nil || !missing && !claimed {
 		return
 	}
 	next := *b

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 func TestDoctorBuildsSendNoNotifications(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -9,7 +13,7 @@ func TestDoctorBuildsSendNoNotifications(t *testing.T) {
 		silent  bool
 	}{
 		"test build":          {Commit{Repo: DoctorRepo, Bundle: "b"}, StateVersion, true},
-		"during an upgrade":   {Commit{Repo: DoctorRepo, Bundle: "b"}, sinceOutcomes - 1, false},
+		"during an upgrade":   {Commit{Repo: DoctorRepo, Bundle: "b"}, stateversion.Outcomes - 1, false},
 		"commit of a remote":  {Commit{Repo: DoctorRepo}, StateVersion, false},
 		"upload of any other": {Commit{Repo: "acme/api", Bundle: "b"}, StateVersion, false},
 	} {

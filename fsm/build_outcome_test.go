@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestRaisingVersionReclassifiesHeldBuilds checks that no new field is written before sinceOutcomes, and that a build
+// TestRaisingVersionReclassifiesHeldBuilds checks that no new field is written before version 11, and that a build
 // which awaits approval during the upgrade gets its verdict and its wait without a second chat message.
 func TestRaisingVersionReclassifiesHeldBuilds(t *testing.T) {
 	env := &scriptEnv{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"strconv"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // The queue limit is the maximum number of unfinished builds of one repository.
@@ -11,8 +13,6 @@ const (
 	QueueLimitSetting = "queue-limit"
 	// DefaultQueueLimit applies if the setting is unset.
 	DefaultQueueLimit = 10_000
-
-	sinceQueueLimit = 7 // the state version that added the limit
 )
 
 // UnfinishedBuilds counts the builds of a repository that count towards its queue limit.
@@ -42,7 +42,7 @@ func checkQueue(version uint, repo string, unfinished int, setting *Setting) err
 			limit = n
 		}
 	}
-	if version < sinceQueueLimit || unfinished < limit {
+	if version < stateversion.Repos || unfinished < limit {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has reached its limit of unfinished builds (%d); "+

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -25,7 +26,7 @@ var omittedWarnings = pipeline.Error{Message: "more warnings are omitted; see th
 func (tx *txn) addWarnings(b *Build, warnings pipeline.Errors) {
 	for _, w := range warnings {
 		count, limit := len(b.Warnings), maxPlanWarnings
-		if tx.version >= sinceOutcomes { // neither kind can displace the other
+		if tx.version >= stateversion.Outcomes { // neither kind can displace the other
 			count -= countJobWarnings(b.Warnings)
 			if w.File == "" {
 				count, limit = len(b.Warnings)-count, maxJobWarnings+1
@@ -51,7 +52,7 @@ func countJobWarnings(warnings pipeline.Errors) (n int) {
 
 // recordJobWarnings stores the warnings of a job that is about to end. They replace those of the job's earlier runs.
 func (tx *txn) recordJobWarnings(j *Job, o *Outcome) {
-	if tx.version < sinceOutcomes {
+	if tx.version < stateversion.Outcomes {
 		return
 	}
 	prefix := "job " + j.Name + ": "

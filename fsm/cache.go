@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // CacheEntry is a cache that was saved under a key.
@@ -23,7 +25,7 @@ type CacheEntry struct {
 // branch, and a bundle to the branch it was pushed for. A user who can push to one branch therefore cannot affect
 // what other branches restore.
 func (s *State) CacheScopes(c Commit) []string {
-	if s.version < 4 { // use the scopes that an older leader searches
+	if s.version < stateversion.AwaitingApproval { // use the scopes that an older leader searches
 		return sharedScopes(c)
 	}
 	scopes := []string{c.Ref}

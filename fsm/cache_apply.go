@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Limits on the number of caches in each pool.
@@ -28,7 +30,7 @@ func (tx *txn) saveCache(c *SaveCache) error {
 	}
 	e.SavedAt, e.UsedAt = tx.now, tx.now
 	tx.putCache(&e)
-	if isUntrustedCacheScope(e.Scope) && tx.version >= 5 { // added in state version 5
+	if isUntrustedCacheScope(e.Scope) && tx.version >= stateversion.Replacement {
 		tx.evict(nameKey(e.Repo, e.Scope, ""), maxUntrustedScopeCaches, key)
 	}
 	tx.evict(nameKey(e.Repo, ""), maxRepoCaches, key)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // forkCachePrefix starts the cache scope of a build with the level TrustFork.
@@ -15,7 +17,7 @@ const forkCachePrefix = "pull/fork/"
 // scope as a bundle for that ref.
 func (s *State) BuildCacheScopes(b *Build) []string {
 	scopes := s.CacheScopes(b.Commit)
-	if s.version >= sinceOutcomes && s.Trust(b) == TrustFork {
+	if s.version >= stateversion.Outcomes && s.Trust(b) == TrustFork {
 		scopes[0] = forkCachePrefix + b.Commit.Ref // builds of a higher level can have the same ref
 		if b.Commit.followsRef() {                 // the events of all users have this ref
 			scopes[0] = fmt.Sprintf("%s%d/%s", forkCachePrefix, b.ID, b.Commit.Ref)
@@ -151,7 +153,7 @@ func (p policy) protectsFor(l limit, repo, ref string) bool {
 func (p policy) guardedCacheScopes(b *Build, scopes []string) []string {
 	repo, fallbacks := b.Commit.Repo, scopes[1:]
 	for _, l := range p.limits(repo) {
-		if p.version >= sinceOutcomes && p.writesCachesOf(l, b) {
+		if p.version >= stateversion.Outcomes && p.writesCachesOf(l, b) {
 			fallbacks = slices.DeleteFunc(fallbacks, func(ref string) bool {
 				return !p.mayAdmitRef(l, repo, ref) && !p.protectsFor(l, repo, ref)
 			})

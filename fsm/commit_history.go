@@ -8,6 +8,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Limits of a CommitHistory.
@@ -87,7 +89,7 @@ func (h *CommitHistory) without(sha string, other *CommitHistory) (commits []Log
 
 // recordHistory stores a plan job's report about the commit of b, if there is one.
 func (tx *txn) recordHistory(b *Build, o *Outcome) {
-	if o.History == nil || tx.version < sinceOutcomes {
+	if o.History == nil || tx.version < stateversion.Outcomes {
 		return
 	}
 	next := *b

@@ -7,18 +7,20 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // withholdsStatus reports whether a new build sends no commit status until one of its jobs does work. If nothing runs,
 // the commit then keeps the status of the previous build. A push or a pull request needs a status for required checks.
 func (tx *txn) withholdsStatus(c *Commit) bool {
-	return tx.version >= sinceOutcomes && c.Event != EventPush && c.StatusEvent() != EventPullRequest
+	return tx.version >= stateversion.Outcomes && c.Event != EventPush && c.StatusEvent() != EventPullRequest
 }
 
 // reportedBuild returns the build whose result a forge gets for b. That is b, unless b has no new result: nothing runs
 // in it, or it ends without its held jobs. The status then stays that of the build that had a result last.
 func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
-	if tx.version < sinceOutcomes || b.Jobs < 2 {
+	if tx.version < stateversion.Outcomes || b.Jobs < 2 {
 		return b
 	}
 	activeAt, idle := tx.lastActivity(b), tx.isIdle(b)
@@ -70,7 +72,7 @@ func (tx *txn) yieldsStatus(forge *NotificationTarget, b *Build) bool {
 func (tx *txn) statusOwners(forge *NotificationTarget, b *Build) (owners []*Build) {
 	p := tx.policy()
 	level := p.statusLevel(b)
-	if tx.version < sinceOutcomes || level == TrustProtected {
+	if tx.version < stateversion.Outcomes || level == TrustProtected {
 		return nil
 	}
 	for _, other := range tx.sharingStatus(forge, b) {
@@ -110,7 +112,7 @@ func (tx *txn) statusRef(forge *NotificationTarget, c *Commit) string {
 	switch {
 	case forge.Kind != KindGitLab:
 		return ""
-	case tx.version >= sinceOutcomes && c.PullRequest > 0 && c.SourceBranch != "" && !c.fromFork():
+	case tx.version >= stateversion.Outcomes && c.PullRequest > 0 && c.SourceBranch != "" && !c.fromFork():
 		return "refs/heads/" + c.SourceBranch
 	}
 	return c.Ref

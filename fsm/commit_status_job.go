@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // JobStatus is the commit status of one job, or the combined status of the jobs of a matrix.
@@ -138,7 +140,7 @@ func (s *JobStatus) combine(jobs []*Job) {
 // has not been approved or needs a rollback. jobs are all jobs of the build.
 func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
 	refused := func(j *Job) bool {
-		return tx.version >= sinceOutcomes && j.Status == Canceled && j.Cause == CauseRejected
+		return tx.version >= stateversion.Outcomes && j.Status == Canceled && j.Cause == CauseRejected
 	}
 	holds := func(j *Job) bool { return j.RequiresApproval() || tx.plansHeldJob(j) || refused(j) }
 	if !slices.ContainsFunc(jobs, holds) {

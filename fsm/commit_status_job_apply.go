@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // SetJobStatuses turns a forge's commit statuses for jobs on or off. A build that has sent job statuses still sends
@@ -22,7 +24,7 @@ const (
 )
 
 func (tx *txn) setJobStatuses(c *SetJobStatuses) error {
-	if tx.version < sinceTrust {
+	if tx.version < stateversion.Trust {
 		return fmt.Errorf("%w: upgrade all nodes before you turn on job statuses", ErrVersionTooNew)
 	}
 	old, ok := tx.targets.Get([]byte(c.Name))
@@ -45,7 +47,7 @@ const (
 	statusUnsent  = '-'
 	statusPending = 'p'
 	statusFinal   = 'f'
-	statusFailure = 'x' // final, and not a success; before sinceOutcomes, that is statusFinal too
+	statusFailure = 'x' // final, and not a success; before stateversion.Outcomes, that is statusFinal too
 )
 
 // notifyJobs enqueues the job statuses of a build that have changed. Each is sent as pending and with its result, so
@@ -55,7 +57,7 @@ const (
 // and a success would satisfy branch protection with a job that never ran.
 func (tx *txn) notifyJobs(id BuildID) {
 	b, ok := tx.builds.Get(id.key())
-	if !ok || b.Unreported || b.StatusWithheld || b.Jobs < 2 || tx.version < sinceTrust {
+	if !ok || b.Unreported || b.StatusWithheld || b.Jobs < 2 || tx.version < stateversion.Trust {
 		return
 	}
 	sent, workflowSent := "", ""
@@ -99,7 +101,7 @@ func (tx *txn) reportedJobs(b *Build) (jobs []*Job, unapproved func(*Job) bool) 
 func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
 	jobs, unapproved := tx.reportedJobs(b)
 	groups = pipelineGroups(jobs, unapproved)
-	if tx.version >= sinceOutcomes {
+	if tx.version >= stateversion.Outcomes {
 		for i, whole := range pipelineGroups(jobs, func(*Job) bool { return false }) {
 			if len(groups[i].jobs) == 0 { // a status that is already pending must end with these jobs
 				groups[i] = whole
@@ -157,7 +159,7 @@ func (tx *txn) enqueueStatuses(
 	build.Commit.Payload = nil
 	for i, g := range groups {
 		state := g.state(tx.version)
-		opens := sent[i] == statusUnsent || state == statusPending && tx.version >= sinceOutcomes
+		opens := sent[i] == statusUnsent || state == statusPending && tx.version >= stateversion.Outcomes
 		if state == sent[i] || len(g.jobs) == 0 || opens && slices.ContainsFunc(g.jobs, unapproved) {
 			continue
 		}
@@ -181,7 +183,7 @@ func (g statusGroup) state(version uint) byte {
 	switch {
 	case !g.ended():
 		return statusPending
-	case version >= sinceOutcomes && slices.ContainsFunc(g.jobs, fails):
+	case version >= stateversion.Outcomes && slices.ContainsFunc(g.jobs, fails):
 		return statusFailure
 	}
 	return statusFinal

@@ -76,6 +76,37 @@
 //   - Messages that Apply stores, such as "canceled by NAME", are replicated state. Rewording
 //     one requires a new state version, or nodes of two releases would diverge (version_messages.go).
 //
+// # Files
+//
+// A file's name starts with its subject. SUBJECT.go has the types and queries, SUBJECT_apply.go applies the commands,
+// and SUBJECT_verify.go checks the invariants. A large subject has parts, as in repo_rename_apply.go.
+//
+//	state, command, apply   the state, its commands, and the transaction that applies one
+//	snapshot, verify        the snapshot format, and the check of the invariants
+//	version                 state versions and their migrations; internal/stateversion names them
+//	id, errors, deprecated  identifiers, errors, and former names
+//
+//	commit, ref             commits and their statuses; the heads of refs and the order of pushes
+//	activity, schedule      builds for releases, labels and comments; scheduled builds
+//	build, plan, job        builds, their plan jobs, and their other jobs and attempts
+//	needs, group, trigger   dependencies, concurrency groups, and builds that a job starts
+//	approval, environment   held jobs, steps and forks; deployments and rollbacks
+//	retry, reuse            automatic and manual retries; reused results
+//	checkpoint, resources   checkpoints; measured and reserved resources
+//	workflow                what only GitHub workflows have
+//	report, timeline        test reports; the events of a build
+//	history, blob, cache    archived builds; stored files and their holders; caches
+//
+//	trust, grant            a build's trust level; what an attempt may read and do
+//	secret, sealed          secrets; all encrypted values, and key rotation
+//	token, signin, identity API tokens; people and sessions; ID tokens of jobs
+//	audit, shell            the audit log; shells in jobs
+//
+//	repo, setting           repositories and settings
+//	forge, notification     connected forges; statuses and messages that await delivery
+//	node, worker, pool      the hosts that run jobs
+//	backup, restore, acme   scheduled backups; the effects of a restore; certificates
+//
 // Start reading at State (state.go), then Command (command.go) and Apply
 // (apply.go).
 package fsm

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // ErrUnknownEnvironment is returned when the repository has no such environment.
@@ -86,7 +87,7 @@ func (j *Job) RequiresApproval() bool {
 }
 
 // SupportsEnvironments reports whether the state version has environments and restricted secrets.
-func (s *State) SupportsEnvironments() bool { return s.version >= sinceTrust }
+func (s *State) SupportsEnvironments() bool { return s.version >= stateversion.Trust }
 
 // Environment looks up an environment.
 func (s *State) Environment(repo, name string) (*Environment, bool) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -17,7 +18,7 @@ const (
 )
 
 func (tx *txn) setEnvironment(c *SetEnvironment) error {
-	if tx.version < sinceTrust {
+	if tx.version < stateversion.Trust {
 		return fmt.Errorf("%w: upgrade all nodes before you create an environment", ErrVersionTooNew)
 	}
 	if err := pipeline.CheckEnvironmentName(c.Name); err != nil {
@@ -27,7 +28,7 @@ func (tx *txn) setEnvironment(c *SetEnvironment) error {
 	if !ok {
 		return ErrUnknownRepo
 	}
-	env := Environment{Name: c.Name, RequireRollback: tx.version >= sinceOutcomes}
+	env := Environment{Name: c.Name, RequireRollback: tx.version >= stateversion.Outcomes}
 	if i, found := r.findEnvironment(c.Name); found {
 		env = *r.Environments[i]
 	} else if len(r.Environments) >= maxEnvironments {
@@ -43,7 +44,7 @@ func (tx *txn) setEnvironment(c *SetEnvironment) error {
 	if c.Restriction.Restricts() {
 		env.Restriction = c.Restriction
 	}
-	if c.Restriction.Restricts() || len(env.Approvers) > 0 && tx.version >= sinceOutcomes {
+	if c.Restriction.Restricts() || len(env.Approvers) > 0 && tx.version >= stateversion.Outcomes {
 		tx.pinCloneURL(c.Repo, c.By)
 	}
 	tx.putEnvironment(c.Repo, &env)
@@ -91,7 +92,7 @@ func (p policy) needsApprover(j *Job) bool {
 // refuseJob ends a runnable job if a rule forbids it to run, and reports whether it did. A manual job is held instead,
 // because most are never meant to run; its approval then fails.
 func (tx *txn) refuseJob(j *Job) bool {
-	if tx.version < sinceTrust && j.Environment() == "" {
+	if tx.version < stateversion.Trust && j.Environment() == "" {
 		return false
 	}
 	j.NeedsApprover = tx.policy().needsApprover(j)
@@ -127,7 +128,7 @@ func (tx *txn) recordDeployment(j *Job) {
 	}
 	// A job that runs again after it has ended is a new deployment.
 	i := slices.IndexFunc(old.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running })
-	if i < 0 && tx.version >= sinceOutcomes && j.SkipsAllSteps() {
+	if i < 0 && tx.version >= stateversion.Outcomes && j.SkipsAllSteps() {
 		return
 	}
 	b := tx.buildOf(j)
@@ -145,7 +146,7 @@ func (tx *txn) recordDeployment(j *Job) {
 	} else {
 		env.Deployments = slices.Insert(env.Deployments[:min(len(env.Deployments), maxDeployments-1)], 0, d)
 	}
-	if tx.version >= sinceOutcomes {
+	if tx.version >= stateversion.Outcomes {
 		tx.describeRollback(old, j, d, earlier)
 		if d.Status == Passed && a.ranNoStep() {
 			d.Status = Skipped

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // ErrRollback is returned for the approval or retry of a deployment that is older than the current one, if the request
@@ -28,7 +30,7 @@ type Rollback struct {
 // newRollback returns the permission for a request, or nil if it is not a rollback.
 func (tx *txn) newRollback(requested bool, repo, by string) *Rollback {
 	r, ok := tx.repos.Get(nameKey(repo))
-	if !requested || !ok || tx.version < sinceOutcomes {
+	if !requested || !ok || tx.version < stateversion.Outcomes {
 		return nil
 	}
 	var from []string
@@ -56,7 +58,7 @@ func (e *Environment) active() (list []*Deployment) {
 
 // newerDeployments returns the active deployments of env that j would replace with an older commit.
 func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
-	if tx.version < sinceOutcomes || j.SkipsAllSteps() {
+	if tx.version < stateversion.Outcomes || j.SkipsAllSteps() {
 		return nil
 	}
 	b := tx.buildOf(j)
@@ -216,7 +218,7 @@ func refusedOutcome(message string) Outcome {
 
 // recheckDeployments adds a repository to the next call of checkDeployments.
 func (tx *txn) recheckDeployments(repo string) {
-	if r, ok := tx.repos.Get(nameKey(repo)); ok && len(r.Environments) > 0 && tx.version >= sinceOutcomes {
+	if r, ok := tx.repos.Get(nameKey(repo)); ok && len(r.Environments) > 0 && tx.version >= stateversion.Outcomes {
 		tx.dirtyRepos = append(tx.dirtyRepos, repo)
 	}
 }
@@ -297,7 +299,7 @@ func (tx *txn) describeRollback(env *Environment, j *Job, d, earlier *Deployment
 func (tx *txn) inheritCommitFacts(b *Build) {
 	old, ok := tx.builds.Get(b.RetryOf.key())
 	if r, known := tx.repos.Get(nameKey(b.Commit.Repo)); !ok || !known || len(r.Environments) == 0 ||
-		tx.version < sinceOutcomes {
+		tx.version < stateversion.Outcomes {
 		return
 	}
 	b.History, b.HeadAt, b.StartedBy = old.History, old.headAt(), withUser(old.StartedBy, old.By)

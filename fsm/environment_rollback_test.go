@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -278,7 +279,7 @@ func TestPlanReportsDistantDescendant(t *testing.T) {
 }
 
 func TestExistingEnvironmentWarnsUntilRollbacksAreRequired(t *testing.T) {
-	env := newRollbackEnv(t, sinceReuse)
+	env := newRollbackEnv(t, stateversion.Reuse)
 	first := env.deploy("main", "a")
 	second := env.deploy("main", "ab")
 	env.must(setProduction(nil))
@@ -338,7 +339,7 @@ func TestJobWithoutStepsToRunIsNoDeployment(t *testing.T) {
 }
 
 func TestRestrictedEnvironmentNamesTheFix(t *testing.T) {
-	for version, want := range map[uint]bool{sinceOutcomes - 1: false, sinceOutcomes: true} {
+	for version, want := range map[uint]bool{stateversion.Outcomes - 1: false, stateversion.Outcomes: true} {
 		env := newTrustEnv(t)
 		env.must(Command{RaiseVersion: &RaiseVersion{Version: version}})
 		env.must(setProduction(env.restriction("protected")))

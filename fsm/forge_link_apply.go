@@ -6,7 +6,8 @@ import (
 	"cmp"
 	"net/url"
 	"slices"
-	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // auditRepoReplaced reports that an admin has accepted another repository at the same path of the forge.
@@ -32,7 +33,7 @@ func (r *Repo) hasWebhook() bool { return r.Link != nil && r.Link.WebhookURL != 
 // lacksLinkedID reports whether c is from a webhook without the ID that the connected forge has confirmed for r, or
 // repeats a build of such a webhook. The sender may be a mirror, or a repository that has taken over the path.
 func (tx *txn) lacksLinkedID(c *AddBuild, r *Repo, facts RepoFacts) bool {
-	if tx.version < sinceOutcomes || r.Link == nil || r.ForgeID == "" || facts.ID == r.ForgeID {
+	if tx.version < stateversion.Outcomes || r.Link == nil || r.ForgeID == "" || facts.ID == r.ForgeID {
 		return false
 	}
 	if c.RetryOf != 0 {
@@ -51,7 +52,7 @@ func (tx *txn) lacksLinkedID(c *AddBuild, r *Repo, facts RepoFacts) bool {
 
 // storeLink is setLink without the audit event. A nil link ends the link.
 func (tx *txn) storeLink(r *Repo, link *ForgeLink) {
-	if link == nil || tx.version < sinceOutcomes {
+	if link == nil || tx.version < stateversion.Outcomes {
 		r.Link = link
 		return
 	}
@@ -73,41 +74,4 @@ func (tx *txn) addWebhookRemote(r *Repo) {
 	}
 	tx.remotes.Insert(nameKey(r.Name), &Remote{Repo: r.Name, CloneURL: r.CloneURL, Forge: r.Forge})
 	tx.remoteCount++
-}
-
-// migrateLinks sets AwaitsWebhook for each linked repository of which no delivery has left a trace: the forge's ID, a
-// remote or a build.
-func (tx *txn) migrateLinks() {
-	delivered := make(map[string]bool)
-	for _, b := range collect(tx.builds, nil) {
-		if b.Commit.Delivery != "" {
-			delivered[b.Commit.Repo] = true
-		}
-	}
-	for _, old := range collect(tx.repos, nil) {
-		if old.Link == nil {
-			continue
-		}
-		r := *old
-		_, hasRemote := tx.remotes.Get(nameKey(r.Name))
-		r.AwaitsWebhook = r.ForgeID == "" && !hasRemote && !delivered[r.Name]
-		tx.putRepo(&r)
-		tx.addWebhookRemote(&r)
-		tx.relistSilentRemote(&r)
-	}
-}
-
-// silentWebhookAge is the time without a webhook after which catch-up skipped a remote before state version 11.
-const silentWebhookAge = 30 * 24 * time.Hour
-
-// relistSilentRemote makes the next listing of a remote that catch-up has skipped count as its first. Its unknown tags
-// can be months old, so they must be recorded and not built.
-func (tx *txn) relistSilentRemote(r *Repo) {
-	old, ok := tx.remotes.Get(nameKey(r.Name))
-	if !ok || !r.hasWebhook() || tx.isPolled(r.Name) || tx.now.Sub(old.PushedAt) < silentWebhookAge {
-		return
-	}
-	remote := *old
-	remote.Looked = false
-	tx.remotes.Insert(nameKey(r.Name), &remote)
 }

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 func connectionOf(address, webURL string) Command {
 	return Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{
@@ -10,8 +14,8 @@ func connectionOf(address, webURL string) Command {
 }
 
 func TestConnectedForge(t *testing.T) {
-	newRepoEnv(t, sinceTrust-1).want(ErrVersionTooNew, connectionOf("example.com", "https://example.com"))
-	env := newRepoEnv(t, sinceTrust)
+	newRepoEnv(t, stateversion.Trust-1).want(ErrVersionTooNew, connectionOf("example.com", "https://example.com"))
+	env := newRepoEnv(t, stateversion.Trust)
 	env.must(connectionOf("example.com:8443/lab", "https://example.com:8443/Lab"))
 	env.must(connectionOf("example.com:8443/lab/acme", "https://example.com:8443/Lab"))
 	for cloneURL, want := range map[string]string{
@@ -36,7 +40,7 @@ func TestConnectedForge(t *testing.T) {
 
 func TestForgeCredentialsNeedTheLinkedURL(t *testing.T) {
 	const linked, other = "https://example.com/acme/api.git", "https://example.com/acme/secret.git"
-	env := newRepoEnv(t, sinceTrust)
+	env := newRepoEnv(t, stateversion.Trust)
 	env.must(connectionOf("example.com", "https://example.com"))
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: linked, Link: &ForgeLink{}, By: "ann"}})
 	env.must(pushOf("acme/secret", other, "a", RepoFacts{}))
@@ -68,7 +72,7 @@ func (env *repoEnv) wantAwaitsWebhook(repo string, want bool) {
 }
 
 func TestLinkStoresForgeID(t *testing.T) {
-	env := newRepoEnv(t, sinceOutcomes)
+	env := newRepoEnv(t, stateversion.Outcomes)
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{ForgeID: "7"}, By: "ann"}})
 	env.must(linkOf("acme/api", ForgeLink{WebhookURL: hookURL}))
 	if r, _ := env.Repo("acme/api"); r.ForgeID != "7" {
@@ -78,7 +82,7 @@ func TestLinkStoresForgeID(t *testing.T) {
 
 // A webhook from the broker has passed no comparison of IDs.
 func TestWebhookWithoutTheLinkedID(t *testing.T) {
-	env := newRepoEnv(t, sinceOutcomes)
+	env := newRepoEnv(t, stateversion.Outcomes)
 	connection := connectionOf("forge.test", "https://forge.test")
 	env.must(connection)
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{ForgeID: "7"}, By: "ann"}})
@@ -102,7 +106,7 @@ func TestWebhookWithoutTheLinkedID(t *testing.T) {
 }
 
 func TestAwaitsWebhook(t *testing.T) {
-	env := newRepoEnv(t, sinceOutcomes)
+	env := newRepoEnv(t, stateversion.Outcomes)
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{}, By: "ann"}})
 	env.must(Command{ObserveRepo: &ObserveRepo{Name: "acme/api", CloneURL: apiURL, PollError: "access denied"}})
 	env.wantAwaitsWebhook("acme/api", true)
@@ -119,7 +123,7 @@ func TestAwaitsWebhook(t *testing.T) {
 }
 
 func TestLinksOfEarlierVersions(t *testing.T) {
-	env := newRepoEnv(t, sinceOutcomes-1)
+	env := newRepoEnv(t, stateversion.Outcomes-1)
 	urlOf := func(repo string) string { return "https://forge.test/" + repo + ".git" }
 	repos := []string{"acme/silent", "acme/pushed", "acme/pulled"}
 	for _, repo := range repos {
@@ -135,7 +139,7 @@ func TestLinksOfEarlierVersions(t *testing.T) {
 	if _, ok := env.Remote("acme/silent"); ok {
 		t.Error("a registration created a remote before the upgrade")
 	}
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceOutcomes}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outcomes}})
 	for _, repo := range repos {
 		env.wantAwaitsWebhook(repo, repo == "acme/silent")
 		if _, ok := env.Remote(repo); !ok {

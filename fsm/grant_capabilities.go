@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -49,7 +50,7 @@ func ParseGrants(entries []string) (string, error) {
 }
 
 // SupportsCapabilities reports whether the state version has Node.Allow and CapabilitiesSetting.
-func (s *State) SupportsCapabilities() bool { return s.version >= sinceOutputs }
+func (s *State) SupportsCapabilities() bool { return s.version >= stateversion.Outputs }
 
 // grants returns the entries of the CapabilitiesSetting that applies to a repository.
 func (p policy) grants(repo string) []string {

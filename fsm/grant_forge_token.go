@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const (
@@ -27,7 +28,7 @@ var defaultPermissions = credential.Permissions{"contents": credential.Read, "pa
 
 func (p policy) tokenCeiling(repo string) credential.Ceiling {
 	for _, scope := range SecretScopes(repo) {
-		if setting, ok := p.settings.Get(nameKey(scope, settingTokenCeiling)); ok && p.version >= sinceOutcomes {
+		if setting, ok := p.settings.Get(nameKey(scope, settingTokenCeiling)); ok && p.version >= stateversion.Outcomes {
 			return credential.Ceiling(setting.Value)
 		}
 	}
@@ -107,7 +108,7 @@ func (s *State) forgeToken(b *Build) (_ *grant.ForgeToken, rule string) {
 		return nil, "the build is from `narwhal push`" + store
 	case !known || r.Link == nil || !connected || forge.Connection.AppID == 0 || !sameRemote(c.CloneURL, r.CloneURL):
 		return nil, "the repository was not added through a GitHub App" + store
-	case s.version < sinceOutcomes:
+	case s.version < stateversion.Outcomes:
 		return nil, "not all nodes are upgraded"
 	case p.tokenCeiling(c.Repo) == credential.NoToken:
 		return nil, "the setting " + settingTokenCeiling + " is " + credential.NoToken

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // JobSecret returns the secret that a name stands for in a job: that of the job's environment, or else the one that
@@ -108,7 +109,7 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 
 // withFix appends advice to a refusal that has none yet. Apply stores the text, so it depends on the state version.
 func (p policy) withFix(refusal, fix string) string {
-	if p.version < sinceOutcomes || strings.Contains(refusal, "; ") {
+	if p.version < stateversion.Outcomes || strings.Contains(refusal, "; ") {
 		return refusal
 	}
 	return refusal + "; " + fix

@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 func newRegistryEnv(t *testing.T) trustEnv {
 	env := newTrustEnv(t)
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceOutputs}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outputs}})
 	env.must(Command{ChangeSettings: &ChangeSettings{By: "ann", Set: []SettingValue{{Name: CapabilitiesSetting, Value: "image-build"}}}})
 	for _, secret := range []Secret{
 		{Repo: "acme/api", Name: RegistrySecret("docker.io"), Restriction: env.restriction("main")},

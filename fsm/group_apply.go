@@ -4,13 +4,16 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // cancelInProgress applies cancel_in_progress when a job enters its concurrency group or becomes runnable. Only the
 // jobs of the newest build remain, regardless of which build was planned first.
 func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	c, ok := j.Group()
-	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // since version 5, a canceled build cancels no others
+	// Since version 5, a canceled build cancels no others.
+	if !ok || j.Status.Terminal() || tx.version >= stateversion.Replacement && b.CanceledBy != "" {
 		return
 	}
 	competes := func(j *Job) bool { return tx.policy().competesForGroup(tx.buildOf(j), j) }
@@ -31,7 +34,7 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 // cancel_in_progress in the group. That job would have canceled this one if it had been planned earlier.
 func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {
 	b := tx.buildOf(older)
-	if tx.version < sinceOrder || !isPush(b.Key, &b.Commit) {
+	if tx.version < stateversion.Order || !isPush(b.Key, &b.Commit) {
 		return 0, false
 	}
 	for _, newer := range tx.pushesOf(&b.Commit) {
@@ -57,21 +60,23 @@ func (p policy) competesForGroup(b *Build, j *Job) bool {
 	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || b.willHold(j) {
 		return false
 	}
-	if p.version >= sinceOutcomes && j.CanceledBy != "" { // it gives no verdict that could replace the older job's
+	// It gives no verdict that could replace the older job's.
+	if p.version >= stateversion.Outcomes && j.CanceledBy != "" {
 		return false
 	}
-	if j.IsFollowUp() && p.version >= sinceOutcomes && (j.Placeholder.When.Manual || p.needsApprover(j.declared())) {
+	if j.IsFollowUp() && p.version >= stateversion.Outcomes && (j.Placeholder.When.Manual || p.needsApprover(j.declared())) {
 		return false
 	}
 	c, _ := j.Group()
-	return j.Status != Blocked || c.PerBuild || p.version < 5 // before version 5, blocked jobs compete too
+	// Before version 5, blocked jobs compete too.
+	return j.Status != Blocked || c.PerBuild || p.version < stateversion.Replacement
 }
 
 // mayCancel reports whether the job newer may cancel the job older of its concurrency group. Any pipeline file can name
 // the group, so the newer build must be trusted with everything that it would stop.
 func (tx *txn) mayCancel(newer, older *Job) bool {
 	p, n, o := tx.policy(), tx.buildOf(newer), tx.buildOf(older)
-	if allowed := p.mayReplace(n, o); !allowed || tx.version < sinceOutcomes {
+	if allowed := p.mayReplace(n, o); !allowed || tx.version < stateversion.Outcomes {
 		return allowed
 	}
 	if p.trust(o).outranks(p.trust(n)) {
@@ -125,18 +130,18 @@ func (p policy) mayStop(n *Build, newer *Job, o *Build, older *Job) bool {
 // other one a verdict.
 func (p policy) mayReplace(newer, older *Build) bool {
 	version := p.version
-	if version >= sinceOutcomes && newer.Commit.pullRequestID() != older.Commit.pullRequestID() {
+	if version >= stateversion.Outcomes && newer.Commit.pullRequestID() != older.Commit.pullRequestID() {
 		return false
 	}
 	if newer.yieldsTo(older) {
 		return false
 	}
-	if version >= sinceOrder && (newer.Commit.host() != older.Commit.host() ||
+	if version >= stateversion.Order && (newer.Commit.host() != older.Commit.host() ||
 		newer.RefState != RefCurrent && older.RefState == RefCurrent) {
 		return false // each forge needs its own status, and the head of a ref must be built
 	}
 	return newer.Commit.Repo == older.Commit.Repo && (!p.isFork(newer) || p.isFork(older)) &&
-		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // added in state version 5
+		(version < stateversion.Replacement || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event)
 }
 
 // pullRequestID identifies a pull request in its repository. It is empty for other events. An entry of a merge queue has

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // verifyGroups checks the index of concurrency groups against the jobs, and the occupied slots against the limits.
@@ -50,13 +52,13 @@ func (s *State) verifyReplaced() error {
 		}
 		b, _ := s.Build(j.ID.Build)
 		key := c.Group + "\x00" + j.Repo
-		if s.version >= 5 {
+		if s.version >= stateversion.Replacement {
 			key += "\x00" + string(b.Commit.Event)
 		}
-		if s.version >= sinceOrder {
+		if s.version >= stateversion.Order {
 			key += "\x00" + b.Commit.host() + "\x00" + string(b.RefState)
 		}
-		if s.version >= sinceOutcomes {
+		if s.version >= stateversion.Outcomes {
 			// Builds that agree in these have the same privileges under any settings.
 			key += fmt.Sprintf("%q", []string{
 				b.Commit.pullRequestID(), b.Commit.Ref, b.Commit.CloneURL, b.Commit.Bundle, string(b.Verification),

@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
-)
 
-// sinceHistory is the state version from which the leader archives finished builds, and Apply no longer prunes them.
-const sinceHistory = 7
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // Manifest lists the segments of the build history. A segment is an immutable file of finished builds that are no
 // longer in the state; package internal/history owns its format. A Manifest is immutable, so an equal pointer means
@@ -78,7 +77,9 @@ func (s *State) Manifest() *Manifest {
 
 // Archives reports whether finished builds are archived. If not, Apply prunes them: before state version 7, and in a
 // state that has its own limit from NewWithHistory.
-func (s *State) Archives() bool { return s.version >= sinceHistory && s.history == DefaultHistory }
+func (s *State) Archives() bool {
+	return s.version >= stateversion.Repos && s.history == DefaultHistory
+}
 
 // Segment looks up a segment by digest.
 func (m *Manifest) Segment(digest string) (*Segment, bool) {

@@ -5,6 +5,8 @@ import (
 	"compress/flate"
 	"fmt"
 	"io"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // ChangeHistory is a change to the build history. Exactly one of its pointers is set. Only the leader's history loop
@@ -67,7 +69,7 @@ type MarkSegment struct {
 
 func (tx *txn) changeHistory(c *ChangeHistory) error {
 	switch {
-	case tx.version < sinceHistory:
+	case tx.version < stateversion.Repos:
 		return fmt.Errorf("%w: builds are archived after all nodes are upgraded", ErrVersionTooNew)
 	case c.Archive != nil:
 		return tx.archiveBuilds(c.Archive)

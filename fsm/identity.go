@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // The settings that an identity depends on. Package internal/settings defines them.
@@ -23,7 +24,7 @@ const (
 // issuesTokens reports whether the cluster is an OIDC issuer.
 func (p policy) issuesTokens() bool {
 	_, ok := p.settings.Get(nameKey("", settingIssuer))
-	return ok && p.version >= sinceOutcomes
+	return ok && p.version >= stateversion.Outcomes
 }
 
 // grantIdentity adds the claims of a job that asks for ID tokens or for secrets in Vault.

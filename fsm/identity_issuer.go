@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const (
@@ -44,7 +46,7 @@ type SetIssuerKeys struct {
 }
 
 func (tx *txn) setIssuerKeys(c *SetIssuerKeys) error {
-	if tx.version < sinceOutcomes {
+	if tx.version < stateversion.Outcomes {
 		return fmt.Errorf("%w: upgrade all nodes before you use ID tokens", ErrVersionTooNew)
 	}
 	if len(c.Keys) < 2 || len(c.Keys) > maxIssuerKeys {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -25,7 +26,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	}
 	// A plan job reserves nothing, so it can start on a node that is overcommitted, for example because its capacity
 	// shrank. State versions before 5 reject that.
-	if !n.Fits(j.Request()) && (j.Kind != KindPlan || tx.version < 5) {
+	if !n.Fits(j.Request()) && (j.Kind != KindPlan || tx.version < stateversion.Replacement) {
 		return ErrNoRoom
 	}
 	if c, ok := j.Group(); ok {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -34,7 +35,7 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 	switch {
 	case outputs <= MaxBuildOutputs:
 		j.Outputs, j.Generated = o.Outputs, o.Generated
-		if tx.version >= sinceOutcomes {
+		if tx.version >= stateversion.Outcomes {
 			j.LiteralOutputs = o.LiteralOutputs
 		}
 	case o.Status == Passed:

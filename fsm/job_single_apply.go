@@ -3,11 +3,9 @@ package fsm
 import (
 	"fmt"
 	"slices"
-)
 
-// sinceSingleJob is the state version from which one job can be canceled or retried, and from which manual builds
-// and retries are in the audit log.
-const sinceSingleJob = 7
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // CancelJob cancels one job and leaves the rest of its build running. A waiting job ends immediately, and a placed
 // job ends once its node has stopped it. Canceling the first plan job cancels its build. It fails with
@@ -20,7 +18,7 @@ type CancelJob struct {
 func (tx *txn) cancelJob(c *CancelJob) error {
 	j, ok := tx.jobs.Get(c.Job.key())
 	switch {
-	case tx.version < sinceSingleJob:
+	case tx.version < stateversion.Repos:
 		return fmt.Errorf("%w: upgrade all nodes before you cancel a single job", ErrVersionTooNew)
 	case c.By == "":
 		return fmt.Errorf("%w: a cancellation requires a user", ErrInvalid)
@@ -46,7 +44,7 @@ func (tx *txn) cancelJob(c *CancelJob) error {
 func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 	j, ok := tx.jobs.Get(JobID{Build: old.ID, Seq: seq}.key())
 	switch {
-	case tx.version < sinceSingleJob:
+	case tx.version < stateversion.Repos:
 		return fmt.Errorf("%w: upgrade all nodes before you retry a single job", ErrVersionTooNew)
 	case !ok:
 		return ErrUnknownJob
@@ -107,7 +105,7 @@ func (tx *txn) jobsToRerun(old *Build, retried ...uint32) map[uint32]bool {
 // auditManualBuild records a build that a user started or retried. A push is not recorded, even if an API token
 // reported it.
 func (tx *txn) auditManualBuild(b *Build) {
-	if tx.version < sinceSingleJob || b.By == "" || isPush(b.Key, &b.Commit) {
+	if tx.version < stateversion.Repos || b.By == "" || isPush(b.Key, &b.Commit) {
 		return
 	}
 	event := AuditEvent{Did: AuditBuildStarted, By: b.By, On: b.Commit.Ref, Repo: b.Commit.Repo, Build: b.ID}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"iter"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Dependencies yields the jobs that must end before j starts: those that it needs, and the dependencies of any of them
@@ -39,7 +41,7 @@ func dependencies(get jobLookup, j *Job, version uint) iter.Seq[*Job] {
 // end before those jobs do, and its status says nothing about their results. In a workflow, the status functions
 // describe all indirect dependencies.
 func (j *Job) passesOnNeeds(version uint) bool {
-	return version >= sinceOutcomes && (j.Status == Skipped || j.Status == Canceled || j.workflow() != nil)
+	return version >= stateversion.Outcomes && (j.Status == Skipped || j.Status == Canceled || j.workflow() != nil)
 }
 
 // dependents returns the jobs that have j among their dependencies, in order. jobs are the stored jobs of its build.

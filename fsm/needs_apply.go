@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/codepr/narwhal/pipeline"
+import (
+	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/pipeline"
+)
 
 // readiness says whether a job's dependencies allow it to run.
 type readiness int
@@ -43,7 +46,7 @@ func (tx *txn) wakeDependents(b *Build, ended *Job) {
 		}
 		next := *j
 		tx.advanceBlocked(&next)
-		if c, ok := next.Group(); ok && !c.PerBuild && next.Status == Queued && tx.version >= 5 { // added in state version 5
+		if c, ok := next.Group(); ok && !c.PerBuild && next.Status == Queued && tx.version >= stateversion.Replacement {
 			tx.cancelInProgress(tx.buildOf(&next), &next)
 		}
 	}
@@ -86,31 +89,6 @@ func (j *Job) satisfiedBy(need *Job) bool {
 		return j.Spec.NeedOf(need.Spec).Optional || !j.needs(need.ID.Seq)
 	}
 	return need.CountsAsPassed()
-}
-
-// applyInheritedNeeds applies inherited dependencies to the jobs that are waiting when the state version is raised.
-// Jobs that are already queued or running continue.
-func (tx *txn) applyInheritedNeeds() {
-	var waiting []JobID
-	tx.eachLive(func(b *Build) bool {
-		for _, j := range collect(tx.jobs, b.ID.key())[1:] {
-			waiting = append(waiting, j.ID)
-		}
-		return true
-	})
-	for _, id := range waiting {
-		j, _ := tx.jobs.Get(id.key())
-		if j.Status != Blocked && j.Status != Held {
-			continue
-		}
-		next := *j
-		switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
-		case r == unrunnable:
-			tx.endJob(&next, o)
-		case r == needsPending && j.Status == Held:
-			tx.block(&next)
-		}
-	}
 }
 
 // block makes a job wait for its dependencies again.

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 func (env *scriptEnv) wantStatuses(want map[string]Status) {
 	env.t.Helper()
@@ -15,7 +19,7 @@ func (env *scriptEnv) wantStatuses(want map[string]Status) {
 // cannot be approved.
 func TestUpgradeAppliesInheritedNeeds(t *testing.T) {
 	env := newGraphEnv(t)
-	env.state.version = sinceOutcomes - 1
+	env.state.version = stateversion.Outcomes - 1
 	env.mustRun("push acme/api aaaa\nassign 1.0 n1\nfinish 1.0 passed jobs=test,lint,m:test;skip=tag,n:lint;skip=tag," +
 		"deploy:m;optional=m;manual,docs:n;optional=n;manual\nassign 1.1 n1\nfinish 1.1 failed cause=failure")
 	env.wantStatuses(map[string]Status{"1.5": Held, "1.6": Held})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -25,10 +26,10 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		}
 	}
 	next.JoinedAt = tx.now
-	if tx.version < sinceTrust {
+	if tx.version < stateversion.Trust {
 		next.ReservedFor = nil
 	}
-	if tx.version < sinceOutputs {
+	if tx.version < stateversion.Outputs {
 		next.Allow = nil
 	}
 	next.Drained, next.DrainedBy, next.DrainUntil, next.Reserved, next.Placed = false, "", time.Time{}, pipeline.Resources{}, 0

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // IsolationRefusal returns the rule that keeps a job off a node without containers although its labels match, or "".
@@ -53,7 +55,7 @@ func (p policy) prefersDocker(nodes iter.Seq[*Node], labels map[string]string, b
 }
 
 func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
-	return n.Executor == "process" && n.Worker == nil && tx.version >= sinceOutcomes &&
+	return n.Executor == "process" && n.Worker == nil && tx.version >= stateversion.Outcomes &&
 		tx.policy().isolationRefusal(tx.buildOf(j), j, tx.withPools(tx.Nodes()), tx.jobs.Get) != ""
 }
 

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // SetLeaseBound records how long after a leader change a node may still run a job with on_node_loss: fail, under a
@@ -16,7 +18,7 @@ type SetLeaseBound struct {
 func (s *State) LeaseBound() time.Duration { return s.leaseBound }
 
 func (tx *txn) setLeaseBound(c *SetLeaseBound) error {
-	if tx.version < 7 || c.Bound <= 0 {
+	if tx.version < stateversion.Repos || c.Bound <= 0 {
 		return fmt.Errorf("%w: lease bound %s at state version %d", ErrInvalid, c.Bound, tx.version)
 	}
 	tx.leaseBound = c.Bound
@@ -24,7 +26,7 @@ func (tx *txn) setLeaseBound(c *SetLeaseBound) error {
 }
 
 func (s *State) verifyLeaseBound() error {
-	if s.leaseBound < 0 || s.leaseBound > 0 && s.version < 7 {
+	if s.leaseBound < 0 || s.leaseBound > 0 && s.version < stateversion.Repos {
 		return fmt.Errorf("the lease bound is %s at state version %d", s.leaseBound, s.version)
 	}
 	return nil

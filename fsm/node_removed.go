@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
-
-// sinceRemovedNodes is the state version that records removed nodes.
-const sinceRemovedNodes = 7
 
 // maxRemovedNodes limits the record of removed nodes. Above it, the oldest ID is forgotten. Those of workers go
 // first, because a removed member still has the cluster's keys.
@@ -38,8 +36,8 @@ func (j *Job) Exclusive() bool { return j.Spec != nil && j.Spec.OnNodeLoss == pi
 
 func (tx *txn) removeDeadNode(c *RemoveDeadNode) error {
 	switch {
-	case tx.version < sinceRemovedNodes:
-		return fmt.Errorf("%w: removing a node needs state version %d", ErrVersionTooNew, sinceRemovedNodes)
+	case tx.version < stateversion.Repos:
+		return fmt.Errorf("%w: removing a node needs state version %d", ErrVersionTooNew, stateversion.Repos)
 	case c.Node == "":
 		return fmt.Errorf("%w: no node ID", ErrInvalid)
 	case tx.NodeRemoved(c.Node):

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -80,7 +81,7 @@ func TestRemoveDeadNode(t *testing.T) {
 		f.apply(remove, nil)
 	})
 	t.Run("needs its state version", func(t *testing.T) {
-		newRemovalFixture(t, sinceRemovedNodes-1, "").apply(remove, ErrVersionTooNew)
+		newRemovalFixture(t, stateversion.Repos-1, "").apply(remove, ErrVersionTooNew)
 	})
 	t.Run("forgets the oldest removal", func(t *testing.T) {
 		f := newRemovalFixture(t, StateVersion, "")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -37,7 +38,7 @@ func CheckReservation(pattern string) error {
 }
 
 // SupportsReservations reports whether the state version stores Node.ReservedFor.
-func (s *State) SupportsReservations() bool { return s.version >= sinceTrust }
+func (s *State) SupportsReservations() bool { return s.version >= stateversion.Trust }
 
 // Reservation returns the entry of n.ReservedFor that admits a job, or else the rule that keeps the job off the node.
 // Both are empty if the node is not reserved. The rule can also be Node.PlanOnly, or the token of a worker.

@@ -152,9 +152,6 @@ func (n *Notification) StatusSlot() string {
 	return slot
 }
 
-// sinceRefStatus is the state version from which notifications to GitLab have a Ref.
-const sinceRefStatus = 6
-
 const (
 	maxTargets = 100
 	// maxNotifications limits the pending notifications of one target. Above it, the oldest are dropped, and job

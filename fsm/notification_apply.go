@@ -3,6 +3,8 @@ package fsm
 import (
 	"cmp"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // notify enqueues a build's status for its forge and for every matching webhook.
@@ -39,7 +41,7 @@ func (tx *txn) notifyForge(b *Build) {
 
 func (tx *txn) notifyTarget(target *NotificationTarget, b *Build) {
 	n := &Notification{Seq: tx.nextNotification, To: target.Name, At: tx.now, Build: b}
-	if target.Kind == KindGitLab && tx.version >= sinceRefStatus {
+	if target.Kind == KindGitLab && tx.version >= stateversion.Order {
 		tx.dropOutdated(n) // a notification from before the upgrade has no Ref
 		tx.setStatusRef(target, n)
 	}
@@ -47,7 +49,7 @@ func (tx *txn) notifyTarget(target *NotificationTarget, b *Build) {
 	tx.nextNotification++
 }
 
-// setStatusRef sets the Ref of a new notification to GitLab. It drops a pending one from before sinceOutcomes, which has
+// setStatusRef sets the Ref of a new notification to GitLab. It drops a pending one from before version 11, which has
 // the merge request's own ref.
 func (tx *txn) setStatusRef(forge *NotificationTarget, n *Notification) {
 	n.Ref = n.Build.Commit.Ref
@@ -60,7 +62,7 @@ func (tx *txn) setStatusRef(forge *NotificationTarget, n *Notification) {
 // moveStatuses enqueues the unsent commit statuses of a renamed repository again, with its new URL. Otherwise a result
 // would not replace a pending status, which could then arrive after it.
 func (tx *txn) moveStatuses(from, to *Repo) {
-	if tx.version < sinceOutcomes || from.CloneURL == to.CloneURL {
+	if tx.version < stateversion.Outcomes || from.CloneURL == to.CloneURL {
 		return
 	}
 	for _, old := range collect(tx.notifications, []byte(ForgeTargetName(""))) {
@@ -150,7 +152,7 @@ func (tx *txn) leastImportant(target *NotificationTarget) *Notification {
 			if n.Job == nil {
 				continue
 			}
-			if tx.version < sinceOutcomes || !n.Job.Status.Terminal() {
+			if tx.version < stateversion.Outcomes || !n.Job.Status.Terminal() {
 				return n
 			}
 			result = cmp.Or(result, n)
@@ -208,7 +210,7 @@ func (tx *txn) recordResult(name string, result *DeliveryResult) {
 			delay = max(delay, min(result.Spare, MaxRetryAfter))
 		}
 		next.RestUntil = tx.now.Add(delay)
-		if next.Spared && target.Kind == KindGitHub && tx.version >= sinceOutcomes {
+		if next.Spared && target.Kind == KindGitHub && tx.version >= stateversion.Outcomes {
 			next.RateLimitedAt = tx.now
 		}
 	}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"cmp"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // maxRefResults limits NotificationTarget.Results. Above it, the least recently updated result is evicted, and passed
@@ -33,20 +35,8 @@ func (tx *txn) notifyVerdict(b *Build) {
 			tx.notifyChange(target, b)
 		case target.Format != "" && target.selects(b.Verdict):
 			tx.notifyTarget(target, b)
-		case tx.version >= sinceOutcomes && severity(b.Verdict) >= severity(Failed) && slices.Contains(target.On, b.Verdict):
+		case tx.version >= stateversion.Outcomes && severity(b.Verdict) >= severity(Failed) && slices.Contains(target.On, b.Verdict):
 			tx.notifyTarget(target, b) // not for a pass, which a receiver may take as the end of the build
-		}
-	}
-}
-
-// addSkippedToChats makes the chats that get passed builds also get those in which nothing ran, which counted as
-// passed before sinceOutcomes.
-func (tx *txn) addSkippedToChats() {
-	for _, old := range collect(tx.targets, []byte(WebhookTargetName(""))) {
-		if old.Format != "" && !old.OnChange && old.selects(Passed) && !old.selects(Skipped) {
-			next := *old
-			next.On = append(slices.Clip(old.On), Skipped)
-			tx.putTarget(&next)
 		}
 	}
 }

@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/codepr/narwhal/internal/stateversion"
+
 // settingComments is the setting that turns on the comment on pull requests. Package internal/settings defines it.
 const settingComments = "pull-request-comments"
 
@@ -7,7 +9,7 @@ const settingComments = "pull-request-comments"
 // of a pull request share the comment, so only a result for its head counts.
 func (tx *txn) notifyComment(forge *NotificationTarget, b *Build) {
 	c := &b.Commit
-	if tx.version < sinceOutcomes || !c.isOfPullRequest() || !b.Result().Terminal() || b.Result() == Canceled {
+	if tx.version < stateversion.Outcomes || !c.isOfPullRequest() || !b.Result().Terminal() || b.Result() == Canceled {
 		return
 	}
 	if on, ok := tx.setting(c.Repo, settingComments); !ok || on.Value != "true" {

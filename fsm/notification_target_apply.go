@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func (tx *txn) setTarget(c *SetNotificationTarget) error {
@@ -15,13 +17,13 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 		(class == "webhook") != (next.Kind == KindWebhook) {
 		return fmt.Errorf("%w: a notification target requires a name, a URL and a secret", ErrInvalid)
 	}
-	if tx.version < 3 { // older nodes cannot send notifications
+	if tx.version < stateversion.Notifications { // older nodes cannot send notifications
 		return ErrVersionTooNew
 	}
-	if next.Connection != nil && tx.version < sinceTrust {
+	if next.Connection != nil && tx.version < stateversion.Trust {
 		return fmt.Errorf("%w: upgrade all nodes before you connect a forge", ErrVersionTooNew)
 	}
-	if tx.version < sinceTrust && (next.Format != "" || next.OnChange || next.JobStatuses) {
+	if tx.version < stateversion.Trust && (next.Format != "" || next.OnChange || next.JobStatuses) {
 		return fmt.Errorf("%w: upgrade all nodes before you use a chat format, on_change or job statuses", ErrVersionTooNew)
 	}
 	old, known := tx.targets.Get([]byte(next.Name))
@@ -88,7 +90,7 @@ func targetAuditEvent(target *NotificationTarget, by string, forge, webhook Audi
 // also matches a forge on the same host with any port.
 func (tx *txn) forgeOf(c *Commit) (*NotificationTarget, bool) {
 	target, ok := tx.forgeFor(c.Address())
-	if ok || tx.version < sinceRepos || !strings.HasPrefix(c.CloneURL, "ssh://") {
+	if ok || tx.version < stateversion.Repos || !strings.HasPrefix(c.CloneURL, "ssh://") {
 		return target, ok
 	}
 	host, repo, _ := strings.Cut(c.Address(), "/")
@@ -120,7 +122,7 @@ func (tx *txn) webhooksOf(b *Build) []*NotificationTarget {
 }
 
 func (t *NotificationTarget) coversRepo(repo string, version uint) bool {
-	if version >= sinceSubgroups {
+	if version >= stateversion.Order {
 		return t.Repos == "" || MatchRepo(t.Repos, repo)
 	}
 	matched, err := path.Match(t.Repos, repo)

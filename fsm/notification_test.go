@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // notificationCommand parses the script commands for notification targets.
@@ -175,7 +177,7 @@ func TestAddress(t *testing.T) {
 
 // An older node would send a chat webhook's secret URL as a signing key, or ignore OnChange.
 func TestChatTargetsRequireStateVersion(t *testing.T) {
-	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: sinceTrust - 1}}})
+	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: stateversion.Trust - 1}}})
 	for _, target := range []NotificationTarget{{Format: FormatSlack}, {OnChange: true}, {JobStatuses: true}} {
 		target.Name, target.Kind, target.URL, target.Sealed = WebhookTargetName("x"), KindWebhook, "http://x", []byte("s")
 		_, results := Apply(s, 2, 1, []Command{{SetListener: &SetNotificationTarget{Listener: target}}})

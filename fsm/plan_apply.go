@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/codepr/narwhal/internal/stateversion"
+
 // concludePlan ends a plan job and adds the jobs of its pipeline, unless the build is superseded or
 // skipped.
 func (tx *txn) concludePlan(j *Job, o Outcome) {
@@ -26,7 +28,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	}
 	tx.recordSubscriptions(b, &o)
 	b = tx.buildOf(j)
-	skip := tx.version >= sinceOrder && o.SkipMarker != "" && b.Commit.Event == EventPush && b.RetryOf == 0
+	skip := tx.version >= stateversion.Order && o.SkipMarker != "" && b.Commit.Event == EventPush && b.RetryOf == 0
 	if b.Unreported && !skip && !o.NoPipeline && !tx.mayBeLate(b) && b.Commit.sendsStatus() {
 		reported := *b
 		reported.Unreported = false

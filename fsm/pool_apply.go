@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // SetPools replaces the specifications of all pools. If a pool's machines no longer match it, the idle ones are retired
@@ -30,8 +32,8 @@ type ChangePool struct {
 }
 
 func (tx *txn) setPools(c *SetPools) error {
-	if tx.version < sinceWorkers {
-		return fmt.Errorf("%w: pools need state version %d", ErrVersionTooNew, sinceWorkers)
+	if tx.version < stateversion.Outcomes {
+		return fmt.Errorf("%w: pools need state version %d", ErrVersionTooNew, stateversion.Outcomes)
 	}
 	var pools []*Pool
 	for _, spec := range c.Pools {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -21,7 +22,7 @@ func newPoolEnv(t *testing.T) poolEnv {
 		Name: "big", Labels: map[string]string{"size": "big"}, Trust: []TrustLevel{TrustProtected, TrustFork},
 		Executor: "docker", Size: pipeline.Resources{CPU: 500, Memory: 768 * mebibyte}, Max: 2,
 	}}
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceWorkers}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outcomes}})
 	env.must(Command{SetPools: &SetPools{Pools: []PoolSpec{env.spec}}})
 	return env
 }

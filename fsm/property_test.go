@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -88,7 +89,7 @@ func drawEntry(t *rapid.T, s *State, at time.Time) []Command {
 		}
 		entry[i] = c
 	}
-	if s.version >= sinceWorkers && rapid.IntRange(0, 3).Draw(t, "workers") == 0 {
+	if s.version >= stateversion.Outcomes && rapid.IntRange(0, 3).Draw(t, "workers") == 0 {
 		entry = append(entry, drawWorkerCommands(t)...)
 	}
 	for i := range entry {

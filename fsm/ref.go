@@ -7,9 +7,6 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// sinceOrder is the state version from which pushes are ordered and refs are verified.
-const sinceOrder = 6
-
 // RefState says how a build's commit relates to the ref that it names.
 type RefState string
 

@@ -5,13 +5,15 @@ import (
 	"strings"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // recordHead records the commit of a push as the head of its ref. missed is true if the push was found on the remote
 // and no webhook reported it.
 func (tx *txn) recordHead(b *Build, missed bool) {
 	p := &b.Commit
-	if tx.version < 2 { // added in state version 2
+	if tx.version < stateversion.Heads {
 		return
 	}
 	tx.recheckDeployments(p.Repo) // a forced push makes the commits that it replaces older
@@ -135,7 +137,7 @@ func (tx *txn) updateRefs(c *UpdateRefs) error {
 		next := *r
 		next.Looked = true
 		tx.remotes.Insert(nameKey(c.Repo), &next)
-		if tx.version >= sinceOutcomes && len(c.Heads) > 0 && repoHeads > 1 {
+		if tx.version >= stateversion.Outcomes && len(c.Heads) > 0 && repoHeads > 1 {
 			refs := fmt.Sprintf("%d existing branches and tags", repoHeads)
 			tx.audit(AuditEvent{Did: auditRefsRecorded, By: ByCatchUp, On: refs, Repo: c.Repo})
 		}

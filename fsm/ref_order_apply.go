@@ -5,7 +5,11 @@ package fsm
 // push, the plan job queries the remote, and the build runs only if its commit is the head there. Among RefCurrent
 // builds, a higher number therefore means a newer push.
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 func (tx *txn) pushesOf(c *Commit) pushHistory {
 	return pushesOf(tx.pushes.Root(), tx.builds.Get, c, tx.nextBuild)
@@ -17,7 +21,7 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 	if id, ok := tx.keys.Get([]byte(c.Key)); ok {
 		sameKey, _ = tx.builds.Get(id.key())
 	}
-	if sameKey == nil || tx.version < sinceOrder || !isPush(c.Key, &c.Commit) {
+	if sameKey == nil || tx.version < stateversion.Order || !isPush(c.Key, &c.Commit) {
 		return sameKey
 	}
 	p := &c.Commit
@@ -92,7 +96,7 @@ func (tx *txn) markHeadDoubtful(c *Commit) {
 
 // classifyRef sets the RefState of a new build and decides when its forge gets the first status.
 func (tx *txn) classifyRef(b *Build, c *AddBuild) {
-	if tx.version < sinceOrder {
+	if tx.version < stateversion.Order {
 		return
 	}
 	p := &b.Commit
@@ -161,7 +165,7 @@ func (tx *txn) retryState(c *AddBuild) RefState {
 // scheduled build can find a head that no push has reported.
 func (tx *txn) lastSeenHead(c *Commit) *Build {
 	push := tx.pushesOf(c).newest()
-	if tx.version < sinceOutcomes {
+	if tx.version < stateversion.Outcomes {
 		return push
 	}
 	it := tx.builds.Root().ReverseIterator()

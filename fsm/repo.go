@@ -11,9 +11,6 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// sinceRepos is the state version that added repositories and settings.
-const sinceRepos = 7
-
 // RepoID identifies a repository. It stays the same when the repository is renamed, and is never reused.
 type RepoID uint64
 

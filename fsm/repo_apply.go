@@ -8,12 +8,14 @@ import (
 	"time"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // applyRepoCommand applies AddRepo, ChangeRepo, ObserveRepo, RenameRepo or RemoveRepo.
 func (tx *txn) applyRepoCommand(c *Command) error {
 	switch {
-	case tx.version < sinceRepos:
+	case tx.version < stateversion.Repos:
 		return fmt.Errorf("%w: upgrade all nodes before you manage repositories", ErrVersionTooNew)
 	case c.AddRepo != nil:
 		return tx.addRepo(c.AddRepo)
@@ -68,7 +70,7 @@ func (tx *txn) checkRepoName(name, except string) error {
 		return fmt.Errorf("%w: a repository requires a name such as acme/api", ErrInvalid)
 	}
 	same := sameRepoName
-	if tx.version < sinceOutcomes {
+	if tx.version < stateversion.Outcomes {
 		same = strings.EqualFold
 	}
 	if r := tx.findRepo(func(r *Repo) bool { return r.Name != except && same(r.Name, name) }); r != nil {

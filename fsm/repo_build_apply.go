@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // resolveRepo returns c as the repository's record requires it, and the facts that the webhook reported about the
@@ -14,7 +16,7 @@ import (
 func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
 	next, facts := *c, c.Commit.Facts
 	next.Commit.Facts = RepoFacts{}
-	if tx.version < sinceRepos {
+	if tx.version < stateversion.Repos {
 		return &next, RepoFacts{}
 	}
 	host := hostname(c.Commit.CloneURL)
@@ -53,7 +55,7 @@ func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
 // otherSpelling returns the repository whose name is another spelling of name. It returns nil if there is none, or if
 // a repository has exactly that name.
 func (tx *txn) otherSpelling(name string) *Repo {
-	if _, ok := tx.repos.Get(nameKey(name)); ok || tx.version < sinceOutcomes {
+	if _, ok := tx.repos.Get(nameKey(name)); ok || tx.version < stateversion.Outcomes {
 		return nil
 	}
 	return tx.findRepo(func(r *Repo) bool { return sameRepoName(r.Name, name) })
@@ -78,7 +80,7 @@ func (tx *txn) checkSpelling(name string) error {
 // checkPolledRepo rejects a missed push if its repository was removed, or got another URL, while its remote was read.
 // resolved is the result of resolveRepo for c.
 func (tx *txn) checkPolledRepo(c, resolved *AddBuild) error {
-	if !c.Missed || tx.version < sinceRepos {
+	if !c.Missed || tx.version < stateversion.Repos {
 		return nil
 	}
 	from, to := &c.Commit, &resolved.Commit
@@ -92,7 +94,7 @@ func (tx *txn) checkPolledRepo(c, resolved *AddBuild) error {
 
 // recordRepo creates or updates the repository of a new build.
 func (tx *txn) recordRepo(b *Build) {
-	if tx.version < sinceRepos {
+	if tx.version < stateversion.Repos {
 		return
 	}
 	c := &b.Commit
@@ -145,24 +147,6 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 	}
 	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {
 		tx.updateRepo(&r)
-	}
-}
-
-// migrateRepos creates the repositories of the existing builds, remotes and schedules. The version must already be
-// raised.
-func (tx *txn) migrateRepos() {
-	for _, b := range collect(tx.builds, nil) {
-		tx.recordRepo(b)
-	}
-	for _, s := range collect(tx.schedules, nil) {
-		tx.recordRepo(&Build{Commit: s.Commit, CreatedAt: tx.now})
-	}
-	for _, remote := range collect(tx.remotes, nil) {
-		r := tx.repoOrNew(remote.Repo, remote.PushedAt)
-		if r.Forge == "" || remote.Forge != "" {
-			r.CloneURL, r.Forge = remote.CloneURL, remote.Forge
-		}
-		tx.putRepo(&r)
 	}
 }
 

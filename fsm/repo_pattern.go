@@ -6,12 +6,11 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const groupSuffix = "/**"
-
-// sinceSubgroups is the state version from which "**" matches subgroups.
-const sinceSubgroups = 6
 
 // IsGroup reports whether a pattern stands for a group with its subgroups, as "acme/**" does.
 func IsGroup(pattern string) bool { return strings.HasSuffix(pattern, groupSuffix) }
@@ -21,7 +20,7 @@ func (s *State) CheckSecretScope(scope string) error {
 	switch {
 	case strings.ContainsAny(strings.TrimSuffix(scope, groupSuffix), "*?[") || scope == groupSuffix:
 		return fmt.Errorf("%w: repo %.80q: want a repository such as acme/api, or a group such as acme/**", ErrInvalid, scope)
-	case IsGroup(scope) && s.version < sinceSubgroups:
+	case IsGroup(scope) && s.version < stateversion.Order:
 		return fmt.Errorf("%w: upgrade all nodes before you set a secret for a group", ErrVersionTooNew)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -297,7 +298,7 @@ func TestMissedPushDoesNotRecreateRepo(t *testing.T) {
 
 func TestAnotherSpellingCreatesNoRepo(t *testing.T) {
 	const url = "https://git.test/acme/api.git"
-	env := newRepoEnv(t, sinceOutcomes)
+	env := newRepoEnv(t, stateversion.Outcomes)
 	env.must(pushOf("acme/api", url, "a", RepoFacts{}))
 	env.must(pushOf("acme/web", "https://git.test/acme/web.git", "a", RepoFacts{}))
 	for _, name := range []string{"acme/API", "Acme/api", "acme/api.git", "acme/Api.GIT"} {
@@ -325,10 +326,10 @@ func TestAnotherSpellingCreatesNoRepo(t *testing.T) {
 }
 
 func TestExistingSpellingsKeepBuilding(t *testing.T) {
-	env := newRepoEnv(t, sinceOutcomes-1)
+	env := newRepoEnv(t, stateversion.Outcomes-1)
 	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{}))
 	env.must(pushOf("acme/API", apiURL, "a", RepoFacts{}))
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceOutcomes}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outcomes}})
 	for _, name := range []string{"acme/api", "acme/API"} {
 		if b, _ := env.Build(env.must(pushOf(name, apiURL, "b", RepoFacts{})).Build); b.Commit.Repo != name {
 			t.Errorf("a push to %s built %s", name, b.Commit.Repo)

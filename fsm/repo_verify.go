@@ -1,10 +1,14 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // verifyRepos checks that the IDs of repositories are unique, and that every build and remote has a repository.
 func (s *State) verifyRepos() error {
-	if s.version < sinceRepos {
+	if s.version < stateversion.Repos {
 		return nil
 	}
 	seen := make(map[RepoID]bool)

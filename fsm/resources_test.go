@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -24,7 +25,7 @@ type sizingEnv struct{ trustEnv }
 
 func newSizingEnv(t *testing.T) sizingEnv {
 	env := newTrustEnv(t)
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceReuse}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Reuse}})
 	return sizingEnv{env}
 }
 

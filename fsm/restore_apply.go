@@ -10,6 +10,8 @@ import (
 	"time"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func (tx *txn) raiseEpoch(c *RaiseEpoch) {
@@ -18,7 +20,7 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 	}
 	tx.epoch = c.Epoch
 	tx.audit(AuditEvent{Did: AuditEpochRaised, On: strconv.FormatUint(c.Epoch, 10)})
-	if tx.version >= sinceOutcomes {
+	if tx.version >= stateversion.Outcomes {
 		tx.resumedAt = tx.now
 		tx.signIn.deleteSessions(func(*Session, *Person) bool { return true })
 		tx.dropDerivedFiles()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -37,7 +38,7 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bo
 		return retryByPolicy(j, o, version)
 	case o.Permanent:
 		return 0, false
-	case o.Cause == CauseImagePull || o.Cause == CauseCheckout || o.Cause == CauseEngine && version >= 6:
+	case o.Cause == CauseImagePull || o.Cause == CauseCheckout || o.Cause == CauseEngine && version >= stateversion.Order:
 		n := j.countEnded(o.Cause)
 		return defaultBackoff(n), n <= maxRetries
 	default:
@@ -133,7 +134,8 @@ func (j *Job) countTries(version uint) int {
 	}
 	for _, a := range j.runAttempts() {
 		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled
-		if ended && (version < 4 || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) { // before version 4, every cause counts
+		// Before version 4, every cause counts.
+		if ended && (version < stateversion.AwaitingApproval || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) {
 			n++
 		}
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // rerunSource returns the build whose jobs c reuses, or an error if that build cannot be re-run. The build is nil if c
 // reuses no jobs.
@@ -75,7 +79,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 // runs again, so that a retry that only awaits approval does not show a pass.
 func (tx *txn) inheritedFailure(src *Job) []earlierRun {
 	last := src.lastRun()
-	if tx.version < sinceOutcomes || !last.hasFailed() {
+	if tx.version < stateversion.Outcomes || !last.hasFailed() {
 		return nil
 	}
 	return []earlierRun{{Status: last.Status, Cause: last.Cause, Message: last.Message}}

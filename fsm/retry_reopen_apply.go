@@ -6,6 +6,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // maxReopenings limits how often one job is reopened, because its build keeps all its attempts.
@@ -83,7 +85,7 @@ func (tx *txn) hasReopened(c *AddBuild) bool {
 
 // canReopen reports whether jobs of b can be retried within b.
 func (tx *txn) canReopen(b *Build) bool {
-	return tx.version >= sinceOutcomes && !b.Status.Terminal() && b.CanceledBy == ""
+	return tx.version >= stateversion.Outcomes && !b.Status.Terminal() && b.CanceledBy == ""
 }
 
 // reopenJobs applies c, a retry of one job or the failed jobs of the unfinished build b.

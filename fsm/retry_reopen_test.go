@@ -3,6 +3,8 @@ package fsm
 import (
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const failedBesideHeld = "push acme/api aaaa\nassign 1.0 n1\nfinish 1.0 passed jobs=unit,review;manual\n" +
@@ -17,7 +19,7 @@ func (env *scriptEnv) wantRejected(line string, want error) {
 
 func TestOldVersionReopensNoJob(t *testing.T) {
 	env := newGraphEnv(t)
-	env.state.version = sinceOutcomes - 1
+	env.state.version = stateversion.Outcomes - 1
 	env.mustRun(failedBesideHeld)
 	env.wantRejected("push acme/api aaaa retry=1 job=1", ErrUnfinished)
 	env.wantRejected("push acme/api aaaa failed=1", ErrUnfinished)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -79,7 +80,7 @@ func (r *JobResult) size() int {
 // A result scope is a trust level and a cache scope. A build reads the results of its own level and of higher ones, in
 // the scopes whose caches it reads. It never reads those of another fork.
 func (s *State) ResultScopes(b *Build) (scopes []string) {
-	if s.version < sinceReuse {
+	if s.version < stateversion.Reuse {
 		return nil
 	}
 	levels := []TrustLevel{TrustFork, TrustRepository, TrustProtected}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Limits on the total size of the results in each pool, in bytes; see resultLimit.
@@ -28,7 +30,7 @@ func resultLimit(bytes int) func(pool) int {
 // recordJobResult stores the result of a job with "reuse" that is about to end, or records that it has reused one.
 func (tx *txn) recordJobResult(j *Job, o *Outcome) {
 	report := o.Reuse
-	if report == nil || j.Spec.Reuse == nil || tx.version < sinceReuse || o.Status != Passed && o.Status != Failed {
+	if report == nil || j.Spec.Reuse == nil || tx.version < stateversion.Reuse || o.Status != Passed && o.Status != Failed {
 		return
 	}
 	r := &JobResult{
@@ -58,7 +60,7 @@ func stepFailed(s StepResult) bool { return s.Status != Passed && s.Status != Sk
 
 // copyValues copies the parts of an outcome that a later job reuses.
 func (r *JobResult) copyValues(o *Outcome, version uint) {
-	if version >= sinceOutcomes {
+	if version >= stateversion.Outcomes {
 		r.LiteralOutputs, r.Warnings, r.Coverage = o.LiteralOutputs, limitWarnings(o.Warnings), o.Coverage
 	}
 	r.Artifacts, r.Outputs, r.Summary, r.Generated = o.Artifacts, o.Outputs, o.Summary, o.Generated

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -21,7 +22,7 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 	if b.Commit.Event == EventManual && tx.hasPushes(&b.Commit, old) {
 		return
 	}
-	if _, hasRemote := tx.remoteRepo(b.Commit.Repo); hasRemote && b.Commit.Bundle != "" && tx.version >= sinceOutcomes {
+	if _, hasRemote := tx.remoteRepo(b.Commit.Repo); hasRemote && b.Commit.Bundle != "" && tx.version >= stateversion.Outcomes {
 		return // schedules build the remote's branch, so only its file defines them
 	}
 	tx.replaceSchedules(b.ID, &b.Commit, plan.Schedules)
@@ -30,7 +31,7 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 // replaceSchedules makes specs the schedules of c's branch. An unchanged schedule keeps its last due time.
 func (tx *txn) replaceSchedules(build BuildID, c *Commit, specs []pipeline.Schedule) {
 	branch, from := c.Branch(), tx.now
-	if tx.version >= 3 { // added in state version 3
+	if tx.version >= stateversion.Notifications {
 		from = tx.at // tx.now may be ahead after a leader with a fast clock, which would delay the schedule
 	}
 	last := make(map[string]time.Time)
@@ -67,7 +68,7 @@ func definesSchedules(b *Build) bool {
 // schedules that it defined or the recorded head serve as evidence. If only the head is recorded, a manual build of
 // that head may define the schedules.
 func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
-	if tx.version >= 4 { // added in state version 4
+	if tx.version >= stateversion.AwaitingApproval {
 		h, ok := tx.heads.Get(nameKey(c.Repo, c.Ref))
 		if ok && h.SHA != c.SHA || len(old) > 0 && old[0].Commit.Event == EventPush {
 			return true
@@ -85,10 +86,10 @@ func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
 // dropSchedules deletes a branch's schedules.
 func (tx *txn) dropSchedules(c *DropSchedules) error {
 	tx.deleteSchedules(c.Repo, c.Branch, c.By)
-	if tx.version >= 2 { // added in state version 2
+	if tx.version >= stateversion.Heads {
 		tx.markUnscheduled(c.Repo, c.Branch)
 	}
-	if tx.version >= sinceOrder && c.By == ByWebhook { // the branch was deleted
+	if tx.version >= stateversion.Order && c.By == ByWebhook { // the branch was deleted
 		tx.dropHead(c.Repo, "refs/heads/"+c.Branch)
 	}
 	return nil

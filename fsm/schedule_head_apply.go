@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -17,7 +18,7 @@ import (
 // the original build never found the head.
 func (tx *txn) classifySchedule(b *Build) {
 	c := &b.Commit
-	if tx.version < sinceOutcomes || !c.followsRef() {
+	if tx.version < stateversion.Outcomes || !c.followsRef() {
 		return
 	}
 	if r, ok := tx.remoteRepo(c.Repo); ok && c.Bundle != "" && b.RetryOf == 0 {
@@ -44,7 +45,7 @@ func (b *Build) seeksHead() bool {
 // whether it did. The rest of the outcome is about an old commit, so it is discarded.
 func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
-	if tx.version < sinceOutcomes || !b.seeksHead() || j.CanceledBy != "" || o.Ref == nil || o.Ref.Head == b.Commit.SHA {
+	if tx.version < stateversion.Outcomes || !b.seeksHead() || j.CanceledBy != "" || o.Ref == nil || o.Ref.Head == b.Commit.SHA {
 		return false
 	}
 	kind, name := "branch", b.Commit.Branch()
@@ -77,7 +78,7 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 func (tx *txn) refreshSchedules(j *Job, o *Outcome) (removed bool) {
 	b := tx.buildOf(j)
 	c := b.Commit
-	if tx.version < sinceOutcomes || c.Event != EventSchedule || b.RetryOf != 0 || b.RefState != RefCurrent {
+	if tx.version < stateversion.Outcomes || c.Event != EventSchedule || b.RetryOf != 0 || b.RefState != RefCurrent {
 		return false
 	}
 	defined, known := o.definedSchedules()

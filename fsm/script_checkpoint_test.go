@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -39,7 +40,7 @@ func TestCheckpointsNeedTheirStateVersion(t *testing.T) {
 	plan := &pipeline.Pipeline{Jobs: []pipeline.Job{{
 		Name: "build", OnNodeLoss: pipeline.NodeLossResume, Steps: []pipeline.Step{{Checkpoint: true}, {}},
 	}}}
-	if err := CheckPlanVersion(plan, sinceReuse-1); err == nil || !strings.Contains(err.Error(), "checkpoint") {
+	if err := CheckPlanVersion(plan, stateversion.Reuse-1); err == nil || !strings.Contains(err.Error(), "checkpoint") {
 		t.Errorf("a cluster with older nodes: got %v, want an error that names the key", err)
 	}
 	for name, c := range map[string]Command{
@@ -47,8 +48,8 @@ func TestCheckpointsNeedTheirStateVersion(t *testing.T) {
 		"checkpoint": {SaveCheckpoint: &SaveCheckpoint{}},
 		"retry":      {AddBuild: &AddBuild{RetryJob: 1, FromStep: 1}},
 	} {
-		if got := MinStateVersion(c); got != sinceReuse {
-			t.Errorf("%s: needs state version %d, want %d", name, got, sinceReuse)
+		if got := MinStateVersion(c); got != stateversion.Reuse {
+			t.Errorf("%s: needs state version %d, want %d", name, got, stateversion.Reuse)
 		}
 	}
 }

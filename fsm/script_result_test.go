@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // resultDirective parses the script lines for jobs with "reuse".
@@ -128,7 +130,7 @@ func TestResultsFollowTheirRepository(t *testing.T) {
 
 func TestNoResultScopesBeforeAllNodesSupportThem(t *testing.T) {
 	env := &scriptEnv{t: t, state: New()}
-	if got := env.block(fmt.Sprintf("raise to=%d\nnode n1\nreusable acme/api aaaa", sinceReuse-1)); !strings.HasSuffix(got, "reads \n") {
+	if got := env.block(fmt.Sprintf("raise to=%d\nnode n1\nreusable acme/api aaaa", stateversion.Reuse-1)); !strings.HasSuffix(got, "reads \n") {
 		t.Errorf("got %q, want no scopes", got)
 	}
 }

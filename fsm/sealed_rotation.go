@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // ErrRotationChanged is returned when a command does not match the current key rotation or its phase.
@@ -93,7 +95,7 @@ type UpdateKeyRotation struct {
 }
 
 func (tx *txn) startKeyRotation(c *StartKeyRotation) error {
-	if tx.version < sinceRepos {
+	if tx.version < stateversion.Repos {
 		return fmt.Errorf("%w: upgrade all nodes before you rotate the keys", ErrVersionTooNew)
 	}
 	if c.ID == "" || len(c.Nodes) == 0 {
@@ -125,7 +127,7 @@ func (tx *txn) updateKeyRotation(c *UpdateKeyRotation) error {
 	case c.Phase == RotationAbandoned:
 		next.Reason, next.EndedAt = c.Reason, tx.now
 		tx.audit(AuditEvent{Did: AuditKeyRotationAbandoned})
-	case c.Phase == next.Phase && c.Reason != "" && tx.version >= sinceOutcomes:
+	case c.Phase == next.Phase && c.Reason != "" && tx.version >= stateversion.Outcomes:
 		next.Reason = c.Reason
 	case c.Phase != next.Phase.Next() || next.Fingerprint == "":
 		return fmt.Errorf("%w: a key rotation cannot go from %s to %q", ErrInvalid, next.Phase, c.Phase)

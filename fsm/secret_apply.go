@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func (tx *txn) setSecret(c *SetSecret) error {
@@ -10,13 +12,13 @@ func (tx *txn) setSecret(c *SetSecret) error {
 	if s.Name == "" || len(s.Sealed) == 0 || strings.ContainsRune(s.Repo+s.Name, 0) {
 		return fmt.Errorf("%w: a secret requires a name and a value", ErrInvalid)
 	}
-	if s.Restriction.Restricts() && tx.version < sinceTrust {
+	if s.Restriction.Restricts() && tx.version < stateversion.Trust {
 		return errRestrictionTooNew
 	}
-	if s.Restriction.LimitsImages() && tx.version < sinceOutputs {
+	if s.Restriction.LimitsImages() && tx.version < stateversion.Outputs {
 		return errImagesTooNew
 	}
-	if env, _ := SplitSecretName(s.Name); env != "" && tx.version >= sinceTrust {
+	if env, _ := SplitSecretName(s.Name); env != "" && tx.version >= stateversion.Trust {
 		if _, ok := tx.policy().environment(s.Repo, env); !ok {
 			return ErrUnknownEnvironment
 		}
@@ -41,9 +43,9 @@ var (
 func (tx *txn) restrictSecret(c *RestrictSecret) error {
 	s, ok := tx.secrets.Get(nameKey(c.Repo, c.Name))
 	switch {
-	case tx.version < sinceTrust:
+	case tx.version < stateversion.Trust:
 		return errRestrictionTooNew
-	case tx.version < sinceOutputs && c.Restriction.LimitsImages():
+	case tx.version < stateversion.Outputs && c.Restriction.LimitsImages():
 		return errImagesTooNew
 	case !ok:
 		return ErrUnknownSecret

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Setting is one value of the replicated configuration. The state stores settings as text and knows few of their
@@ -72,7 +74,7 @@ type SettingValue struct {
 }
 
 func (tx *txn) changeSettings(c *ChangeSettings) error {
-	if tx.version < sinceRepos {
+	if tx.version < stateversion.Repos {
 		return fmt.Errorf("%w: upgrade all nodes before you change settings", ErrVersionTooNew)
 	}
 	for _, v := range c.Set {

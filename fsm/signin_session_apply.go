@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // ErrNotAdmitted is returned when no rule of the provider lets a person sign in.
@@ -51,7 +53,7 @@ type EndSessions struct {
 
 func (tx *txn) applySignIn(c *Command) error {
 	switch {
-	case tx.version < sinceTrust:
+	case tx.version < stateversion.Trust:
 		return ErrVersionTooNew // the snapshot format has no place for the result
 	case c.SetSignInProvider != nil:
 		return tx.setSignInProvider(c.SetSignInProvider)

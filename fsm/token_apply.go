@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func (tx *txn) addAPIToken(c *AddAPIToken) Result {
@@ -11,7 +13,7 @@ func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 	if problem := token.validationMessage(); problem != "" {
 		return Result{Err: fmt.Errorf("%w: %s", ErrInvalid, problem)}
 	}
-	if tx.version < sinceSubgroups && slices.ContainsFunc(token.Repos, IsGroup) { // older nodes reject it
+	if tx.version < stateversion.Order && slices.ContainsFunc(token.Repos, IsGroup) { // older nodes reject it
 		return Result{Err: fmt.Errorf("%w: write acme/* instead of acme/**", ErrVersionTooNew)}
 	}
 	if existing, ok := tx.apiTokens.Get(token.Digest); ok {

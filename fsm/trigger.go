@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // AllowTriggersSetting is the name of the setting that lists the patterns of the repositories whose jobs may start
@@ -131,7 +133,7 @@ func (p policy) triggerRefRefusal(b *Build, target *Commit) string {
 // that a webhook has created. A webhook can claim any default branch, so the usual names always count.
 func (p policy) mayBeDefault(c *Commit) bool {
 	r, ok := p.repos.Get(nameKey(c.Repo))
-	if p.version < sinceOutcomes || !ok || len(p.protectedRefs(c.Repo)) > 0 {
+	if p.version < stateversion.Outcomes || !ok || len(p.protectedRefs(c.Repo)) > 0 {
 		return false
 	}
 	return c.Branch() != "" && slices.Contains([]string{r.DefaultBranch, "main", "master"}, c.Branch())

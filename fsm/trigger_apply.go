@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // triggerKeyPrefix starts the Build.Key of a downstream build.
@@ -113,7 +115,7 @@ func (tx *txn) waitingJob(b *Build) (j *Job, ok bool) {
 // failedSoFar reports whether the job that waits for an unfinished build must end, because no approval can make the
 // build pass.
 func (b *Build) failedSoFar(version uint) bool {
-	return version >= sinceOutcomes && severity(b.Verdict) > 0
+	return version >= stateversion.Outcomes && severity(b.Verdict) > 0
 }
 
 // endUpstream gives the result of a build that has ended or failed so far to the job that waits for it, if there is one.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -14,7 +15,7 @@ var triggersDeploy = pipeline.Job{Name: "deploy", Trigger: &pipeline.Trigger{Rep
 // newTriggerEnv adds acme/deploy, which protects main and has a secret for the tags v*.
 func newTriggerEnv(t *testing.T, allow string) trustEnv {
 	env := newTrustEnv(t)
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceOutputs}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outputs}})
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/deploy", CloneURL: deployURL, DefaultBranch: "main", By: "ann"}})
 	key := setKey(env.restriction("v*"))
 	key.SetSecret.Secret.Repo = "acme/deploy"
@@ -140,7 +141,7 @@ func TestTriggerJobGetsFailureSoFar(t *testing.T) {
 
 func TestRaisingVersionEndsTriggerJobOfFailedBuild(t *testing.T) {
 	env := newGraphEnv(t)
-	env.state.version = sinceOutcomes - 1
+	env.state.version = stateversion.Outcomes - 1
 	env.mustRun(awaitsWeb + "finish 2.1 failed")
 	env.wantJob("1.1", Running)
 	env.mustRun("raise")

@@ -9,6 +9,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // TrustLevel classifies the origin of a build's code.
@@ -55,7 +56,8 @@ func (p policy) trust(b *Build) TrustLevel {
 	switch {
 	case c.fromFork(), b.onNoBranch():
 		return TrustFork
-	case b.Verification == OnBranch && p.version < sinceOutcomes: // Apply must agree with nodes that lack this result
+	// Apply must agree with nodes that lack this result.
+	case b.Verification == OnBranch && p.version < stateversion.Outcomes:
 		return TrustFork
 	case c.Event != EventPullRequest && p.whyUnverified(b) == "" && matchRef(p.protectedRefs(c.Repo), c.Ref):
 		return TrustProtected
@@ -87,7 +89,7 @@ func (b *Build) onNoBranch() bool {
 // isFork reports whether b has the level TrustFork. Apply depends on it, so log entries of earlier state versions use
 // the request's claim alone, as they did then.
 func (p policy) isFork(b *Build) bool {
-	return b.Commit.fromFork() || p.version >= sinceOutcomes && b.onNoBranch()
+	return b.Commit.fromFork() || p.version >= stateversion.Outcomes && b.onNoBranch()
 }
 
 // outranks reports whether l is a higher level than other.
@@ -192,16 +194,7 @@ func (tx *txn) pinCloneURL(repo, by string) {
 
 // protectBranch sets r.ProtectedBranch, unless branch is empty.
 func (tx *txn) protectBranch(r *Repo, branch string) {
-	if tx.version >= sinceTrust && r.AddedBy != "" && branch != "" {
+	if tx.version >= stateversion.Trust && r.AddedBy != "" && branch != "" {
 		r.ProtectedBranch = branch
-	}
-}
-
-// migrateProtectedBranches protects the default branch of each added repository. The version must already be raised.
-func (tx *txn) migrateProtectedBranches() {
-	for _, old := range collect(tx.repos, nil) {
-		r := *old
-		tx.protectBranch(&r, r.DefaultBranch)
-		tx.putRepo(&r)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // limit is a restriction, and the scope whose admins have imposed it: a repository, a group, or "" for the cluster.
@@ -57,7 +59,8 @@ func (p policy) limits(repo string) (all []limit) {
 			switch {
 			case e.Restriction.Restricts():
 				all = append(all, limit{e.Restriction, repo})
-			case len(e.Approvers) > 0 && p.version >= sinceOutcomes: // an approver vouches for the commit, not for a cache
+			// An approver vouches for the commit, not for a cache.
+			case len(e.Approvers) > 0 && p.version >= stateversion.Outcomes:
 				all = append(all, limit{protectedOnly, repo})
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -15,7 +16,7 @@ const mainRef = "refs/heads/main"
 type trustEnv struct{ *repoEnv }
 
 func newTrustEnv(t testing.TB) trustEnv {
-	env := trustEnv{newRepoEnv(t, sinceTrust)}
+	env := trustEnv{newRepoEnv(t, stateversion.Trust)}
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, DefaultBranch: "main", By: "ann"}})
 	return env
 }
@@ -200,7 +201,7 @@ func TestRetriesOfRestrictedJobs(t *testing.T) {
 }
 
 func TestRestrictionPinsCloneURL(t *testing.T) {
-	env := trustEnv{newRepoEnv(t, sinceTrust)}
+	env := trustEnv{newRepoEnv(t, stateversion.Trust)}
 	withDefault := func(branch, cloneURL string) func(*AddBuild) {
 		return func(c *AddBuild) { c.Commit.Facts.DefaultBranch, c.Commit.CloneURL = branch, cloneURL }
 	}
@@ -239,10 +240,10 @@ func TestReplacedSecretKeepsRestriction(t *testing.T) {
 }
 
 func TestRestrictionsWaitForUpgrade(t *testing.T) {
-	env := trustEnv{newRepoEnv(t, sinceTrust-1)}
+	env := trustEnv{newRepoEnv(t, stateversion.Trust-1)}
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, DefaultBranch: "main", By: "ann"}})
 	restricted := setKey(env.restriction("main"))
-	if Downgrade(restricted, sinceTrust-1).SetSecret.Secret.Restriction == nil || MinStateVersion(restricted) != sinceTrust {
+	if Downgrade(restricted, stateversion.Trust-1).SetSecret.Secret.Restriction == nil || MinStateVersion(restricted) != stateversion.Trust {
 		t.Error("an older node would get the secret without its restriction")
 	}
 	env.want(ErrVersionTooNew, restricted)
@@ -250,7 +251,7 @@ func TestRestrictionsWaitForUpgrade(t *testing.T) {
 	if r, _ := env.Repo("acme/api"); r.ProtectedBranch != "" {
 		t.Error("an older node could not read the repository")
 	}
-	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceTrust}})
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Trust}})
 	if got := env.ProtectedRefs("acme/api"); !slices.Equal(got, []string{mainRef}) {
 		t.Errorf("protected refs after the upgrade: %q", got)
 	}

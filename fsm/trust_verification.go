@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Verification is the result of looking up a build's commit on the remote of its repository. It is empty if there was
@@ -63,17 +64,17 @@ func (c *Commit) eventMatchesRef() bool {
 func (s *State) NeedsVerification(b *Build) bool {
 	c, p := &b.Commit, s.policy()
 	switch {
-	case s.version < sinceTrust:
+	case s.version < stateversion.Trust:
 		return false
 	case c.Event != EventPullRequest:
 		return p.fromRecordedURL(c)
 	case c.fromFork():
 		return false
-	case s.version >= sinceOutcomes && b.Verification == "": // otherwise it is a retry; see classifyEvent
+	case s.version >= stateversion.Outcomes && b.Verification == "": // otherwise it is a retry; see classifyEvent
 		return c.CloneURL != ""
 	}
 	admits := func(l limit) bool { return p.admitsRef(l, c.Repo, c.Ref) && l.admitsEvent(EventPullRequest) }
-	claimed := c.Unverified && s.version < sinceOutcomes
+	claimed := c.Unverified && s.version < stateversion.Outcomes
 	return p.fromRecordedURL(c) && (claimed || slices.ContainsFunc(p.limits(c.Repo), admits))
 }
 
@@ -81,7 +82,7 @@ func (s *State) NeedsVerification(b *Build) bool {
 // of a push count from the head that is on record. A manual build has no base for them, and describes no pull request.
 func (tx *txn) dropClaims(add *AddBuild) {
 	c := &add.Commit
-	if tx.version < sinceOutcomes || !c.Unverified || add.RetryOf != 0 || c.Event == EventPullRequest {
+	if tx.version < stateversion.Outcomes || !c.Unverified || add.RetryOf != 0 || c.Event == EventPullRequest {
 		return
 	}
 	pushed, reserved := c.Event == EventPush || c.Event == EventTag, tx.policy().reservesRef(c.Repo, c.Ref)
@@ -108,7 +109,7 @@ func (tx *txn) dropClaims(add *AddBuild) {
 // Such a build would otherwise count as a push to that ref, and the real push as its duplicate.
 func (tx *txn) separateFromPushes(add *AddBuild) {
 	c := &add.Commit
-	if tx.version < sinceOutcomes || !c.Unverified || !isPush(add.Key, c) {
+	if tx.version < stateversion.Outcomes || !c.Unverified || !isPush(add.Key, c) {
 		return
 	}
 	isBranchOrTag := c.Branch() != "" || c.Tag() != ""
@@ -120,7 +121,7 @@ func (tx *txn) separateFromPushes(add *AddBuild) {
 // classifyEvent sets the CountsAsManual of a new build. If the build reuses the plan of reused, it also gets that
 // build's Verification, as does the retry of a pull request that was on a branch. reused may be nil.
 func (tx *txn) classifyEvent(b, reused *Build) {
-	if tx.version < sinceTrust {
+	if tx.version < stateversion.Trust {
 		return
 	}
 	old, known := tx.sourceBuild(&b.Commit, b.RetryOf)
@@ -141,19 +142,19 @@ func (tx *txn) classifyEvent(b, reused *Build) {
 		return
 	}
 	// A new clone URL voids a confirmation, but does not raise the level of a fork's plan.
-	if reused.Commit.CloneURL == b.Commit.CloneURL || tx.version >= sinceOutcomes && reused.onNoBranch() {
+	if reused.Commit.CloneURL == b.Commit.CloneURL || tx.version >= stateversion.Outcomes && reused.onNoBranch() {
 		b.Verification = reused.Verification
 	}
 }
 
 // applyVerification stores a plan job's report, which may be nil.
 func (tx *txn) applyVerification(b *Build, v *RefVerification) {
-	if v == nil || tx.version < sinceTrust {
+	if v == nil || tx.version < stateversion.Trust {
 		return
 	}
 	next := *b
 	next.Verification = v.Result
-	if !b.Commit.eventMatchesRef() && (tx.version < sinceOutcomes || b.Commit.Event != EventPullRequest) {
+	if !b.Commit.eventMatchesRef() && (tx.version < stateversion.Outcomes || b.Commit.Event != EventPullRequest) {
 		next.Verification = NotOnRef
 	} else if !b.Commit.eventMatchesRef() && v.Result == Verified { // a request has named a branch as a pull request
 		next.Verification = OnBranch
@@ -170,14 +171,14 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 // wasOnBranch reports whether the commit was on a branch in the sourceBuild of b. A merge often deletes that branch.
 func (tx *txn) wasOnBranch(b *Build) bool {
 	old, ok := tx.sourceBuild(&b.Commit, b.RetryOf)
-	return ok && tx.version >= sinceOutcomes && old.Commit.SHA == b.Commit.SHA &&
+	return ok && tx.version >= stateversion.Outcomes && old.Commit.SHA == b.Commit.SHA &&
 		(old.Verification == Verified || old.Verification == OnBranch)
 }
 
 // whyNotBuilt returns the reason why a pull request that has turned out to be a fork's is not built, or "". Its request
 // has bypassed the checks for forks. A user with write access may send or retry any commit.
 func (tx *txn) whyNotBuilt(b *Build) string {
-	if tx.version < sinceOutcomes || !b.onNoBranch() || b.Commit.fromFork() {
+	if tx.version < stateversion.Outcomes || !b.onNoBranch() || b.Commit.fromFork() {
 		return ""
 	}
 	setting, ok := tx.setting(b.Commit.Repo, BuildForksSetting)

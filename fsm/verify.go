@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -32,7 +33,7 @@ func (s *State) verifyBuilds() error {
 		case b.Status.Terminal() != (open == 0):
 			return fmt.Errorf("build %d is %s with %d open jobs", b.ID, b.Status, open)
 		}
-		if awaiting, verdict := awaitingApproval(s.jobs.Get, s.builds.Get, b, s.version); s.version >= sinceAwaitingApproval &&
+		if awaiting, verdict := awaitingApproval(s.jobs.Get, s.builds.Get, b, s.version); s.version >= stateversion.AwaitingApproval &&
 			!b.Status.Terminal() && (verdict != b.Verdict || awaiting && len(b.Entered) > 0 && !hasPlacedJob(s.jobs.Get, b)) {
 			return fmt.Errorf("build %d: awaiting approval is %v and the verdict should be %s, but it has verdict %q and slots in %q", b.ID, awaiting, verdict, b.Verdict, b.Entered)
 		}

@@ -18,20 +18,6 @@ import (
 // the leader raises once all nodes support it.
 const StateVersion = 11
 
-// sinceTrust is the state version that added sign-in, forge connections, certificates, restricted secrets and
-// environments.
-const sinceTrust = 8
-
-// sinceOutputs is the state version that added capabilities, image builds, plugins, outputs, generated jobs and
-// triggers.
-const sinceOutputs = 9
-
-// sinceReuse is the state version that added reused results, checkpoints and measured resource usage.
-const sinceReuse = 10
-
-// sinceOutcomes is the state version from which Apply follows the rules in docs/outcomes.md.
-const sinceOutcomes = 11
-
 // Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }
 

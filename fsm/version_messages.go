@@ -1,9 +1,10 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
 
-// sincePlainMessages is the state version from which Apply stores the current wording of its messages.
-const sincePlainMessages = 7
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // message is the format of a text that Apply stores. Stored text is replicated state, so each wording is tied to a
 // state version. Both formats take the same arguments.
@@ -38,7 +39,7 @@ var (
 
 // format returns the text of a message in a state version.
 func (m message) format(version uint, args ...any) string {
-	if version < sincePlainMessages {
+	if version < stateversion.Repos {
 		return fmt.Sprintf(m.old, args...)
 	}
 	return fmt.Sprintf(m.current, args...)

@@ -3,13 +3,15 @@ package fsm
 import (
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Nodes of two releases must store the same text until the state version is raised.
 func TestMessagesChangeWithTheStateVersion(t *testing.T) {
 	for version, want := range map[uint]string{
-		sincePlainMessages - 1: `"it needs a, which did not pass (failed)"`,
-		sincePlainMessages:     `"dependency a did not pass (failed)"`,
+		stateversion.Repos - 1: `"it needs a, which did not pass (failed)"`,
+		stateversion.Repos:     `"dependency a did not pass (failed)"`,
 	} {
 		env := &scriptEnv{t: t, state: New()}
 		env.state.version = version

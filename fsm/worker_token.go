@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -51,9 +52,6 @@ type ChangeWorkerToken struct {
 	Worker NodeID `json:"worker,omitempty"`
 	By     string `json:"by,omitempty"`
 }
-
-// sinceWorkers is the state version that added workers.
-const sinceWorkers = 11
 
 const (
 	maxWorkerTokens = 10_000
@@ -132,8 +130,8 @@ func (s *State) WorkerTokens() iter.Seq[*WorkerToken] { return values(s.workerTo
 
 func (tx *txn) changeWorkerToken(c *ChangeWorkerToken) error {
 	switch {
-	case tx.version < sinceWorkers:
-		return fmt.Errorf("%w: workers need state version %d", ErrVersionTooNew, sinceWorkers)
+	case tx.version < stateversion.Outcomes:
+		return fmt.Errorf("%w: workers need state version %d", ErrVersionTooNew, stateversion.Outcomes)
 	case c.Add != nil:
 		return tx.addWorkerToken(*c.Add)
 	case c.Use != "":

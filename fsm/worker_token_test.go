@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -43,7 +44,7 @@ func TestAddWorkerToken(t *testing.T) {
 	if all := slices.Collect(f.WorkerTokens()); len(all) != 1 || all[0].Trust[0] != TrustFork {
 		t.Errorf("a repeated command changed the tokens: %+v", all)
 	}
-	newRemovalFixture(t, sinceWorkers-1, "").apply(addWorkerToken(token), ErrVersionTooNew)
+	newRemovalFixture(t, stateversion.Outcomes-1, "").apply(addWorkerToken(token), ErrVersionTooNew)
 }
 
 func TestSingleUseWorkerToken(t *testing.T) {

@@ -2,14 +2,18 @@ package fsm
 
 // This file has the parts of a build's event that only workflows use.
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
 
 // settingWorkflows is the setting that turns on a repository's workflows.
 const settingWorkflows = "workflows"
 
 // RunsWorkflows reports whether the builds of a repository read its GitHub Actions workflows.
 func (s *State) RunsWorkflows(repo string) bool {
-	return s.version >= sinceOutcomes && isTrue(s.Setting(repo, settingWorkflows))
+	return s.version >= stateversion.Outcomes && isTrue(s.Setting(repo, settingWorkflows))
 }
 
 func isTrue(s *Setting, isSet bool) bool { return isSet && s.Value == "true" }

@@ -6,13 +6,15 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // settleGates releases the claims that a build no longer needs, and takes its queued jobs through their gates. The
 // holders that already wait come first.
 func (tx *txn) settleGates(id BuildID) {
 	b, ok := tx.builds.Get(id.key())
-	if !ok || tx.version < sinceOutcomes {
+	if !ok || tx.version < stateversion.Outcomes {
 		return
 	}
 	tx.releaseClaims(b)

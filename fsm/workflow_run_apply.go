@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // maxRunChain is the number of builds that can follow one another through workflow_run, as on GitHub.
@@ -30,7 +31,7 @@ type runID struct {
 // noteEnded makes startWorkflowRuns check the run of a job that has ended.
 func (tx *txn) noteEnded(j *Job) {
 	run := runID{j.ID.Build, j.declared().pipeline()}
-	if tx.version >= sinceOutcomes && j.ID.Seq != 0 && !slices.Contains(tx.dirtyRuns, run) {
+	if tx.version >= stateversion.Outcomes && j.ID.Seq != 0 && !slices.Contains(tx.dirtyRuns, run) {
 		tx.dirtyRuns = append(tx.dirtyRuns, run)
 	}
 }

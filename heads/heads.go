@@ -23,6 +23,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Config holds the dependencies and settings of a Watcher.
@@ -63,9 +64,6 @@ const (
 	minPollInterval = time.Second
 	// maxReportedRefs is the largest number of refs in one push for which GitHub and GitLab send all webhooks.
 	maxReportedRefs = 3
-	// sinceRegistered is the state version from which a registered webhook may be silent for any time. The upgrade to it
-	// ensures that the old tags of such a remote are not built.
-	sinceRegistered = 11
 )
 
 // Watcher finds and builds missed pushes. It runs on the leader.
@@ -132,7 +130,8 @@ func (w *Watcher) watches(s *fsm.State, r *fsm.Remote) bool {
 		return false
 	}
 	repo, ok := s.Repo(r.Repo)
-	registered := ok && s.Version() >= sinceRegistered && repo.Link != nil && repo.Link.WebhookURL != ""
+	// The migration to this version ensures that the old tags of a silent remote are not built.
+	registered := ok && s.Version() >= stateversion.Outcomes && repo.Link != nil && repo.Link.WebhookURL != ""
 	return registered || time.Since(r.PushedAt) < w.cfg.Age
 }
 

@@ -16,11 +16,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/job/outline"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const (
-	// sinceChecks is the state version from which every leader can complete a check run.
-	sinceChecks     = 11
 	maxKnownCommits = 1_000
 	// annotationTimeout limits the wait for logs. The result is then sent with the annotations that have been read.
 	annotationTimeout = 3 * time.Second
@@ -42,7 +41,7 @@ func isApp(target *fsm.NotificationTarget) bool {
 func (nt *Notifier) setStatus(ctx context.Context, client forge.Client, project string, n *fsm.Notification) (code int, err error) {
 	status := nt.statusOf(n)
 	app, ok := client.(forge.App)
-	if s, _ := nt.cfg.Watch(); !ok || s.Version() < sinceChecks {
+	if s, _ := nt.cfg.Watch(); !ok || s.Version() < stateversion.Outcomes { // an older leader cannot complete it
 		return client.SetStatus(ctx, project, status)
 	}
 	key := commitKey{n.To, strings.ToLower(project), status.SHA}

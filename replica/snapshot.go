@@ -10,10 +10,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
-
-// sinceCompressedSnapshots is the state version from which every node can read a compressed snapshot.
-const sinceCompressedSnapshots = 5
 
 // zstdMagic starts every zstd frame (RFC 8878, 3.1.1). No uncompressed snapshot starts with it.
 var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
@@ -24,7 +22,7 @@ var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 func (r *Replica) Snapshot() func(io.Writer) error {
 	s := r.State()
 	return func(w io.Writer) error {
-		if s.Version() < sinceCompressedSnapshots {
+		if s.Version() < stateversion.Replacement {
 			_, err := s.WriteTo(throttle(w, r.State))
 			return err
 		}

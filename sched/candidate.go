@@ -2,6 +2,7 @@ package sched
 
 import (
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -32,7 +33,7 @@ func candidates(sel *selector, fleet Fleet) []*candidate {
 }
 
 func freePlanSlots(s *fsm.State, n *fsm.Node) int {
-	if s.Version() < 5 && !n.Fits(pipeline.Resources{}) {
+	if s.Version() < stateversion.Replacement && !n.Fits(pipeline.Resources{}) {
 		return 0 // before state version 5, Apply rejects plans on an overcommitted node
 	}
 	return plansPerNode - plansOn(s, n.ID)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -92,16 +93,13 @@ func (l *Leases) wantedBound(now time.Time) (bound time.Duration, recheck time.T
 	return bound, time.Time{}
 }
 
-// leaseBoundVersion is the first state version with fsm.SetLeaseBound.
-const leaseBoundVersion = 7
-
 // recordLeaseBound keeps the state's lease bound up to date until ctx is done.
 func (d *Dispatcher) recordLeaseBound(ctx context.Context, t *term) {
 	for ctx.Err() == nil {
 		state, stateChanged := d.cfg.States.Watch()
 		fleetChanged := t.fleetChanged()
 		var due <-chan time.Time
-		if state.Version() >= leaseBoundVersion {
+		if state.Version() >= stateversion.Repos {
 			now := d.cfg.Now()
 			stateChanged = nil // only this loop changes the bound
 			recheck, ok := d.updateLeaseBound(ctx, t, now)

@@ -3,17 +3,15 @@ package sched
 import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
 
-// sinceExpressions is the state version that has workflows, and actions and expressions in narwhal.yml.
-const sinceExpressions = 11
-
 // addWorkflow sets w.Workflow for a plan job, and for a job with actions or expressions.
 func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	ofWorkflow := j.Spec != nil && j.Spec.Workflow != nil
-	if s.Version() < sinceExpressions || j.Kind != fsm.KindPlan && (j.Spec == nil || j.Spec.StepRuntime() == nil) {
+	if s.Version() < stateversion.Outcomes || j.Kind != fsm.KindPlan && (j.Spec == nil || j.Spec.StepRuntime() == nil) {
 		return
 	}
 	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}

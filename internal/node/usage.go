@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -28,8 +29,6 @@ const (
 	usageMaxAge = time.Second
 	// usageGossipInterval is how often a node gossips its usage, if it must.
 	usageGossipInterval = 10 * time.Second
-	// sinceUsageCall is the state version of the first release that uses usageCall.
-	sinceUsageCall = 11
 )
 
 // serveUsage serves usageCall.
@@ -137,7 +136,7 @@ func (g *gossipedLoad) recordUsage(sample link.Load) {
 func (g *gossipedLoad) mustGossipUsage() bool {
 	rejected := !g.accepted.Load() && time.Since(g.firstSample) >= usageGossipInterval
 	return rejected || slices.ContainsFunc(g.members(), func(m cluster.Member) bool {
-		return m.State == cluster.Alive && m.Offer.State < sinceUsageCall
+		return m.State == cluster.Alive && m.Offer.State < stateversion.Outcomes
 	})
 }
 

@@ -15,11 +15,10 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const (
-	// minOrderedVersion is the first state version in which fsm.Apply orders pushes by their previous SHA.
-	minOrderedVersion = 6
 	// lateAfter is the age from which a webhook counts as delayed.
 	lateAfter = 10 * time.Second
 	// maxClockSkew is the tolerated difference between the clocks of the nodes that receive webhooks.
@@ -50,7 +49,7 @@ func (d Detector) Late(ctx context.Context, add *fsm.AddBuild) bool {
 
 // unordered reports whether c came from a webhook and fsm.Apply cannot order it.
 func unordered(s *fsm.State, c *fsm.Commit) bool {
-	return !c.ReceivedAt.IsZero() && (c.Previous == "" || s.Version() < minOrderedVersion)
+	return !c.ReceivedAt.IsZero() && (c.Previous == "" || s.Version() < stateversion.Order)
 }
 
 // conflictingHead returns the recorded head of the push's ref, if that head is neither the pushed commit nor the

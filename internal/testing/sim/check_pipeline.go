@@ -6,18 +6,10 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // These checks compare the state with the generated pipeline itself, not with the state's copy of it.
-
-// The state versions that changed behavior.
-const (
-	headsSince     = 2 // the heads of refs are recorded
-	schedulesSince = 3 // a new schedule starts from the leader's clock, not the state's time
-	approvalSince  = 4 // a build that only awaits approval holds no concurrency slot
-	replacesSince  = 5 // a build cancels only builds of the same event, and a job only once it can run
-	orderSince     = 6 // pushes are ordered by their SHAs
-)
 
 // checkGroups checks the limits of the concurrency groups.
 func (c *check) checkGroups(index uint64, s *fsm.State) {
@@ -36,7 +28,7 @@ func (c *check) checkGroups(index uint64, s *fsm.State) {
 			group := spec.Concurrency.Group
 			if spec.Concurrency.PerBuild {
 				c.holdsSlot[b.ID] = c.holdsSlot[b.ID] || j.Status.Placed()
-				waits := s.Version() >= approvalSince && (j.Status == fsm.Held || j.Status == fsm.Blocked)
+				waits := s.Version() >= stateversion.AwaitingApproval && (j.Status == fsm.Held || j.Status == fsm.Blocked)
 				active = active || !j.Status.Terminal() && !waits
 			} else if j.Status.Placed() {
 				holders[group] = append(holders[group], j.ID.String())
@@ -62,7 +54,7 @@ func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.J
 	spec := c.planned(j.ID)
 	key := spec.Concurrency.Group + " of " + j.Repo
 	mayRun, mayReplace := true, true
-	if version >= replacesSince {
+	if version >= stateversion.Replacement {
 		key += " by " + string(b.Commit.Event)
 		mayRun, mayReplace = spec.Concurrency.PerBuild || j.Status != fsm.Blocked, b.RetryOf == 0
 	}
@@ -156,7 +148,7 @@ func dueTimes() []time.Time {
 // trackSchedules records when each repository got its schedule.
 func (c *check) trackSchedules(s *fsm.State, commands []fsm.Command) {
 	now := s.Now()
-	if s.Version() >= schedulesSince && len(commands) > 0 {
+	if s.Version() >= stateversion.Notifications && len(commands) > 0 {
 		now = commands[len(commands)-1].At
 	}
 	present := make(map[string]bool)
@@ -181,7 +173,7 @@ func (c *check) checkHeads(index uint64, version uint, s *fsm.State, commands []
 			version = max(version, r.Version)
 		}
 		if a := commands[i].AddBuild; a != nil && a.Commit.Repo != remoteRepo &&
-			a.Commit.Event == fsm.EventPush && !results[i].Known && a.RetryOf == 0 && version >= headsSince {
+			a.Commit.Event == fsm.EventPush && !results[i].Known && a.RetryOf == 0 && version >= stateversion.Heads {
 			c.heads[a.Commit.Repo] = a.Commit.SHA
 		}
 	}

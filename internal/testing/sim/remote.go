@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -31,7 +32,7 @@ func (r *remote) begin() {
 	if w.healed {
 		return
 	}
-	if w.check.newest.Version() < orderSince {
+	if w.check.newest.Version() < stateversion.Order {
 		w.after(time.Second, r.begin)
 		return
 	}

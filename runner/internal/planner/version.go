@@ -2,6 +2,7 @@ package planner
 
 import (
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -21,10 +22,9 @@ func downgradePlan(w *link.Work, p *pipeline.Pipeline) pipeline.Pipeline {
 
 // clusterVersion returns the state version of the leader that sent a plan job. Older leaders do not report it.
 func clusterVersion(w *link.Work) uint {
-	const withEnvironments = 8 // the version that Work.Environments stands for
-	version := uint(withEnvironments - 1)
+	version := uint(stateversion.Repos)
 	if w.Environments {
-		version = withEnvironments
+		version = stateversion.Trust
 	}
 	return max(version, w.StateVersion)
 }

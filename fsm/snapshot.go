@@ -18,9 +18,9 @@ import (
 // snapshotVersion is the newest snapshot format. Older formats remain readable. Version 2 added secrets, caches and
 // schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
 // notifications; 6 verdicts; 7 push order; 8 repositories and settings; 9 sign-in, certificates and environments;
-// 10 outputs, generated jobs and triggers; 11 reused results, checkpoints and resource usage; and 12 outcomes, pending
-// changes, rollbacks and scheduled backups.
-const snapshotVersion = 12
+// 10 outputs, generated jobs and triggers; 11 reused results, checkpoints and resource usage; 12 outcomes, pending
+// changes, rollbacks and scheduled backups; and 13 the content of state version 12.
+const snapshotVersion = 13
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
 // field order. Some fields keep older names because of the file format: Deeds counts audit events, Grants API
@@ -94,7 +94,7 @@ func (s *State) snapshotFormat() (version, stateVersion uint) {
 		return s.version + 2, s.version
 	case 4, 5:
 		return 6, s.version
-	case 6, 7, 8, 9, 10:
+	case 6, 7, 8, 9, 10, 11:
 		return s.version + 1, s.version
 	}
 	return snapshotVersion, s.version

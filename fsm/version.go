@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strconv"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -15,8 +16,8 @@ import (
 // MinStateVersion exceeds the version of any node that stores the Raft log, because that node would have to stop.
 //
 // A change in how existing commands are applied has no tag. Apply must make it conditional on State.Version, which
-// the leader raises once all nodes support it.
-const StateVersion = 11
+// the leader raises once all nodes support it. If existing state must change, add a migration to raiseVersion.
+const StateVersion = stateversion.SafeDefaults
 
 // Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }

@@ -172,6 +172,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 10}})
 	restore(11)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 11}})
+	restore(12)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 12}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

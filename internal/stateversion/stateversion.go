@@ -39,4 +39,8 @@ const (
 
 	// Outcomes added the rules in docs/outcomes.md, workflows, check runs, workers and pools. It is release 211aa235.
 	Outcomes = 11
+
+	// SafeDefaults added deployments that start once, rules for bots, grants by repository ID, memory limits that
+	// measurements do not lower, and the confirmation of a restore.
+	SafeDefaults = 12
 )

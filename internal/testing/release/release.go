@@ -25,6 +25,9 @@ const (
 	// Second is the second release, with state version 10.
 	Second Commit = "b1312b20bc15f8bffb6d8b69aa588a50b509e137"
 
+	// Third is the third release, with state version 11.
+	Third Commit = "211aa2351efa2ee6d23531f24d756671d760985c"
+
 	// BeforeStateVersion5 has a lower state version than any release. Tests use it to show that a leader rejects
 	// commands which a node cannot apply.
 	BeforeStateVersion5 Commit = "a86691425cd220c031a4d8babdccfa8c59189e02"
@@ -32,7 +35,7 @@ const (
 
 // All lists the releases, oldest first. Compatibility is checked against each for ever: add a later release, and
 // never change or remove one.
-var All = []Commit{First, Second}
+var All = []Commit{First, Second, Third}
 
 // Name is the abbreviated hash by which the manual refers to a release.
 func (c Commit) Name() string {

@@ -25,7 +25,8 @@ var mayImport = map[string]string{
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/dockerproxy
 		internal/job/imagebuild internal/job/statustext internal/lib/stage internal/lib/textfile
 		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
-		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace`,
+		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace
+		cmd/narwhal/internal/durationflag`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
@@ -33,7 +34,7 @@ var mayImport = map[string]string{
 		internal/doctor internal/job/outline internal/job/statustext internal/job/testlist internal/lib/backoff
 		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
 		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot
-		internal/workflow internal/workflow/lint`,
+		internal/workflow internal/workflow/lint cmd/narwhal/internal/durationflag`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
 	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/job/statustext internal/lib/display",
@@ -304,6 +305,8 @@ var mayImport = map[string]string{
 	"internal/lib/atomicfile":                    "",
 	"internal/lib/backoff":                       "",
 	"internal/job/cachekey":                      `pipeline`,
+	"internal/lib/duration":                      "",
+	"cmd/narwhal/internal/durationflag":          "",
 	"internal/lib/errmark":                       "",
 	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
@@ -322,7 +325,9 @@ var mayImport = map[string]string{
 }
 
 // openPackages may be imported by any package.
-var openPackages = []string{"internal/lib/lazyregexp", "internal/stateversion"}
+var openPackages = []string{
+	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/stateversion",
+}
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.
 const topLevelDirs = `access agent api archive blob bucket bundle checkout cluster cmd copies docs e2e executor fsm heads

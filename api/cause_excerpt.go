@@ -9,6 +9,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/errorline"
 	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/internal/job/workflowcmd"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/ansi"
 	"github.com/codepr/narwhal/joblog/book"
@@ -142,7 +143,7 @@ func (o failedOutput) lines(from, to int) (lines []outline.Line) {
 	for l := range o.log.ReadText(from, to) {
 		if l.Step == o.step || o.step == joblog.Narwhal {
 			if !o.log.Outline().IsCommand(l.N) { // commands have their own limits
-				l.Text = strings.Clone(outline.Truncate(l.Text, excerptLineBytes))
+				l.Text = strings.Clone(display.Truncate(l.Text, excerptLineBytes))
 			}
 			lines = append(lines, l)
 		}

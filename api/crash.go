@@ -7,6 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/duration"
 )
 
 // MaxCrashDowntime is the longest downtime that a crash request can ask for.
@@ -50,7 +51,7 @@ func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
 		h.router.proxy(w, r, target, "")
 		return
 	}
-	down, err := time.ParseDuration(r.URL.Query().Get("down"))
+	down, err := duration.Parse(r.URL.Query().Get("down"))
 	if r.URL.Query().Get("down") == "" {
 		down, err = 0, nil
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/duration"
 )
 
 // nodeHandler lists, drains and removes nodes.
@@ -119,7 +120,7 @@ func (h *nodeHandler) drainNode(ctx context.Context, in *struct {
 ) (*nodeOutput, error) {
 	c := fsm.DrainNode{Drain: true}
 	if in.Deadline != "" {
-		d, err := time.ParseDuration(in.Deadline)
+		d, err := duration.Parse(in.Deadline)
 		if err != nil || d < 0 {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 				"deadline %q: must be a duration such as 30m, or 0s to move all jobs immediately", in.Deadline)

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/duration"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/signin"
 )
@@ -225,7 +226,7 @@ func (n NewSignInProvider) applyOptions(p *fsm.SignInProvider) *Problem {
 		p.Scopes = strings.Fields(strings.Join(n.Scopes, " "))
 	}
 	if n.SessionLifetime != "" {
-		d, err := time.ParseDuration(n.SessionLifetime)
+		d, err := duration.Parse(n.SessionLifetime)
 		if err != nil || d < minSessionLifetime || d > maxSessionLifetime {
 			return invalidField("session_lifetime", "want a duration from 5m to 2160h, such as 24h")
 		}

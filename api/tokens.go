@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/duration"
 )
 
 // Token describes an API token. The secret appears only in the response that creates the token.
@@ -87,7 +88,7 @@ type NewToken struct {
 	Name      string   `json:"name" maxLength:"63" example:"dashboard"`
 	Role      fsm.Role `json:"role" enum:"reader,developer,admin"`
 	Repos     []string `json:"repos,omitempty" maxItems:"100" doc:"Repositories to limit the token to, by name or as a pattern such as acme/*; if absent, it covers all repositories and the cluster"`
-	ExpiresIn string   `json:"expires_in,omitempty" example:"720h" doc:"Lifetime of the token; if absent, it is valid until revoked"`
+	ExpiresIn string   `json:"expires_in,omitempty" example:"30d" doc:"Lifetime of the token; if absent, it is valid until revoked"`
 }
 
 // CreatedToken is a new token with its secret.
@@ -136,10 +137,10 @@ func expiryOf(expiresIn string, now time.Time) (time.Time, error) {
 	if expiresIn == "" {
 		return time.Time{}, nil
 	}
-	d, err := time.ParseDuration(expiresIn)
+	d, err := duration.Parse(expiresIn)
 	if err != nil || d <= 0 {
 		return time.Time{}, problem(http.StatusUnprocessableEntity, CodeInvalid,
-			"expires_in %.40q: must be a positive duration such as 720h", expiresIn)
+			"expires_in %.40q: must be a positive duration such as 30d", expiresIn)
 	}
 	return now.Add(d).UTC(), nil
 }

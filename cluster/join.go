@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // joinRequest is sent by a joining node after it has verified the cluster's CA.
@@ -32,7 +33,7 @@ type versionInfo struct {
 }
 
 func versionInfoOf(info NodeInfo) versionInfo {
-	return versionInfo{info.Protocol, info.Oldest, truncate(info.Version, 32), truncate(info.Name, 63)}
+	return versionInfo{info.Protocol, info.Oldest, display.Truncate(info.Version, 32), display.Truncate(info.Name, 63)}
 }
 
 func (i versionInfo) nodeInfo() NodeInfo {

@@ -5,10 +5,11 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
+
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // State is a member's state according to gossip.
@@ -87,9 +88,11 @@ type meta struct {
 // labels with their hash.
 func encodeMeta(clusterID string, m Member) ([]byte, error) {
 	out := meta{
-		Cluster: clusterID, Generation: m.Generation, Name: truncate(m.Offer.Name, 63), API: truncate(m.Offer.APIAddr, 80),
-		Version: truncate(m.Offer.Version, 32), Protocol: m.Offer.Protocol, CPU: m.Offer.CPU, Memory: m.Offer.Memory,
-		Disk: m.Offer.Disk, OS: truncate(m.Offer.OS, 16), Arch: truncate(m.Offer.Arch, 16), Zone: truncate(m.Offer.Zone, 32),
+		Cluster: clusterID, Generation: m.Generation,
+		Name: display.Truncate(m.Offer.Name, 63), API: display.Truncate(m.Offer.APIAddr, 80),
+		Version: display.Truncate(m.Offer.Version, 32), Zone: display.Truncate(m.Offer.Zone, 32),
+		OS: display.Truncate(m.Offer.OS, 16), Arch: display.Truncate(m.Offer.Arch, 16),
+		Protocol: m.Offer.Protocol, CPU: m.Offer.CPU, Memory: m.Offer.Memory, Disk: m.Offer.Disk,
 		Role: m.Role, Leaving: m.Leaving, Started: m.Started.Unix(), InLog: m.InLog, Hint: m.hint, Load: m.Load,
 		Stopping: m.stopping, Oldest: m.Offer.Oldest, State: m.Offer.State,
 		Labels: m.Offer.Labels, TLS: m.Offer.TLS,
@@ -124,13 +127,6 @@ func (m meta) member() Member {
 			State: m.State, TLS: m.TLS, CPU: m.CPU,
 			Memory: m.Memory, Disk: m.Disk, OS: m.OS, Arch: m.Arch, Zone: m.Zone, Labels: m.Labels},
 	}
-}
-
-func truncate(s string, n int) string {
-	if len(s) > n {
-		s = s[:n]
-	}
-	return strings.ToValidUTF8(s, "") // CBOR requires valid UTF-8
 }
 
 func hashLabels(labels map[string]string) uint64 {

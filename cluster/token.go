@@ -26,7 +26,7 @@ type token struct {
 	cluster string // empty if the keys were never rotated
 }
 
-func clusterTag(clusterID string) string { return truncate(clusterID, tagSize) }
+func clusterTag(clusterID string) string { return clusterID[:min(len(clusterID), tagSize)] }
 
 // fingerprint returns the KeySet.Fingerprint of the token's keys.
 func (t token) fingerprint() string { return hex.EncodeToString(t.digest[:]) }

@@ -54,7 +54,7 @@ func TestDiskFull(t *testing.T) {
 		_, err := os.Stat(metadataFiles[0])
 		return os.IsNotExist(err), err
 	})
-	const full = "disk is full; not accepting jobs until the low watermark is reached (160.0 MiB free)"
+	const full = "disk is full; not accepting jobs until the low watermark is reached (160 MiB free)"
 	await(t, "the node to log that its disk is full", func(context.Context) (bool, error) {
 		return strings.Contains(n.Log(), full), fmt.Errorf("not logged yet")
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
@@ -160,7 +161,7 @@ func (w *Writer) emit(prefix, line []byte) {
 // addLimitNotice adds the final line of a full log.
 func (w *Writer) addLimitNotice() {
 	w.add(w.prefix(Narwhal), fmt.Appendf(nil,
-		"the log has reached its limit of %s; further output is discarded", formatSize(w.limit)))
+		"the log has reached its limit of %s; further output is discarded", display.Bytes(w.limit)))
 	w.size = max(w.size, w.limit)
 }
 
@@ -222,11 +223,4 @@ func runeStart(b []byte, n int) int {
 		}
 	}
 	return n
-}
-
-func formatSize(n int64) string {
-	if n%(1<<20) == 0 {
-		return strconv.FormatInt(n>>20, 10) + " MiB"
-	}
-	return strconv.FormatInt(n, 10) + " bytes"
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/testresult"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // finish truncates sum to the size limits of the replicated state, and fills the remaining space with the tests
@@ -36,7 +37,7 @@ func truncateReport(r fsm.TestReport) fsm.TestReport {
 		for i := range list {
 			c := &list[i]
 			if len(c.Text) > texts {
-				c.Text = truncate(c.Text, max(texts, len(ellipsis)))
+				c.Text = display.Truncate(c.Text, max(texts, len(display.Ellipsis)))
 				truncated++
 			}
 			texts -= len(c.Text)

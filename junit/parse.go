@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/xmlfile"
 	"github.com/codepr/narwhal/joblog/mask"
 )
@@ -239,7 +240,7 @@ func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 
 // failureText returns a failure's message attribute and body. It omits the message if the body contains it.
 func (p *parser) failureText(start xml.StartElement) (string, error) {
-	message := truncate(p.attr(start, "message"), fsm.MaxFailureText)
+	message := display.Truncate(p.attr(start, "message"), fsm.MaxFailureText)
 	body := maskedText{stream: p.secrets.Stream(), limit: 2 * fsm.MaxFailureText}
 	for depth := 1; depth > 0; {
 		token, err := p.token()

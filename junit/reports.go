@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/testresult"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
@@ -63,8 +63,8 @@ func (r *Reports) Add(name string, in io.Reader) {
 func (r *Reports) Broken(name string, reason error) {
 	r.added = true
 	if r.broken++; r.broken <= maxBroken {
-		r.sum.Broken = append(r.sum.Broken, truncate(oneLine(maskSecrets(r.Secrets, name)), maxName)+": "+
-			truncate(oneLine(maskSecrets(r.Secrets, reason.Error())), maxReason))
+		r.sum.Broken = append(r.sum.Broken, display.Truncate(oneLine(maskSecrets(r.Secrets, name)), maxName)+": "+
+			display.Truncate(oneLine(maskSecrets(r.Secrets, reason.Error())), maxReason))
 	}
 }
 
@@ -96,12 +96,12 @@ func (r *Reports) addTest(c testCase) error {
 		r.durations.add(&c)
 	}
 	suite, name := oneLine(c.Suite), oneLine(c.Name)
-	c.Suite, c.Name = truncate(suite, maxName), truncate(name, maxName)
+	c.Suite, c.Name = display.Truncate(suite, maxName), display.Truncate(name, maxName)
 	c.exactName = c.Suite == suite && c.Name == name && name != ""
 	if c.Name == "" {
 		c.Name = testresult.Unnamed
 	}
-	c.Text = truncate(c.Text, fsm.MaxFailureText)
+	c.Text = display.Truncate(c.Text, fsm.MaxFailureText)
 	r.sum.Time += c.Time
 	switch c.result {
 	case skipped:
@@ -164,19 +164,6 @@ func insertSlowest(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
 	}
 	slowest = slices.Insert(slowest, i, c)
 	return slowest[:min(len(slowest), fsm.MaxSlowest)]
-}
-
-// ellipsis marks the end of truncated text.
-const ellipsis = testresult.Ellipsis
-
-// truncate shortens s to n bytes without splitting a character.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n -= len(ellipsis); n > 0 && !utf8.RuneStart(s[n]); n-- {
-	}
-	return s[:n] + ellipsis
 }
 
 func oneLine(s string) string {

@@ -137,7 +137,7 @@ func classifyChatResponse(format fsm.ChatFormat, resp *http.Response, secret str
 	}
 	masked := io.NopCloser(strings.NewReader(hideSecret(string(body), secret)))
 	refusal := forge.ReadError(&http.Response{StatusCode: code, Header: resp.Header, Body: masked}, secret)
-	result := fsm.DeliveryResult{Code: code, Fate: fsm.Rejected, Text: truncate(refusal.Error(), maxText)}
+	result := fsm.DeliveryResult{Code: code, Fate: fsm.Rejected, Text: singleLine(refusal.Error(), maxText)}
 	switch {
 	case code/100 == 3:
 		result.Text = "redirects are not followed; check the webhook's URL"

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/job/statustext"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
@@ -151,7 +152,7 @@ func describe(b *fsm.Build) string {
 	case fsm.Passed:
 		return fmt.Sprintf("build %d passed in %s", b.ID, b.Duration().Round(time.Second))
 	}
-	message := truncate(strings.Map(acceptedRune, statustext.Reason(b.Message)), maxDescription)
+	message := singleLine(strings.Map(acceptedRune, statustext.Reason(b.Message)), maxDescription)
 	return cmp.Or(message, fmt.Sprintf("build %d: %s", b.ID, b.Status))
 }
 
@@ -187,11 +188,7 @@ func acceptedRune(r rune) rune {
 	return r
 }
 
-// truncate returns text as one line of at most limit characters.
-func truncate(text string, limit int) string {
-	line := []rune(strings.Join(strings.Fields(text), " "))
-	if len(line) <= limit {
-		return string(line)
-	}
-	return string(line[:limit-1]) + "…"
+// singleLine returns text as one line of at most limit characters.
+func singleLine(text string, limit int) string {
+	return display.TruncateChars(strings.Join(strings.Fields(text), " "), limit)
 }

@@ -25,7 +25,7 @@ func jobStatus(s forge.Status, j *fsm.JobStatus) forge.Status {
 	if j.Status == fsm.Skipped || j.Allowed {
 		s.State = fsm.Passed
 	}
-	s.Description = truncate(strings.Map(acceptedRune, describeJob(j)), maxDescription)
+	s.Description = singleLine(strings.Map(acceptedRune, describeJob(j)), maxDescription)
 	s.URL += "#job-" + j.Job.String()
 	return s
 }
@@ -33,12 +33,12 @@ func jobStatus(s forge.Status, j *fsm.JobStatus) forge.Status {
 // statusName returns name if every forge accepts it. Otherwise it returns a shorter name with a hash that keeps it
 // distinct.
 func statusName(name string) string {
-	if truncate(strings.Map(acceptedRune, name), maxStatusName) == name {
+	if singleLine(strings.Map(acceptedRune, name), maxStatusName) == name {
 		return name
 	}
 	sum := sha256.Sum256([]byte(name))
 	suffix := fmt.Sprintf(" %x", sum[:4])
-	return truncate(strings.Map(acceptedRune, name), maxStatusName-len(suffix)) + suffix
+	return singleLine(strings.Map(acceptedRune, name), maxStatusName-len(suffix)) + suffix
 }
 
 func describeJob(j *fsm.JobStatus) string {

@@ -17,7 +17,7 @@ const maxText = 200
 // classifyError returns the result for a request that got no response.
 func classifyError(err error) fsm.DeliveryResult {
 	if errors.Is(err, forge.ErrInvalidPath) {
-		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: truncate(err.Error(), maxText)}
+		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: singleLine(err.Error(), maxText)}
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: "the server does not use TLS; set a URL that begins with http://"}
@@ -26,7 +26,7 @@ func classifyError(err error) fsm.DeliveryResult {
 	if errors.As(err, &outer) {
 		err = outer.Err // omit the URL, which may contain a secret
 	}
-	return fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Text: truncate(err.Error(), maxText)}
+	return fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Text: singleLine(err.Error(), maxText)}
 }
 
 // classifyResponse decides whether a notification was delivered, should be retried or was rejected permanently.
@@ -39,7 +39,7 @@ func classifyResponse(target *fsm.NotificationTarget, resp *http.Response, secre
 
 // classifyRefusal is classifyResponse for a status other than 2xx.
 func classifyRefusal(target *fsm.NotificationTarget, e *forge.Error) fsm.DeliveryResult {
-	result := fsm.DeliveryResult{Code: e.Code, Text: truncate(e.Error(), maxText)}
+	result := fsm.DeliveryResult{Code: e.Code, Text: singleLine(e.Error(), maxText)}
 	switch {
 	case e.Code/100 == 3:
 		result.Fate, result.Text = fsm.Rejected, "the redirect is not followed; set the URL to the redirect's target"

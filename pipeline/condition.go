@@ -11,6 +11,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -72,10 +73,7 @@ func (r *reader) selectsStatus(when *yaml.Node) bool {
 func (c ifCondition) skipReason() string {
 	const maxText = 200
 	text := strings.Join(strings.Fields(c.text), " ")
-	if len(text) > maxText {
-		text = strings.ToValidUTF8(text[:maxText], "") + "…"
-	}
-	return "its condition is false: " + text
+	return "its condition is false: " + display.Truncate(text, maxText)
 }
 
 // planScope returns the contexts that the planner has for a condition. A secret is "***" if the job would get it.

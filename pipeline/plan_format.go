@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/buildcache"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -243,9 +244,9 @@ func quoted(args []string) string {
 
 // String formats CPU, memory and disk in the units that a file uses.
 func (r Resources) String() string {
-	s := fmt.Sprintf("cpu %dm, memory %s", r.CPU, formatSize(r.Memory))
+	s := fmt.Sprintf("cpu %dm, memory %s", r.CPU, display.Quantity(r.Memory))
 	if r.Disk > 0 {
-		s += ", disk " + formatSize(r.Disk)
+		s += ", disk " + display.Quantity(r.Disk)
 	}
 	return s
 }
@@ -265,16 +266,6 @@ func (c Clone) String() string {
 		}
 	}
 	return strings.Join(all, ", ")
-}
-
-// formatSize formats n bytes in the largest binary unit that divides n.
-func formatSize(n int64) string {
-	for _, unit := range []string{"Ti", "Gi", "Mi", "Ki"} {
-		if n > 0 && n%units[unit] == 0 {
-			return fmt.Sprintf("%d%s", n/units[unit], unit)
-		}
-	}
-	return fmt.Sprintf("%d", n)
 }
 
 // assignments formats m as A="1" B="2", sorted by key.

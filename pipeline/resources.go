@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // auto is the value that lets the cluster choose a job's CPU or memory from its earlier runs.
@@ -46,7 +48,7 @@ func orAuto(parse func(string) (int64, error), initial int64, isAuto *bool) func
 
 // describeResources is like Resources.String, but marks automatic values and a CPU limit.
 func (j *Job) describeResources() string {
-	cpu, memory := fmt.Sprintf("%dm", j.Resources.CPU), formatSize(j.Resources.Memory)
+	cpu, memory := fmt.Sprintf("%dm", j.Resources.CPU), display.Quantity(j.Resources.Memory)
 	if j.AutoCPU {
 		cpu = auto
 	} else if !j.CPUBurst {
@@ -57,7 +59,7 @@ func (j *Job) describeResources() string {
 	}
 	s := fmt.Sprintf("cpu %s, memory %s", cpu, memory)
 	if j.Resources.Disk > 0 {
-		s += ", disk " + formatSize(j.Resources.Disk)
+		s += ", disk " + display.Quantity(j.Resources.Disk)
 	}
 	return s
 }

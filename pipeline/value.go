@@ -9,6 +9,9 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/duration"
 )
 
 // units maps the suffixes of memory and disk sizes to bytes.
@@ -18,9 +21,8 @@ var units = map[string]int64{
 }
 
 var (
-	errCPU      = errors.New("expected a number of CPUs such as 2, 0.5 or 500m")
-	errBytes    = errors.New("expected a size such as 512Mi, 2Gi, 1G or a number of bytes")
-	errDuration = errors.New("expected a duration such as 90s, 20m, 1h30m or 1d")
+	errCPU   = errors.New("expected a number of CPUs such as 2, 0.5 or 500m")
+	errBytes = errors.New("expected a size such as 512Mi, 2Gi, 1G or a number of bytes")
 )
 
 // ParseCPU parses a number of CPUs, such as "2", "0.5" or "500m", and returns milli-CPU.
@@ -67,7 +69,7 @@ func ParseSize(s string) (int64, error) {
 func parseMemory(s string) (int64, error) {
 	n, err := ParseSize(s)
 	if err == nil && n < minMemory {
-		return 0, fmt.Errorf("must be at least %s", formatSize(minMemory))
+		return 0, fmt.Errorf("must be at least %s", display.Quantity(minMemory))
 	}
 	return n, err
 }
@@ -95,47 +97,24 @@ func isDigits(s string) bool {
 }
 
 // parseTimeout parses the timeout of a job or step.
-func parseTimeout(s string) (time.Duration, error) { return parseDuration(s, maxTimeout) }
+func parseTimeout(s string) (time.Duration, error) { return durationUpTo(maxTimeout)(s) }
 
 // durationUpTo returns a parser for durations of at most limit.
 func durationUpTo(limit time.Duration) func(string) (time.Duration, error) {
-	return func(s string) (time.Duration, error) { return parseDuration(s, limit) }
-}
+	return func(s string) (time.Duration, error) {
+		d, err := duration.Parse(s)
+		tooLong := d > limit || errors.Is(err, duration.ErrRange)
 
-// parseDuration parses a Go duration that may start with a whole number of days, such as "1d12h".
-func parseDuration(s string, limit time.Duration) (time.Duration, error) {
-	rest := s
-	var total time.Duration
-	if days, after, ok := strings.Cut(s, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 32)
-		if err != nil {
-			return 0, errDuration
-		}
-		total, rest = time.Duration(min(n, 100_000))*24*time.Hour, after
-	}
-	if rest != "" || s == "" {
-		d, err := time.ParseDuration(rest)
 		switch {
-		case err != nil && isDigits(s):
-			return 0, fmt.Errorf("%w; add a unit after %s", errDuration, s[:min(len(s), 20)])
-		case err != nil, total > 0 && (rest[0] == '-' || rest[0] == '+'):
-			return 0, errDuration
+		case tooLong && limit >= 24*time.Hour:
+			return 0, fmt.Errorf("must be at most %dd", limit/(24*time.Hour))
+		case tooLong:
+			return 0, fmt.Errorf("must be at most %s", limit)
+		case err == nil && d <= 0:
+			return 0, errors.New("must be greater than 0")
 		}
-		if d > limit {
-			d = limit + 1
-		}
-		total += d
+		return d, err
 	}
-	if total <= 0 {
-		return 0, errors.New("must be greater than 0")
-	}
-	switch {
-	case total <= limit:
-		return total, nil
-	case limit >= 24*time.Hour:
-		return 0, fmt.Errorf("must be at most %dd", limit/(24*time.Hour))
-	}
-	return 0, fmt.Errorf("must be at most %s", limit)
 }
 
 func isControl(c rune) bool { return unicode.IsControl(c) || c == '\u2028' || c == '\u2029' }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/diskusage"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // EvictionSource is one kind of data that a node can delete to free disk space, such as mirrors, archives or images.
@@ -114,7 +115,7 @@ func (d *diskMonitor) evict(ctx context.Context, fsys filesystem, pressure diskP
 		total += freed
 	}
 	if total > 0 {
-		d.log.Info("freed disk space", "path", fsys.path, "freed", formatBytes(total))
+		d.log.Info("freed disk space", "path", fsys.path, "freed", display.Bytes(total))
 	}
 	return ctx.Err()
 }

@@ -3,10 +3,9 @@ package runner
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const (
@@ -21,11 +20,11 @@ const (
 // truncateOutcome shrinks an outcome to fit in a Raft log entry. It omits the least important data first: test
 // durations, then test output, then test names, then steps. The message lists the omitted data.
 func truncateOutcome(o fsm.Outcome) fsm.Outcome {
-	o.Message = truncateText(o.Message, maxMessage)
+	o.Message = display.Truncate(o.Message, maxMessage)
 	o.Steps = slices.Clone(o.Steps)
 	for i := range o.Steps {
-		o.Steps[i].Name = truncateText(o.Steps[i].Name, maxStepName)
-		o.Steps[i].Title = truncateText(o.Steps[i].Title, maxStepName)
+		o.Steps[i].Name = display.Truncate(o.Steps[i].Name, maxStepName)
+		o.Steps[i].Title = display.Truncate(o.Steps[i].Title, maxStepName)
 	}
 	if outcomeSize(o) <= maxOutcome {
 		return o
@@ -95,18 +94,4 @@ func appendMessage(message, more string) string {
 		return more
 	}
 	return message + "; " + more
-}
-
-// truncateText returns text as valid UTF-8, which the Raft log requires, cut to at most limit bytes.
-func truncateText(text string, limit int) string {
-	text = strings.ToValidUTF8(text, "\ufffd")
-	if len(text) <= limit {
-		return text
-	}
-	const ellipsis = "…"
-	cut := limit - len(ellipsis)
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + ellipsis
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -54,7 +55,7 @@ func storedWarnings(t executor.Task) (all pipeline.Errors) {
 // truncateWarnings returns the first warnings of a job that runs steps, without duplicates.
 func truncateWarnings(all pipeline.Errors) (kept pipeline.Errors) {
 	for _, w := range all {
-		w = pipeline.Error{Message: truncateText(w.Message, maxWarningSize)}
+		w = pipeline.Error{Message: display.Truncate(w.Message, maxWarningSize)}
 		if len(kept) < maxWarnings && !slices.Contains(kept, w) {
 			kept = append(kept, w)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/diskusage"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -39,7 +40,7 @@ func (w Watermark) String() string {
 	if w.Percent > 0 {
 		return fmt.Sprintf("%d%% in use", w.Percent)
 	}
-	return fmt.Sprintf("%s free", formatBytes(w.Free))
+	return fmt.Sprintf("%s free", display.Bytes(w.Free))
 }
 
 // used returns the bytes in use when a file system of the given size is at the watermark.
@@ -70,7 +71,7 @@ func (w Watermarks) Validate() error {
 func (w Watermarks) enabled() bool { return w != Watermarks{} }
 
 func formatUsage(u diskusage.Usage) string {
-	text := fmt.Sprintf("%d%% of %s", u.Used*100/max(1, u.Size), formatBytes(u.Size))
+	text := fmt.Sprintf("%d%% of %s", u.Used*100/max(1, u.Size), display.Bytes(u.Size))
 	if u.InodesAbove(diskusage.InodesLow) {
 		text += fmt.Sprintf(", and %d of %d inodes", u.InodesUsed, u.Inodes)
 	}
@@ -163,17 +164,4 @@ func splitEviction(sources [][]Evictable, toEvict int64) []int64 {
 		}
 	}
 	return quotas
-}
-
-// formatBytes formats a size with a binary unit.
-func formatBytes(n int64) string {
-	for _, unit := range []struct {
-		bytes int64
-		name  string
-	}{{1 << 40, "TiB"}, {1 << 30, "GiB"}, {1 << 20, "MiB"}, {1 << 10, "KiB"}} {
-		if n >= unit.bytes {
-			return fmt.Sprintf("%.1f %s", float64(n)/float64(unit.bytes), unit.name)
-		}
-	}
-	return fmt.Sprintf("%d bytes", n)
 }

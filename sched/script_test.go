@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -194,7 +195,7 @@ func (env *scriptEnv) line(f []string) string {
 		id, err := fsm.ParseJobID(f[1])
 		env.check(err)
 		j, _ := env.state.Job(id)
-		return fmt.Sprintf("%s requests %s CPU and %s\n", id, formatCPU(j.Request().CPU), formatBytes(j.Request().Memory))
+		return fmt.Sprintf("%s requests %s CPU and %s\n", id, formatCPU(j.Request().CPU), display.Bytes(j.Request().Memory))
 	case "why": // why JOB: prints the reasons why the job is not starting
 		return env.why(f[1])
 	default:

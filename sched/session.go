@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/statustext"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -261,7 +261,7 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 // fallbackOutcome returns the outcome to record in place of one that cannot be written to the Raft log.
 func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
 	const maxMessage = 1000 // bytes of the original message to keep
-	original := statustext.WithReason(o.Status, o.Cause, strings.ToValidUTF8(o.Message[:min(maxMessage, len(o.Message))], ""))
+	original := statustext.WithReason(o.Status, o.Cause, display.Truncate(o.Message, maxMessage))
 	return fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes,
 		LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,

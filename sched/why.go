@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Why returns, for each job, the reasons why it is not starting. A reason concerns either the job itself or one
@@ -155,9 +156,9 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 	case want.CPU > free.CPU:
 		return fsm.Reason{Code: fsm.ReasonCPU, Message: notEnoughFree("CPU", want.CPU, free.CPU, formatCPU)}
 	case want.Memory > free.Memory:
-		return fsm.Reason{Code: fsm.ReasonMemory, Message: notEnoughFree("memory", want.Memory, free.Memory, formatBytes)}
+		return fsm.Reason{Code: fsm.ReasonMemory, Message: notEnoughFree("memory", want.Memory, free.Memory, display.Bytes)}
 	case want.Disk > free.Disk:
-		return fsm.Reason{Code: fsm.ReasonDisk, Message: notEnoughFree("disk", want.Disk, free.Disk, formatBytes)}
+		return fsm.Reason{Code: fsm.ReasonDisk, Message: notEnoughFree("disk", want.Disk, free.Disk, display.Bytes)}
 	}
 	return fsm.Reason{Code: fsm.ReasonFits, Message: "fits; waiting to be scheduled"}
 }
@@ -181,9 +182,9 @@ func permanentReason(class *jobClass, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool
 	case want.CPU > capacity.CPU:
 		return never(fsm.ReasonCPU, exceedsCapacity(n, "CPU", want.CPU, capacity.CPU, formatCPU))
 	case want.Memory > capacity.Memory:
-		return never(fsm.ReasonMemory, exceedsCapacity(n, "memory", want.Memory, capacity.Memory, formatBytes))
+		return never(fsm.ReasonMemory, exceedsCapacity(n, "memory", want.Memory, capacity.Memory, display.Bytes))
 	case want.Disk > capacity.Disk:
-		return never(fsm.ReasonDisk, exceedsCapacity(n, "disk", want.Disk, capacity.Disk, formatBytes))
+		return never(fsm.ReasonDisk, exceedsCapacity(n, "disk", want.Disk, capacity.Disk, display.Bytes))
 	}
 	return fsm.Reason{}, false
 }
@@ -239,12 +240,3 @@ func exceedsCapacity(n *fsm.Node, resource string, want, capacity int64, format 
 }
 
 func formatCPU(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }
-
-func formatBytes(bytes int64) string {
-	switch {
-	case bytes >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
-	default:
-		return fmt.Sprintf("%.0f MiB", float64(bytes)/(1<<20))
-	}
-}

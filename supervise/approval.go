@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Decision is a user's approval or rejection. It applies to all manual steps with the name in Step.
@@ -125,9 +126,10 @@ func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 		r.log.Printf("step %s waited %s for a decision", step.Name, time.Since(start).Round(time.Second))
 	}
 	if !decision.Approve {
-		return exitResult{status: fsm.Failed, cause: fsm.CauseRejected, message: "rejected by " + truncateText(decision.By)}
+		message := "rejected by " + display.Truncate(decision.By, maxMessage)
+		return exitResult{status: fsm.Failed, cause: fsm.CauseRejected, message: message}
 	}
-	r.log.Printf("step %s was approved by %s", step.Name, truncateText(decision.By))
+	r.log.Printf("step %s was approved by %s", step.Name, display.Truncate(decision.By, maxMessage))
 	return exitResult{status: fsm.Passed}
 }
 

@@ -264,8 +264,8 @@ type limitedWriter struct {
 func (w *limitedWriter) Write(p []byte) (int, error) {
 	if w.limit > 0 {
 		if w.remaining -= int64(len(p)); w.remaining < 0 {
-			return 0, fmt.Errorf("%w of %.1f MiB; list fewer paths or exclude files that are not needed",
-				errArchiveLimit, float64(w.limit)/(1<<20))
+			return 0, fmt.Errorf("%w of %s; list fewer paths or exclude files that are not needed",
+				errArchiveLimit, display.Bytes(w.limit))
 		}
 	}
 	return w.w.Write(p)

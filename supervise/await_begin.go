@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const (
@@ -133,7 +134,7 @@ func Begin(ctx context.Context, socket string, secrets map[string]string) error 
 		return fmt.Errorf("begin job: %w", errors.Join(err, ctx.Err()))
 	}
 	if resp.Error != "" {
-		return fmt.Errorf("begin job: %s", truncateText(resp.Error))
+		return fmt.Errorf("begin job: %s", display.Truncate(resp.Error, maxMessage))
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // CheckpointFile returns the name in OutDir of the checkpoint after the step with the given index. The file is not
@@ -73,8 +74,8 @@ func (r *run) saveCheckpoint(ctx context.Context, i int) {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, errArchiveLimit):
-		r.warnf("%s was not saved: it exceeds the limit of %.1f MiB, compressed; "+
-			"delete the files that later steps do not need", name, float64(r.task.CheckpointLimit)/(1<<20))
+		r.warnf("%s was not saved: it exceeds the limit of %s, compressed; "+
+			"delete the files that later steps do not need", name, display.Bytes(r.task.CheckpointLimit))
 	case err != nil:
 		r.warnf("%s was not saved: %v", name, err)
 	default:

@@ -129,7 +129,7 @@ func TestOversizedCheckpointDoesNotFailTheJob(t *testing.T) {
 	j, _ := newArchiveJob(t, "head -c 2000000 /dev/urandom >large", "echo next")
 	j.task.Steps[0].Checkpoint, j.task.CheckpointLimit = true, 1<<20
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	j.wantInLog("exceeds the limit of 1.0 MiB")
+	j.wantInLog("exceeds the limit of 1 MiB")
 	if got := j.outFiles(); len(got) > 0 {
 		t.Errorf("leftover files: %q", got)
 	}

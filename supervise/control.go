@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // ControlSocket is the socket in SocketDir on which the supervisor serves Status, RequestStop and SendDecision. The
@@ -81,7 +83,7 @@ func sendControl(ctx context.Context, socket string, req controlRequest) (resp S
 		return resp, fmt.Errorf("supervisor request: %w", errors.Join(err, ctx.Err()))
 	}
 	for i := range resp.Running {
-		resp.Running[i].Name = truncateText(resp.Running[i].Name)
+		resp.Running[i].Name = display.Truncate(resp.Running[i].Name, maxMessage)
 	}
 	return resp, nil
 }

@@ -11,11 +11,11 @@ import (
 	"math"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/buildcache"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -239,7 +239,7 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	// A job that runs steps must not add jobs to the build or choose which blobs belong to it.
 	o.Plan, o.Packed, o.Artifacts, o.Tests, o.Durations = nil, nil, nil, nil, nil
 	o.Checkpoints, o.Coverage = nil, nil
-	o.Message = truncateText(o.Message)
+	o.Message = display.Truncate(o.Message, maxMessage)
 	if !pipeline.IsEnvironmentURL(o.EnvironmentURL) { // pages link to it
 		o.EnvironmentURL = ""
 	}
@@ -276,15 +276,8 @@ var validCauses = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseO
 	fsm.CauseConfig, fsm.CauseRejected, fsm.CauseNodeLost, fsm.CauseDenied}
 
 func sanitizeStep(s *fsm.StepResult) bool {
-	s.Name, s.Title = truncateText(s.Name), truncateText(s.Title)
+	s.Name, s.Title = display.Truncate(s.Name, maxMessage), display.Truncate(s.Title, maxMessage)
 	s.PeakMemory, s.CPUTime, s.Tries = max(s.PeakMemory, 0), max(s.CPUTime, 0), max(s.Tries, 0)
 	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // valid for a step only: a job with this cause has no journal
 	return s.Status == fsm.Skipped && s.Cause == "" || noImage || validResult(s.Status, s.Cause)
-}
-
-func truncateText(text string) string {
-	if len(text) > maxMessage {
-		text = text[:maxMessage]
-	}
-	return strings.ToValidUTF8(text, "\uFFFD")
 }

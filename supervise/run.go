@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/joblog"
@@ -69,7 +70,7 @@ func (r *run) warnf(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.warnings) < maxWarnings {
-		r.warnings = append(r.warnings, pipeline.Error{Message: truncateText(message)})
+		r.warnings = append(r.warnings, pipeline.Error{Message: display.Truncate(message, maxMessage)})
 	}
 }
 

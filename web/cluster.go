@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -129,20 +130,19 @@ func nodeStatus(n *api.Node) statusLabel {
 }
 
 func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUsage) []resourceBar {
-	gib := func(bytes int64) string { return formatGiB(bytes) + " GiB" }
 	bars := []resourceBar{
 		{Name: "CPU", Reserved: formatCores(reserved.CPU) + " of " + formatCores(capacity.CPU),
 			ReservedPercent: percent(reserved.CPU, capacity.CPU)},
-		{Name: "Memory", Reserved: formatGiB(reserved.Memory) + " of " + gib(capacity.Memory),
+		{Name: "Memory", Reserved: display.Bytes(reserved.Memory) + " of " + display.Bytes(capacity.Memory),
 			ReservedPercent: percent(reserved.Memory, capacity.Memory)},
-		{Name: "Disk", Reserved: formatGiB(reserved.Disk) + " of " + gib(capacity.Disk),
+		{Name: "Disk", Reserved: display.Bytes(reserved.Disk) + " of " + display.Bytes(capacity.Disk),
 			ReservedPercent: percent(reserved.Disk, capacity.Disk)},
 	}
 	if used != nil {
 		bars[0].Used, bars[0].UsedPercent = formatCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
-		bars[1].Used, bars[1].UsedPercent = gib(used.Memory)+" used", percent(used.Memory, capacity.Memory)
+		bars[1].Used, bars[1].UsedPercent = display.Bytes(used.Memory)+" used", percent(used.Memory, capacity.Memory)
 		// Disk capacity is the free space when the node started, so the used share is unknown.
-		bars[2].Used, bars[2].UsedPercent = gib(used.DiskFree)+" free", -1
+		bars[2].Used, bars[2].UsedPercent = display.Bytes(used.DiskFree)+" free", -1
 	}
 	if capacity.Disk == 0 {
 		bars = bars[:2]

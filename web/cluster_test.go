@@ -41,7 +41,7 @@ func TestClusterPage(t *testing.T) {
 	cookie := n.SignIn()
 	getPage := func() string { return n.CallWithoutToken("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }
 	wantText(t, "the cluster", withoutHead(getPage()), []string{
-		"All 3 nodes are online.", "host-a is the leader; Raft voters: 3.", "0.1 of 8 reserved", "2.4 used", "0.0 of 16.0 GiB reserved", "3.0 GiB used", `<rect width="30" height="8" class="part"/>`, `href="/jobs/1.1/log"`,
+		"All 3 nodes are online.", "host-a is the leader; Raft voters: 3.", "0.1 of 8 reserved", "2.4 used", "1 MiB of 16 GiB reserved", "3 GiB used", `<rect width="30" height="8" class="part"/>`, `href="/jobs/1.1/log"`,
 		`href="/builds/1#job-1.2"`, "not enough CPU for 1.2", `action="/nodes/b/drain"`,
 	}, []string{"/resume", "lost"})
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id}})

@@ -100,26 +100,8 @@ func artifactURL(job fsm.JobID) string {
 	return (&url.URL{Path: prefix + "/jobs/" + job.String() + "/artifacts/archive"}).String()
 }
 
-// formatBytes formats a size in binary units.
-func formatBytes(bytes int64) string {
-	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
-	v := float64(bytes)
-	for i, unit := range units {
-		if v < 1024 || i == len(units)-1 {
-			if i == 0 {
-				return fmt.Sprintf("%d %s", bytes, unit)
-			}
-			return fmt.Sprintf("%.1f %s", v, unit)
-		}
-		v /= 1024
-	}
-	return ""
-}
-
 // formatCores formats millicores as cores.
 func formatCores(milli int64) string { return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) }
-
-func formatGiB(bytes int64) string { return strconv.FormatFloat(float64(bytes)/(1<<30), 'f', 1, 64) }
 
 // repoURL returns the URL path of a repository's page.
 func repoURL(name string) string { return (&url.URL{Path: "/repos/" + name}).String() }

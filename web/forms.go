@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const maxFormBytes = 64 << 10
@@ -89,7 +90,7 @@ func (p *Pages) registerForms() {
 // postForBuild sends a form's request to the API route with the same path, which responds with a build.
 func (p *Pages) postForBuild(r *http.Request, body any) (b api.Build, index uint64, err error) {
 	index, err = p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path,
-		Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
+		Key: url.QueryEscape(display.TruncateChars(r.PostFormValue("key"), 80)), Body: body}, &b)
 	return b, index, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Graph dimensions, in pixels.
@@ -52,7 +53,7 @@ func drawGraph(jobs []*jobCard) *graph {
 		})
 		for r, i := range column {
 			b := graphBox{groups[i], margin + c*(boxWidth+columnGap), margin + r*(boxHeight+rowGap),
-				truncate(groups[i].Name(), 20)}
+				display.TruncateChars(groups[i].Name(), 20)}
 			boxes[i], row[i], g.Boxes = b, r, append(g.Boxes, b)
 			g.Width, g.Height = max(g.Width, b.X+boxWidth+margin), max(g.Height, b.Y+boxHeight+margin)
 		}
@@ -135,13 +136,4 @@ func meanRow(groups, row []int) float64 {
 		sum += row[i]
 	}
 	return float64(sum) / float64(max(len(groups), 1))
-}
-
-// truncate shortens text to n characters.
-func truncate(text string, n int) string {
-	runes := []rune(text)
-	if len(runes) <= n {
-		return text
-	}
-	return string(runes[:n-1]) + "…"
 }

@@ -107,7 +107,7 @@ func TestLogPageGroups(t *testing.T) {
 	if !slices.Equal(headers, want) {
 		t.Errorf("finished job: groups:\n%s\nwant\n%s", strings.Join(headers, "\n"), strings.Join(want, "\n"))
 	}
-	for _, text := range []string{`href="#L4">First failure`, "2.5 s", "1 min 15 s", "CPU 1 min 30 s", "48.0 MiB", "CPU 2 min 0 s", "memory 64.0 MiB", "exit 3", "step test: exit status 3", `download="job-1.1-1.log"`} {
+	for _, text := range []string{`href="#L4">First failure`, "2.5 s", "1 min 15 s", "CPU 1 min 30 s", "48 MiB", "CPU 2 min 0 s", "memory 64 MiB", "exit 3", "step test: exit status 3", `download="job-1.1-1.log"`} {
 		if !strings.Contains(page.Body, text) {
 			t.Errorf("page does not contain %q:\n%s", text, page.Body)
 		}

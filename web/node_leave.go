@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // leavePage is the data for node_leave.html.
@@ -58,7 +59,7 @@ func describeLeave(p api.LeaveProgress) string {
 		return "Storing the logs of finished jobs."
 	case api.LeaveCopying:
 		return fmt.Sprintf("Copying %s: %d of %d, %s of %s.",
-			p.Store, p.FilesCopied, p.Files, formatBytes(p.BytesCopied), formatBytes(p.Bytes))
+			p.Store, p.FilesCopied, p.Files, display.Bytes(p.BytesCopied), display.Bytes(p.Bytes))
 	case api.LeaveRemoving:
 		return "Waiting for other nodes to take over its roles."
 	case api.LeaveIdle:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -120,7 +121,8 @@ func (p *Pages) startBuild(r *http.Request) (b api.Build, index uint64, err erro
 		}
 	}
 	index, err = p.api.Do(r, api.Call{
-		Method: http.MethodPost, Path: prefix + "/builds", Key: url.QueryEscape(truncate(form.Get("key"), 80)), Body: request,
+		Method: http.MethodPost, Path: prefix + "/builds", Body: request,
+		Key: url.QueryEscape(display.TruncateChars(form.Get("key"), 80)),
 	}, &b)
 	return b, index, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -154,10 +155,8 @@ func shownValue(v api.Setting) string {
 		return "(empty)"
 	case lines > 1:
 		return fmt.Sprintf("(%d lines)", lines)
-	case len(text) > maxShownValue:
-		return strings.ToValidUTF8(text[:maxShownValue], "") + "…"
 	}
-	return text
+	return display.Truncate(text, maxShownValue)
 }
 
 // settingFacts says where a value comes from, and who overrides it.

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/statustext"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 //go:embed pages
@@ -93,7 +94,7 @@ func parseTemplates(a assets) (*template.Template, error) {
 		"time":      timeTag,
 		"icon":      statusIcon,
 		"asset":     a.url,
-		"size":      formatBytes,
+		"size":      display.Bytes,
 		"cores":     formatCores,
 		"artifacts": artifactURL,
 		"decision": func(job fsm.JobID, attempt int, step string) approvalTarget {

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/pflag"
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 )
 
 // visibleCommands returns cmd and all of its descendants that help lists, each before its subcommands.
@@ -105,6 +107,19 @@ func TestFlagsShowTypes(t *testing.T) {
 			}
 			if _, list := f.Value.(pflag.SliceValue); list && !strings.Contains(usage, "repeat") {
 				t.Errorf("%s --%s: the description does not say that the flag is repeatable", cmd.CommandPath(), f.Name)
+			}
+		})
+	}
+}
+
+func TestDurationFlagsAcceptDays(t *testing.T) {
+	for _, cmd := range visibleCommands(newRoot()) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() != "duration" {
+				return
+			}
+			if err := f.Value.Set("30d"); err != nil || f.Value.String() != "720h0m0s" {
+				t.Errorf("%s --%s 30d: got %s, %v; define it with durationflag.Var", cmd.CommandPath(), f.Name, f.Value, err)
 			}
 		})
 	}

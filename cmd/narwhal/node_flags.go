@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/node"
@@ -89,21 +90,21 @@ func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 		"read the join token from this `file`, which keeps it out of the process list")
 	f.BoolVar(&c.voterOnly, "voter-only", false, "act as a witness: vote in elections, but run no jobs")
 	f.BoolVar(&c.noVoter, "no-voter", false, "run jobs, but never vote in elections")
-	f.DurationVar(&c.Cluster.Heartbeat, "heartbeat", 500*time.Millisecond,
+	durationflag.Var(f, &c.Cluster.Heartbeat, "heartbeat", 500*time.Millisecond,
 		"election timeout: time without contact from the leader before an election, at least 50ms; a leader whose "+
 			"process exits is replaced at once")
-	f.DurationVar(&c.Liveness.SuspectAfter, "suspect-after", link.DefaultSuspect,
+	durationflag.Var(f, &c.Liveness.SuspectAfter, "suspect-after", link.DefaultSuspect,
 		"time without contact before a node gets no new jobs")
-	f.DurationVar(&c.Liveness.LostAfter, "lost-after", link.DefaultLost,
+	durationflag.Var(f, &c.Liveness.LostAfter, "lost-after", link.DefaultLost,
 		"time without contact before a node's jobs are rescheduled; must exceed --suspect-after; the leader's "+
 			"value applies")
-	f.DurationVar(&c.Liveness.RestartWithin, "restart-within", time.Minute,
+	durationflag.Var(f, &c.Liveness.RestartWithin, "restart-within", time.Minute,
 		"if narwhal stops but its host responds, wait this long instead of --lost-after before rescheduling its "+
 			"Docker jobs; 0s disables this")
 	f.Uint64Var(&c.Cluster.SnapshotEntries, "snapshot-entries", 8192,
 		"number of Raft log entries between snapshots, at least 1; fewer shorten the log and restarts, but cost "+
 			"more with a large state")
-	f.DurationVar(&c.Cluster.SnapshotInterval, "snapshot-interval", 30*time.Second,
+	durationflag.Var(f, &c.Cluster.SnapshotInterval, "snapshot-interval", 30*time.Second,
 		"how often a voter checks whether a Raft snapshot is due, at least 1s")
 	f.StringVar(&c.poolsFile, "pools-file", "",
 		"create and destroy machines for workers with the commands in this YAML `file`; use the same contents on all "+
@@ -128,7 +129,7 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 		"memory `size` to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")
 	f.StringVar(&c.sizes.disk, "disk", "",
 		"disk `size` to offer to jobs, such as 50Gi (default: 90% of the free space in --data-dir)")
-	f.DurationVar(&c.Worker.StopGrace, "stop-grace", 10*time.Second,
+	durationflag.Var(f, &c.Worker.StopGrace, "stop-grace", 10*time.Second,
 		"time between SIGTERM and SIGKILL when a step is stopped, at most 45s")
 	f.StringVar(&c.sizes.logLimit, "log-limit", "64Mi",
 		"`size` at which a job's log is truncated; the job keeps running")
@@ -145,7 +146,7 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 		"when to pull images: if-not-present, always or never")
 	f.BoolVar(&c.Worker.Executor.ShareImages, "share-images", true,
 		"copy image layers from and to other nodes, so that only one node downloads them from the registry")
-	f.DurationVar(&c.Worker.Executor.PackageExpiry, "package-cache", 24*time.Hour,
+	durationflag.Var(f, &c.Worker.Executor.PackageExpiry, "package-cache", 24*time.Hour,
 		"how long to reuse the packages installed by \"dependencies\" as a cached image; 0 installs them in every job")
 	addBuilderFlags(f, &c.Worker.Executor.Builder)
 	f.IntVar(&c.Worker.Executor.WarmContainers, "warm", 1,
@@ -159,7 +160,7 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 	f.BoolVar(&c.Worker.Executor.Firewall, "job-firewall", true,
 		"block job containers from the ports of all nodes with nftables; if that fails, the node warns, or "+
 			"refuses to start if this flag was set explicitly")
-	f.DurationVar(&c.Worker.KeepFailed, "keep-failed", 0,
+	durationflag.Var(f, &c.Worker.KeepFailed, "keep-failed", 0,
 		"how long to keep a failed job's container and checkout for \"narwhal shell\", at most 1h (default: they "+
 			"are not kept)")
 }
@@ -182,7 +183,7 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 	f.StringVar(&c.sizes.keepLogs, "keep-logs", "10Gi",
 		"total `size` of finished jobs' logs on this node, including replicas; the least recently read are "+
 			"evicted first")
-	f.DurationVar(&c.Storage.Logs.Retention, "keep-logs-for", 30*24*time.Hour,
+	durationflag.Var(f, &c.Storage.Logs.Retention, "keep-logs-for", 30*24*time.Hour,
 		"how long to keep a finished job's log after it was last read")
 	f.StringVar(&c.sizes.keepFiles, "keep-files", "20Gi",
 		"total `size` of caches and artifacts on this node; the least recently used are evicted first")
@@ -191,11 +192,11 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 			"size that must stay free; if eviction cannot get below it, the node accepts no jobs")
 	f.StringVar(&c.sizes.diskLow, "disk-low", "75%",
 		"`threshold` at which eviction stops, in the same format as --disk-high")
-	f.DurationVar(&c.Storage.Repair.After, "repair-after", 10*time.Minute,
+	durationflag.Var(f, &c.Storage.Repair.After, "repair-after", 10*time.Minute,
 		"how long a node may be offline before its data is re-replicated; there is no delay if the node has left")
 	f.StringVar(&c.sizes.repairRate, "repair-rate", "16Mi",
 		"limit this node's re-replication traffic to this `size` per second")
-	f.DurationVar(&c.Storage.Repair.ScrubInterval, "scrub-every", 24*time.Hour,
+	durationflag.Var(f, &c.Storage.Repair.ScrubInterval, "scrub-every", 24*time.Hour,
 		"how often to verify the checksums of logs, archives and bundles, at a quarter of --repair-rate; corrupt "+
 			"files are fetched again")
 	f.StringVar(&c.Storage.Bucket.URL, "blob-bucket", "",
@@ -203,7 +204,7 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 			"or file:///DIR; use the same value on all nodes (default: no bucket)")
 	f.StringVar(&c.sizes.bucketCaches, "bucket-caches", "100Gi",
 		"total `size` of caches in the bucket; the least recently used are evicted first")
-	f.DurationVar(&c.Storage.Bucket.SweepInterval, "sweep-every", time.Hour,
+	durationflag.Var(f, &c.Storage.Bucket.SweepInterval, "sweep-every", time.Hour,
 		"how often the leader deletes unreferenced objects from the bucket")
 	f.StringVar(&c.BackupDir, "backup-dir", "",
 		"existing `directory` for the backups that the setting backup-every schedules; use the same value on all "+

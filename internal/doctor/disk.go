@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/lib/diskusage"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // DiskFull reports whether the data directory's file system is beyond DiskHigh, or has too few free inodes.
@@ -34,7 +35,7 @@ func (h Host) checkSpace(check, dir, remedy string) api.Finding {
 	if err != nil {
 		return failure(check, "check that directory and its file system", "cannot measure %s: %v", dir, err)
 	}
-	state := fmt.Sprintf("%s is %.0f%% full with %.1f GiB free", dir, usedPercent(usage), float64(usage.Size-usage.Used)/(1<<30))
+	state := fmt.Sprintf("%s is %.0f%% full with %s free", dir, usedPercent(usage), display.Bytes(usage.Size-usage.Used))
 	switch {
 	case h.beyondWatermark(usage):
 		return failure(check, remedy+", or change --disk-high", "%s, which is beyond --disk-high (%s)", state, h.DiskHigh)

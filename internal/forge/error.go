@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
@@ -45,9 +46,7 @@ func ReadError(resp *http.Response, secret string) *Error {
 	if secret != "" {
 		message = strings.ReplaceAll(message, secret, "***")
 	}
-	if line := []rune(message); len(line) > maxMessage {
-		message = string(line[:maxMessage-1]) + "…"
-	}
+	message = display.TruncateChars(message, maxMessage)
 	e := &Error{Code: resp.StatusCode, Message: message, RetryAfter: requestedWait(resp.Header), isJSON: json.Valid(body)}
 	switch e.Code {
 	case http.StatusTooManyRequests:

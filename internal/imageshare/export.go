@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/image"
+
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const (
@@ -140,7 +142,8 @@ func createUnnamed(dir string, need int64) (*os.File, error) {
 		err = syscall.Fstatfs(int(file.Fd()), &disk)
 	}
 	if free := int64(disk.Bavail) * int64(disk.Bsize); err == nil && free < need {
-		err = fmt.Errorf("the export needs %s of free disk space, but there are %s", formatSize(need), formatSize(free))
+		err = fmt.Errorf("the export needs %s of free disk space, but there are %s",
+			display.Bytes(need), display.Bytes(free))
 	}
 	if err != nil {
 		_ = file.Close()

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // maxInspected limits the local images that are searched for layers which need no copy. The newest come first.
@@ -209,7 +210,7 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	r.total += int64(n)
 	if time.Since(r.last) >= time.Second {
 		r.last = time.Now()
-		r.report("copying: " + formatSize(r.total))
+		r.report("copying: " + display.Bytes(r.total))
 	}
 	return n, err
 }

@@ -13,7 +13,6 @@ package imageshare
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -144,5 +143,3 @@ func (s *Sharer) localOffer(ctx context.Context, name reference.Named) *offer {
 func transferTimeout(size int64) time.Duration {
 	return 2*time.Minute + time.Duration(size/(5<<20))*time.Second
 }
-
-func formatSize(bytes int64) string { return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20)) }

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/doctor"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -73,7 +74,7 @@ func (c *Config) policyFlags() []doctor.Flag {
 		flags = append(flags, poolsFlag(c.Pools))
 	}
 	if c.Storage.Bucket.URL != "" {
-		flags = append(flags, doctor.Flag{Name: "bucket-caches", Value: formatSize(c.Storage.Bucket.CacheBudget)})
+		flags = append(flags, doctor.Flag{Name: "bucket-caches", Value: display.Quantity(c.Storage.Bucket.CacheBudget)})
 	}
 	if !c.runsJobs() {
 		return flags
@@ -82,7 +83,7 @@ func (c *Config) policyFlags() []doctor.Flag {
 		doctor.Flag{Name: "default-image", Value: c.Worker.DefaultImage},
 		doctor.Flag{Name: "submodule-host", Value: sortedList(c.Worker.Git.SubmoduleHosts)},
 		doctor.Flag{Name: "stop-grace", Value: c.Worker.StopGrace.String()},
-		doctor.Flag{Name: "log-limit", Value: formatSize(c.Storage.Logs.Limit)},
+		doctor.Flag{Name: "log-limit", Value: display.Quantity(c.Storage.Logs.Limit)},
 		doctor.Flag{Name: "copy-logs", Value: strconv.FormatBool(c.Storage.Logs.Replicate)},
 	)
 }
@@ -106,16 +107,4 @@ func patternSecretsFlag(secrets map[string]string) doctor.Flag {
 // sortedList formats a list whose order and repetitions do not matter.
 func sortedList(items []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(items))), ",")
-}
-
-// formatSize formats a number of bytes exactly, in the notation of the flags.
-func formatSize(bytes int64) string {
-	unit := ""
-	for _, larger := range []string{"Ki", "Mi", "Gi", "Ti"} {
-		if bytes == 0 || bytes%1024 != 0 {
-			break
-		}
-		bytes, unit = bytes/1024, larger
-	}
-	return strconv.FormatInt(bytes, 10) + unit
 }

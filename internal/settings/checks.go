@@ -47,7 +47,7 @@ func checkBackupPassphrase(value string) error {
 }
 
 func checkBackupInterval(value string) error {
-	if d, _ := parseDuration(value); d < minBackupInterval {
+	if d, _ := positiveDuration(value); d < minBackupInterval {
 		return fmt.Errorf("the interval must be at least %s", minBackupInterval)
 	}
 	return nil

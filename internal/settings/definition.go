@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/duration"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -165,8 +166,8 @@ func (d Definition) loosens(old, next string) bool {
 		n, _ := strconv.Atoi(next)
 		return n > limit
 	case KindDuration:
-		limit, _ := parseDuration(old)
-		duration, _ := parseDuration(next)
+		limit, _ := positiveDuration(old)
+		duration, _ := positiveDuration(next)
 		return old != "" && (next == "" || duration > limit) // no value means no limit
 	default:
 		return next != "" && next != old
@@ -232,7 +233,7 @@ func (k Kind) parse(value string) (string, error) {
 		}
 		return strconv.Itoa(n), nil
 	case KindDuration:
-		_, err := parseDuration(value)
+		_, err := positiveDuration(value)
 		return value, err
 	}
 	if value == "" || strings.ContainsAny(value, "\r\n\x00") {
@@ -245,13 +246,8 @@ func splitList(value string) []string {
 	return strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(", \t\r\n", r) })
 }
 
-// parseDuration is time.ParseDuration for positive durations. It also accepts a number of days.
-func parseDuration(value string) (time.Duration, error) {
-	text := value
-	if days, err := strconv.ParseUint(strings.TrimSuffix(value, "d"), 10, 16); err == nil && strings.HasSuffix(value, "d") {
-		text = fmt.Sprintf("%dh", days*24)
-	}
-	d, err := time.ParseDuration(text)
+func positiveDuration(value string) (time.Duration, error) {
+	d, err := duration.Parse(value)
 	if err != nil || d <= 0 {
 		return 0, fmt.Errorf("invalid value %.40q: use a duration such as 30s, 12h or 90d", value)
 	}

@@ -70,7 +70,7 @@ func checkTriggerSources(value string) error {
 }
 
 func checkPoll(value string) error {
-	if d, _ := parseDuration(value); d < minPoll {
+	if d, _ := positiveDuration(value); d < minPoll {
 		return fmt.Errorf("invalid value %q: use at least %s", value, minPoll)
 	}
 	return nil

@@ -60,7 +60,7 @@ func (v Values) Number(name string) (int, bool) {
 // Duration returns a setting of KindDuration.
 func (v Values) Duration(name string) (time.Duration, bool) {
 	text, _ := v.Text(name)
-	d, err := parseDuration(text)
+	d, err := positiveDuration(text)
 	return d, err == nil
 }
 

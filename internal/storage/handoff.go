@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
@@ -218,17 +219,16 @@ func (m *storeMove) explain(staying map[fsm.NodeID]inventory, problems []string)
 		err, tried := m.tried[fileOf(m.store.kind, first).On(id)]
 		switch {
 		case !tried:
-			err = fmt.Errorf("room for only %s; free disk space there, or raise its budget", mebibytes(staying[id].Room))
+			err = fmt.Errorf("room for only %s; free disk space there, or raise its budget",
+				display.Bytes(staying[id].Room))
 		case err == nil:
 			err = errors.New("it evicted a copy")
 		}
 		problems = append(problems, fmt.Sprintf("node %s: %s", m.nodeName(id), err))
 	}
 	return fmt.Errorf("%d of its %s (%s) cannot be copied to another node (%s)",
-		len(m.plan.stranded), kinds[m.store.kind].name, mebibytes(size), describeProblems(problems))
+		len(m.plan.stranded), kinds[m.store.kind].name, display.Bytes(size), describeProblems(problems))
 }
-
-func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
 // record sends the new holders to the leader.
 func (m *storeMove) record(ctx context.Context) error {

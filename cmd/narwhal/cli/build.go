@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/statustext"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func buildCommand() *cobra.Command {
@@ -164,11 +165,11 @@ func showJobs(w io.Writer, b api.Build) {
 			}
 			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N),
 				terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt),
-				formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), formatMemory(a.PeakMemory))
+				formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), peakMemoryCell(a.PeakMemory))
 			for _, step := range a.Steps {
 				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "",
 					terminal.Took(step.StartedAt, step.EndedAt), formatExitCode(step.Status, step.ExitCode),
-					formatCPUTime(step.CPUTime), formatMemory(step.PeakMemory))
+					formatCPUTime(step.CPUTime), peakMemoryCell(step.PeakMemory))
 			}
 		}
 	}
@@ -272,14 +273,11 @@ func formatCPUTime(d time.Duration) string {
 	return d.Round(10 * time.Millisecond).String()
 }
 
-func formatMemory(bytes int64) string {
+func peakMemoryCell(bytes int64) string {
 	if bytes == 0 {
 		return ""
 	}
-	if bytes < 1<<20 {
-		return fmt.Sprintf("%d KiB", bytes>>10)
-	}
-	return fmt.Sprintf("%.0f MiB", float64(bytes)/(1<<20))
+	return display.Bytes(bytes)
 }
 
 func formatExitCode(status fsm.Status, code int) string {

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
@@ -68,7 +69,7 @@ narwhal doctor --data-dir /srv/narwhal`,
 	cmd.Flags().BoolVar(&d.build, "build", false, "also run a test build on every node")
 	cmd.Flags().StringVar(&d.image, "image", "",
 		"`image` of the test build; it needs sh, and perl or nc (default: the setting default-image)")
-	cmd.Flags().DurationVar(&d.timeout, "timeout", 5*time.Minute, "cancel the test build after this time")
+	durationflag.Var(cmd.Flags(), &d.timeout, "timeout", 5*time.Minute, "cancel the test build after this time")
 	d.withJSON(d.command(cmd, nil))
 	help.AddSection(cmd.Flags(), "Host flags (used if no node is running)", func(f *pflag.FlagSet) {
 		f.StringVar(&d.executor, "executor", "docker", "how steps would run: docker or process")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 )
 
 func drainCommand() *cobra.Command {
@@ -30,7 +31,7 @@ narwhal drain rack-2 --resume`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().BoolVar(&resume, "resume", false, "undo the drain and schedule jobs on the node again")
-	cmd.Flags().DurationVar(&deadline, "deadline", 0,
+	durationflag.Var(cmd.Flags(), &deadline, "deadline", 0,
 		"how long running jobs may continue; 0s stops them at once (default: no limit)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if resume && cmd.Flags().Changed("deadline") {

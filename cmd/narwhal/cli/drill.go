@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/drill"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 )
 
 // drillFlags holds the flags of `narwhal drill`.
@@ -55,9 +56,9 @@ narwhal drill --yes`,
 	fs.IntVar(&f.drill.Running, "running", 20, "number of jobs running when a node is killed")
 	fs.IntVar(&f.drill.Queued, "queued", 100, "number of builds queued when a node is killed")
 	fs.StringVar(&f.drill.Image, "image", "", "container image for the jobs (default: the nodes' default image)")
-	fs.DurationVar(&f.drill.LeaderDown, "leader-down", 5*time.Second,
+	durationflag.Var(fs, &f.drill.LeaderDown, "leader-down", 5*time.Second,
 		"how long a killed leader stays down; must be less than the nodes' --lost-after")
-	fs.DurationVar(&f.drill.RunnerDown, "runner-down", 25*time.Second,
+	durationflag.Var(fs, &f.drill.RunnerDown, "runner-down", 25*time.Second,
 		"how long another killed node stays down; must be more than the nodes' --lost-after")
 	r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if f.partition {

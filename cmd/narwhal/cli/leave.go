@@ -95,7 +95,7 @@ func describeLeave(p api.LeaveProgress) string {
 		return "storing the logs of finished jobs"
 	case api.LeaveCopying:
 		return fmt.Sprintf("copying %s: %d of %s, %s of %s",
-			p.Store, p.FilesCopied, display.Count(p.Files, "file"), mebibytes(p.BytesCopied), mebibytes(p.Bytes))
+			p.Store, p.FilesCopied, display.Count(p.Files, "file"), display.Bytes(p.BytesCopied), display.Bytes(p.Bytes))
 	}
 	return "waiting for other nodes to take over its roles"
 }

@@ -2,13 +2,13 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // progress is a reader that shows the number of bytes transferred on the live line.
@@ -25,14 +25,12 @@ func (p *progress) Read(b []byte) (int, error) {
 	n, err := p.ReadCloser.Read(b)
 	p.done += int64(n)
 	if p.size > 0 {
-		p.live.Set("%s %s %s of %s", p.verb, terminal.Bar(p.done, p.size), mebibytes(p.done), mebibytes(p.size))
+		p.live.Set("%s %s %s of %s", p.verb, terminal.Bar(p.done, p.size), display.Bytes(p.done), display.Bytes(p.size))
 	} else {
-		p.live.Set("%s %s", p.verb, mebibytes(p.done))
+		p.live.Set("%s %s", p.verb, display.Bytes(p.done))
 	}
 	return n, err
 }
-
-func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
 // showBuildProgress shows the number of finished jobs and the names of the running ones on the live line.
 func (r *remote) showBuildProgress(b api.Build) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 )
@@ -56,7 +57,7 @@ narwhal sign-in set github --kind github --url https://github.com \
 		"`URL` at which browsers reach the cluster; repeatable (default: the cluster's URL)")
 	f.StringSliceVar(&p.Scopes, "scopes", nil, "OAuth scopes to request instead of the default ones; repeatable")
 	f.StringVar(&p.GroupsClaim, "groups-claim", "", "`name` of the OIDC claim that lists groups (default: groups)")
-	f.DurationVar(&lifetime, "session-lifetime", 0, "how long a session lasts (default: 168h)")
+	durationflag.Var(f, &lifetime, "session-lifetime", 0, "how long a session lasts (default: 168h)")
 	f.BoolVar(&p.AllowHTTP, "allow-http", false, "accept a provider URL without HTTPS")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) (err error) {
 		if !slices.Contains([]string{"", "oidc", "github", "gitlab", "gitea", "forgejo"}, kind) {

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backup"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/storage"
 )
 
@@ -94,7 +95,7 @@ func describeFiles(files *storage.BackupSummary) string {
 	if files == nil {
 		return "no logs or artifacts"
 	}
-	text := fmt.Sprintf("%d logs, artifact archives and uploads (%s)", files.Files, mebibytes(files.Bytes))
+	text := fmt.Sprintf("%d logs, artifact archives and uploads (%s)", files.Files, display.Bytes(files.Bytes))
 	if files.Evicted > 0 {
 		text += fmt.Sprintf("; %d more were already deleted", files.Evicted)
 	}

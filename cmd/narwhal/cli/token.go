@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 )
@@ -45,13 +46,13 @@ approve builds. An admin can also manage secrets, tokens and nodes.`,
 		Example: `narwhal token create dashboard --role reader
 
 # Create a token for one owner's repositories that expires in 30 days
-narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`,
+narwhal token create ci --role developer --repo 'acme/*' --expires 30d > token`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringVar(&role, "role", string(fsm.RoleReader), "role of the token: reader, developer or admin")
 	cmd.Flags().StringSliceVar(&t.Repos, "repo", nil,
 		"restrict to this `repository`, or to all of an owner's with acme/*; repeatable (default: no restriction)")
-	cmd.Flags().DurationVar(&expires, "expires", 0, "how long the token is valid (default: until it is revoked)")
+	durationflag.Var(cmd.Flags(), &expires, "expires", 0, "how long the token is valid (default: until it is revoked)")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		t.Name, t.Role = args[0], fsm.Role(role)
 		if !fsm.RoleAdmin.Allows(t.Role) {

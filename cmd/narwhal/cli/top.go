@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 )
@@ -34,7 +35,7 @@ the output is not a terminal, the view is printed once.`,
 		Example: `narwhal top --every 5s`,
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().DurationVar(&interval, "every", time.Second, "refresh interval, at least 100ms")
+	durationflag.Var(cmd.Flags(), &interval, "every", time.Second, "refresh interval, at least 100ms")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		interval = max(interval, 100*time.Millisecond)
 		in, ok := cmd.InOrStdin().(*os.File)

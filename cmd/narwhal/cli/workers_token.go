@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 )
@@ -54,7 +55,7 @@ func (c *workerTokenFlags) register(f *pflag.FlagSet) {
 		"let the workers offer the capability with this `name`, as in \"narwhal node --allow\"; repeatable")
 	f.BoolVar(&c.token.Ephemeral, "ephemeral", false, "give each worker only one job")
 	f.BoolVar(&c.token.SingleUse, "single-use", false, "let only one worker join")
-	f.DurationVar(&c.expires, "expires", 0, "how long new workers can join (default: until the token is revoked)")
+	durationflag.Var(f, &c.expires, "expires", 0, "how long new workers can join (default: until the token is revoked)")
 }
 
 // request returns the token that the flags describe. The cluster validates it further.

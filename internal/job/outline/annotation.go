@@ -83,23 +83,15 @@ func RepoPath(file string) (_ string, ok bool) {
 	return file, file != "." && fs.ValidPath(file) && !strings.Contains(file, `\`)
 }
 
-// Truncate cuts text after limit bytes, and then ends it with an ellipsis.
-func Truncate(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + "…"
-}
-
 // plainLine returns the visible text of the first line. The result does not keep text in memory.
 func plainLine(text string, limit int) string {
 	first, _, _ := strings.Cut(text, "\n")
-	return strings.Clone(display.Line(ansi.Text(Truncate(first, 2*limit)), limit))
+	return strings.Clone(display.Line(ansi.Text(display.Truncate(first, 2*limit)), limit))
 }
 
 // plainMessage returns the visible text of a message. The result does not keep text in memory.
 func plainMessage(text string) string {
-	text = strings.ReplaceAll(Truncate(text, maxMessageBytes), "\r\n", "\n")
+	text = strings.ReplaceAll(display.Truncate(text, maxMessageBytes), "\r\n", "\n")
 	lines := strings.SplitN(strings.ReplaceAll(text, "\r", "\n"), "\n", maxMessageLines+1)
 	if len(lines) > maxMessageLines {
 		lines[maxMessageLines] = "…"

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Status is the result of a test in a report.
@@ -32,11 +33,9 @@ const (
 	Unknown Status = ""
 )
 
-// Markers in names that several tests may share. Such a name never counts as passed.
-const (
-	Ellipsis = "…"
-	Unnamed  = "(without a name)"
-)
+// Unnamed is the name of a test that has none. Several tests may share it, or a truncated name, so neither ever counts
+// as passed.
+const Unnamed = "(without a name)"
 
 const hashSize = 4
 
@@ -133,5 +132,6 @@ func (t Test) find(list []fsm.TestCase) *fsm.TestCase {
 }
 
 func (t Test) hasExactName() bool {
-	return t.Name != Unnamed && !strings.HasSuffix(t.Name, Ellipsis) && !strings.HasSuffix(t.Suite, Ellipsis)
+	return t.Name != Unnamed &&
+		!strings.HasSuffix(t.Name, display.Ellipsis) && !strings.HasSuffix(t.Suite, display.Ellipsis)
 }

@@ -1,19 +1,38 @@
 package display
 
-import "fmt"
+import (
+	"strconv"
+	"strings"
+)
 
-// Bytes formats a size in bytes, KiB, MiB or GiB.
+var binaryPrefixes = []string{"Ki", "Mi", "Gi", "Ti"}
+
+// Bytes formats a size with at most one decimal, as in "512 bytes", "1.5 MiB" or "2 GiB".
 func Bytes(n int64) string {
-	switch {
-	case n >= 10<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 10<<20 || n%(1<<20) == 0:
-		return fmt.Sprintf("%d MiB", n>>20)
-	case n < 1<<10:
-		return Count(int(n), "byte")
-	case n < 1<<20:
-		return fmt.Sprintf("%d KiB", n>>10)
-	default:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	value, prefix := float64(n), ""
+	for _, larger := range binaryPrefixes {
+		if value < 1023.95 { // anything larger is rounded to 1024
+			break
+		}
+		value /= 1024
+		prefix = larger
 	}
+
+	if prefix == "" {
+		return Count(int(n), "byte")
+	}
+	return strings.TrimSuffix(strconv.FormatFloat(value, 'f', 1, 64), ".0") + " " + prefix + "B"
+}
+
+// Quantity formats a size exactly, as the value of a flag or a key, as in "1536Mi". pipeline.ParseSize reads it.
+func Quantity(n int64) string {
+	prefix := ""
+	for _, larger := range binaryPrefixes {
+		if n == 0 || n%1024 != 0 {
+			break
+		}
+		n /= 1024
+		prefix = larger
+	}
+	return strconv.FormatInt(n, 10) + prefix
 }

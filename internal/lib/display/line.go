@@ -5,7 +5,6 @@ package display
 import (
 	"strings"
 	"unicode"
-	"unicode/utf8"
 )
 
 // The limits for a commit's subject and author, in bytes.
@@ -31,13 +30,5 @@ func Line(text string, limit int) string {
 		}
 		return r
 	}, strings.ToValidUTF8(text, "")))
-	if len(text) <= limit {
-		return text
-	}
-	const more = "…"
-	cut := limit - len(more)
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + more
+	return Truncate(text, limit)
 }

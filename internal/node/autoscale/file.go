@@ -13,6 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/duration"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/internal/lib/yamldoc"
 	"github.com/codepr/narwhal/pipeline"
@@ -110,8 +111,8 @@ func (p *Pool) commandKeys() keys {
 			}
 			return err
 		},
-		"idle": scalar(&p.Idle, parseDuration), "join_timeout": scalar(&p.JoinTimeout, parseDuration),
-		"command_timeout": scalar(&p.CommandTimeout, parseDuration),
+		"idle": scalar(&p.Idle, poolDuration), "join_timeout": scalar(&p.JoinTimeout, poolDuration),
+		"command_timeout": scalar(&p.CommandTimeout, poolDuration),
 		"parallel":        scalar(&p.Parallel, numberBetween(1, maxParallel)),
 		"url":             scalar(&p.URL, parseURL), "worker_flags": list(&p.WorkerFlags),
 		"setup": scalar(&p.Setup, parseText), "create": scalar(&p.Create, parseText),
@@ -156,8 +157,8 @@ func numberBetween(least, most int) func(string) (int, error) {
 	}
 }
 
-func parseDuration(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
+func poolDuration(text string) (time.Duration, error) {
+	d, err := duration.Parse(text)
 	if err != nil || d < time.Second || d > 1000*time.Hour {
 		return 0, errors.New("want a duration from 1s to 1000h, such as 90s or 10m")
 	}

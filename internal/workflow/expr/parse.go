@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // GitHub's limits for one expression.
@@ -288,8 +290,5 @@ func (p *parser) call(t token) *Expr {
 // quote quotes the start of a text for a message.
 func quote(text string) string {
 	const maxQuoted = 60
-	if len(text) > maxQuoted {
-		text = strings.ToValidUTF8(text[:maxQuoted], "") + "…"
-	}
-	return strconv.Quote(text)
+	return strconv.Quote(display.Truncate(text, maxQuoted))
 }

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/internal/workflow/expr"
@@ -170,11 +170,7 @@ func fail(job *pipeline.Job, err error) {
 	if err == nil || job.Workflow.Failure != "" {
 		return
 	}
-	text := err.Error()
-	if len(text) > maxFailure {
-		text = text[:maxFailure] + "…"
-	}
-	job.Workflow.Failure = strings.ToValidUTF8(text, "")
+	job.Workflow.Failure = display.Truncate(err.Error(), maxFailure)
 }
 
 // appendNew appends an error unless the list has it already, or is full.

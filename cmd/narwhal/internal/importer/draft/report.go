@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Pos is a line of an input file. Line counts from 1.
@@ -71,10 +73,7 @@ func (r *Report) Add(other Report) {
 // Quote quotes and truncates text from the input for use in a message.
 func Quote(s string) string {
 	const limit = 80
-	if runes := []rune(s); len(runes) > limit {
-		s = string(runes[:limit]) + "…"
-	}
-	return `"` + oneLine(s) + `"`
+	return `"` + oneLine(display.TruncateChars(s, limit)) + `"`
 }
 
 // oneLine replaces line breaks and other unprintable characters, so that s is safe in a comment and on a terminal.

@@ -81,7 +81,8 @@ var mayImport = map[string]string{
 	// Cluster and state
 	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
 	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
-		internal/job/buildcache`,
+		internal/job/buildcache fsm/internal/radix`,
+	"fsm/internal/radix":    "",
 	"internal/job/grant":    `internal/job/credential`,
 	"internal/stateversion": "",
 	"replica":               "fsm",

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/stateversion"
 )
 
@@ -35,36 +34,36 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 // txn is a mutable copy of a State. It exists only during one call of Apply.
 type txn struct {
 	State  // scalar fields; commit replaces the trees
-	builds *iradix.Txn[*Build]
-	jobs   *iradix.Txn[*Job]
-	nodes  *iradix.Txn[*Node]
-	keys   *iradix.Txn[BuildID]
-	outbox *iradix.Txn[Transition]
-	live   *iradix.Txn[struct{}]
-	queued *iradix.Txn[*Job]
-	held   *iradix.Txn[*Job]
-	placed *iradix.Txn[*Job]
-	groups *iradix.Txn[*Job]
+	builds *radix.Txn[*Build]
+	jobs   *radix.Txn[*Job]
+	nodes  *radix.Txn[*Node]
+	keys   *radix.Txn[BuildID]
+	outbox *radix.Txn[Transition]
+	live   *radix.Txn[struct{}]
+	queued *radix.Txn[*Job]
+	held   *radix.Txn[*Job]
+	placed *radix.Txn[*Job]
+	groups *radix.Txn[*Job]
 
-	unfinished *iradix.Txn[int]
+	unfinished *radix.Txn[int]
 
-	secrets       *iradix.Txn[*Secret]
-	caches        *iradix.Txn[*CacheEntry]
-	results       *iradix.Txn[*JobResult]
-	schedules     *iradix.Txn[*Schedule]
-	auditEvents   *iradix.Txn[*AuditEvent]
-	timelines     *iradix.Txn[*timeline]
-	remotes       *iradix.Txn[*Remote]
-	heads         *iradix.Txn[*Head]
-	apiTokens     *iradix.Txn[*APIToken]
-	workerTokens  *iradix.Txn[*WorkerToken]
-	targets       *iradix.Txn[*NotificationTarget]
-	notifications *iradix.Txn[*Notification]
-	repos         *iradix.Txn[*Repo]
-	settings      *iradix.Txn[*Setting]
-	statusSlots   *iradix.Txn[uint64]
-	commits       *iradix.Txn[BuildID]
-	pushes        *iradix.Txn[BuildID]
+	secrets       *radix.Txn[*Secret]
+	caches        *radix.Txn[*CacheEntry]
+	results       *radix.Txn[*JobResult]
+	schedules     *radix.Txn[*Schedule]
+	auditEvents   *radix.Txn[*AuditEvent]
+	timelines     *radix.Txn[*timeline]
+	remotes       *radix.Txn[*Remote]
+	heads         *radix.Txn[*Head]
+	apiTokens     *radix.Txn[*APIToken]
+	workerTokens  *radix.Txn[*WorkerToken]
+	targets       *radix.Txn[*NotificationTarget]
+	notifications *radix.Txn[*Notification]
+	repos         *radix.Txn[*Repo]
+	settings      *radix.Txn[*Setting]
+	statusSlots   *radix.Txn[uint64]
+	commits       *radix.Txn[BuildID]
+	pushes        *radix.Txn[BuildID]
 
 	at             time.Time // the proposer's clock, which may be behind State.now
 	term           uint64

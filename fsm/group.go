@@ -5,8 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -54,7 +53,7 @@ func (s *State) Slots(group string) Slots {
 
 // slots computes the occupied slots from a group's open jobs. A build holds a build-level slot from the first
 // placement of one of its jobs in the group until none is open or the build only awaits approval.
-func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, bool)) Slots {
+func slots(groups *radix.Node[*Job], group string, build func([]byte) (*Build, bool)) Slots {
 	var s Slots
 	var noSlot BuildID // the last build found to hold no slot; a build's jobs are adjacent
 	for j := range inGroup(groups, group) {
@@ -79,7 +78,7 @@ func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, 
 // Group yields the open jobs of a concurrency group, the oldest build's first.
 func (s *State) Group(group string) iter.Seq[*Job] { return inGroup(s.groups.Root(), group) }
 
-func inGroup(groups *iradix.Node[*Job], group string) iter.Seq[*Job] {
+func inGroup(groups *radix.Node[*Job], group string) iter.Seq[*Job] {
 	return func(yield func(*Job) bool) {
 		it := groups.Iterator()
 		it.SeekPrefix(groupPrefix(group))

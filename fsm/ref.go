@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/codepr/narwhal/fsm/internal/radix"
 )
 
 // RefState says how a build's commit relates to the ref that it names.
@@ -77,7 +77,7 @@ func pushKey(b *Build) []byte { return append(pushPrefix(&b.Commit), b.ID.key().
 type pushHistory []*Build
 
 // pushesOf returns the history of c's ref, without the builds newer than upTo.
-func pushesOf(index *iradix.Node[BuildID], build func([]byte) (*Build, bool), c *Commit, upTo BuildID) pushHistory {
+func pushesOf(index *radix.Node[BuildID], build func([]byte) (*Build, bool), c *Commit, upTo BuildID) pushHistory {
 	var history pushHistory
 	it := index.ReverseIterator()
 	it.SeekPrefix(pushPrefix(c))

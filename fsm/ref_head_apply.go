@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/stateversion"
 )
 
@@ -93,7 +92,7 @@ func (tx *txn) evictRemotes() {
 	}
 }
 
-func each[T any](root *iradix.Node[T], prefix []byte, do func(T)) {
+func each[T any](root *radix.Node[T], prefix []byte, do func(T)) {
 	it := root.Iterator()
 	it.SeekPrefix(prefix)
 	for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/codepr/narwhal/fsm/internal/radix"
 )
 
 // RepoID identifies a repository. It stays the same when the repository is renamed, and is never reused.
@@ -142,7 +142,7 @@ func (p policy) defaultBranch(repo string) string {
 // master is known and main is not, and main otherwise.
 func (s *State) DefaultRef(repo string) string { return defaultRef(s.policy(), s.heads.Root(), repo) }
 
-func defaultRef(p policy, heads *iradix.Node[*Head], repo string) string {
+func defaultRef(p policy, heads *radix.Node[*Head], repo string) string {
 	_, hasMain := heads.Get(nameKey(repo, "refs/heads/main"))
 	_, hasMaster := heads.Get(nameKey(repo, "refs/heads/master"))
 	guess := "main"

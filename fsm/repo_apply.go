@@ -7,8 +7,7 @@ import (
 	"strings"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/stateversion"
 )
 
@@ -55,7 +54,7 @@ func (tx *txn) findRepo(match func(*Repo) bool) *Repo {
 }
 
 // collect returns the values under a prefix, so that the caller can modify the tree while it visits them.
-func collect[T any](tree *iradix.Txn[T], prefix []byte) (all []T) {
+func collect[T any](tree *radix.Txn[T], prefix []byte) (all []T) {
 	each(tree.Root(), prefix, func(v T) { all = append(all, v) })
 	return all
 }
@@ -249,7 +248,7 @@ func (tx *txn) forgetFormerName(name string) {
 
 // deleteAll deletes the keys under a prefix. It avoids Txn.DeletePrefix, which miscounts the size of a tree that the
 // same transaction has modified.
-func deleteAll[T any](tree *iradix.Txn[T], prefix []byte) {
+func deleteAll[T any](tree *radix.Txn[T], prefix []byte) {
 	var keys [][]byte
 	it := tree.Root().Iterator()
 	it.SeekPrefix(prefix)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/codepr/narwhal/fsm/internal/radix"
 )
 
 // maxFormerNames limits Repo.FormerNames. Above it, the oldest are dropped.
@@ -56,7 +56,7 @@ func (tx *txn) renameRepo(c *RenameRepo) error {
 }
 
 // move replaces each value under a repository's name with a copy. change modifies the copy and returns its key.
-func move[T any](tree *iradix.Txn[*T], repo string, change func(*T) []byte) {
+func move[T any](tree *radix.Txn[*T], repo string, change func(*T) []byte) {
 	all := collect(tree, nameKey(repo, ""))
 	deleteAll(tree, nameKey(repo, ""))
 	for _, old := range all {

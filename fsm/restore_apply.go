@@ -9,8 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/stateversion"
 )
 
@@ -35,7 +34,7 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 // dropDerivedFiles deletes the caches, the checkpoints and the reusable results with artifacts. Jobs can create them
 // again. An entry without its file would delay every job that looks for it, and would keep its key from being saved.
 func (tx *txn) dropDerivedFiles() {
-	tx.caches, tx.cacheCount = iradix.New[*CacheEntry]().Txn(), 0
+	tx.caches, tx.cacheCount = radix.New[*CacheEntry]().Txn(), 0
 	for _, r := range collect(tx.results, nil) {
 		if r.Artifacts != nil {
 			tx.results.Delete(r.key())

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/codepr/narwhal/fsm/internal/radix"
 )
 
 // signInState is the part of a State that holds providers, people and sessions. Changes are rare, so a txn replaces
@@ -13,13 +13,13 @@ import (
 //
 // Every session has a person, and every person has a session and a provider.
 type signInState struct {
-	providers *iradix.Tree[*SignInProvider] // by name
-	people    *iradix.Tree[*Person]         // by ID
-	sessions  *iradix.Tree[*Session]        // by digest
+	providers *radix.Tree[*SignInProvider] // by name
+	people    *radix.Tree[*Person]         // by ID
+	sessions  *radix.Tree[*Session]        // by digest
 }
 
 func newSignInState() signInState {
-	return signInState{iradix.New[*SignInProvider](), iradix.New[*Person](), iradix.New[*Session]()}
+	return signInState{radix.New[*SignInProvider](), radix.New[*Person](), radix.New[*Session]()}
 }
 
 func (s *signInState) putProvider(p *SignInProvider) {

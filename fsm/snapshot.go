@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -158,7 +158,7 @@ func (s *State) sections() []func(*cbor.Encoder) error {
 	}
 }
 
-func section[T any](tree *iradix.Tree[T]) func(*cbor.Encoder) error {
+func section[T any](tree *radix.Tree[T]) func(*cbor.Encoder) error {
 	return func(enc *cbor.Encoder) error {
 		for v := range values(tree) {
 			if err := enc.Encode(v); err != nil {

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/codepr/narwhal/fsm/internal/radix"
 )
 
 // DefaultHistory is the number of ended builds that a State keeps before state version 7. From that version on, the
@@ -54,37 +54,37 @@ type State struct {
 
 	changedBuilds []BuildID // builds whose timelines the last entry extended
 
-	builds *iradix.Tree[*Build]     // by BuildID
-	jobs   *iradix.Tree[*Job]       // by JobID
-	nodes  *iradix.Tree[*Node]      // by NodeID
-	keys   *iradix.Tree[BuildID]    // by Build.Key
-	outbox *iradix.Tree[Transition] // by Seq
+	builds *radix.Tree[*Build]     // by BuildID
+	jobs   *radix.Tree[*Job]       // by JobID
+	nodes  *radix.Tree[*Node]      // by NodeID
+	keys   *radix.Tree[BuildID]    // by Build.Key
+	outbox *radix.Tree[Transition] // by Seq
 
-	secrets       *iradix.Tree[*Secret]             // by repository and name
-	caches        *iradix.Tree[*CacheEntry]         // by repository, scope and key
-	results       *iradix.Tree[*JobResult]          // by repository, scope, job name and key
-	schedules     *iradix.Tree[*Schedule]           // by repository, branch and spec
-	auditEvents   *iradix.Tree[*AuditEvent]         // the audit log, by Seq
-	timelines     *iradix.Tree[*timeline]           // by BuildID
-	remotes       *iradix.Tree[*Remote]             // by repository
-	heads         *iradix.Tree[*Head]               // by repository and ref
-	apiTokens     *iradix.Tree[*APIToken]           // by SHA-256
-	workerTokens  *iradix.Tree[*WorkerToken]        // by ID
-	targets       *iradix.Tree[*NotificationTarget] // by name
-	notifications *iradix.Tree[*Notification]       // by target and Seq
-	repos         *iradix.Tree[*Repo]               // by name
-	settings      *iradix.Tree[*Setting]            // by repository and name
+	secrets       *radix.Tree[*Secret]             // by repository and name
+	caches        *radix.Tree[*CacheEntry]         // by repository, scope and key
+	results       *radix.Tree[*JobResult]          // by repository, scope, job name and key
+	schedules     *radix.Tree[*Schedule]           // by repository, branch and spec
+	auditEvents   *radix.Tree[*AuditEvent]         // the audit log, by Seq
+	timelines     *radix.Tree[*timeline]           // by BuildID
+	remotes       *radix.Tree[*Remote]             // by repository
+	heads         *radix.Tree[*Head]               // by repository and ref
+	apiTokens     *radix.Tree[*APIToken]           // by SHA-256
+	workerTokens  *radix.Tree[*WorkerToken]        // by ID
+	targets       *radix.Tree[*NotificationTarget] // by name
+	notifications *radix.Tree[*Notification]       // by target and Seq
+	repos         *radix.Tree[*Repo]               // by name
+	settings      *radix.Tree[*Setting]            // by repository and name
 
 	// Indexes. They are not in snapshots; Restore rebuilds them.
-	live        *iradix.Tree[struct{}] // builds that have not ended, by BuildID
-	unfinished  *iradix.Tree[int]      // number of builds that have not ended, by repository
-	queued      *iradix.Tree[*Job]     // jobs with status Queued, by JobID
-	held        *iradix.Tree[*Job]     // jobs with status Held, by JobID
-	placed      *iradix.Tree[*Job]     // assigned and running jobs, by node and JobID
-	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
-	statusSlots *iradix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
-	commits     *iradix.Tree[BuildID]  // builds, by SHA and BuildID
-	pushes      *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
+	live        *radix.Tree[struct{}] // builds that have not ended, by BuildID
+	unfinished  *radix.Tree[int]      // number of builds that have not ended, by repository
+	queued      *radix.Tree[*Job]     // jobs with status Queued, by JobID
+	held        *radix.Tree[*Job]     // jobs with status Held, by JobID
+	placed      *radix.Tree[*Job]     // assigned and running jobs, by node and JobID
+	groups      *radix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
+	statusSlots *radix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
+	commits     *radix.Tree[BuildID]  // builds, by SHA and BuildID
+	pushes      *radix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
 }
 
 // New returns the empty state that precedes the first Raft log entry.
@@ -103,34 +103,34 @@ func NewWithHistory(builds int) *State {
 
 		nextNotification: 1,
 
-		builds:        iradix.New[*Build](),
-		jobs:          iradix.New[*Job](),
-		nodes:         iradix.New[*Node](),
-		keys:          iradix.New[BuildID](),
-		outbox:        iradix.New[Transition](),
-		live:          iradix.New[struct{}](),
-		unfinished:    iradix.New[int](),
-		queued:        iradix.New[*Job](),
-		held:          iradix.New[*Job](),
-		placed:        iradix.New[*Job](),
-		groups:        iradix.New[*Job](),
-		secrets:       iradix.New[*Secret](),
-		caches:        iradix.New[*CacheEntry](),
-		results:       iradix.New[*JobResult](),
-		schedules:     iradix.New[*Schedule](),
-		auditEvents:   iradix.New[*AuditEvent](),
-		timelines:     iradix.New[*timeline](),
-		remotes:       iradix.New[*Remote](),
-		heads:         iradix.New[*Head](),
-		apiTokens:     iradix.New[*APIToken](),
-		workerTokens:  iradix.New[*WorkerToken](),
-		targets:       iradix.New[*NotificationTarget](),
-		notifications: iradix.New[*Notification](),
-		repos:         iradix.New[*Repo](),
-		settings:      iradix.New[*Setting](),
-		statusSlots:   iradix.New[uint64](),
-		commits:       iradix.New[BuildID](),
-		pushes:        iradix.New[BuildID](),
+		builds:        radix.New[*Build](),
+		jobs:          radix.New[*Job](),
+		nodes:         radix.New[*Node](),
+		keys:          radix.New[BuildID](),
+		outbox:        radix.New[Transition](),
+		live:          radix.New[struct{}](),
+		unfinished:    radix.New[int](),
+		queued:        radix.New[*Job](),
+		held:          radix.New[*Job](),
+		placed:        radix.New[*Job](),
+		groups:        radix.New[*Job](),
+		secrets:       radix.New[*Secret](),
+		caches:        radix.New[*CacheEntry](),
+		results:       radix.New[*JobResult](),
+		schedules:     radix.New[*Schedule](),
+		auditEvents:   radix.New[*AuditEvent](),
+		timelines:     radix.New[*timeline](),
+		remotes:       radix.New[*Remote](),
+		heads:         radix.New[*Head](),
+		apiTokens:     radix.New[*APIToken](),
+		workerTokens:  radix.New[*WorkerToken](),
+		targets:       radix.New[*NotificationTarget](),
+		notifications: radix.New[*Notification](),
+		repos:         radix.New[*Repo](),
+		settings:      radix.New[*Setting](),
+		statusSlots:   radix.New[uint64](),
+		commits:       radix.New[BuildID](),
+		pushes:        radix.New[BuildID](),
 	}
 }
 
@@ -240,7 +240,7 @@ func (s *State) Outbox(after uint64) iter.Seq[Transition] {
 func (s *State) OutboxLen() (waiting int, dropped uint64) { return s.outboxLen, s.dropped }
 
 // values yields the values of a tree in key order.
-func values[T any](tree *iradix.Tree[T]) iter.Seq[T] {
+func values[T any](tree *radix.Tree[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it := tree.Root().Iterator()
 		for _, v, ok := it.Next(); ok && yield(v); _, v, ok = it.Next() {
@@ -248,7 +248,7 @@ func values[T any](tree *iradix.Tree[T]) iter.Seq[T] {
 	}
 }
 
-func eachJob(it *iradix.Iterator[*Job], yield func(*Job) bool) {
+func eachJob(it *radix.Iterator[*Job], yield func(*Job) bool) {
 	for _, j, ok := it.Next(); ok && yield(j); _, j, ok = it.Next() {
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/stateversion"
 )
@@ -31,12 +30,12 @@ const ProtectedRefsSetting = "protected-refs"
 
 // policy reads the rules of repositories, from a State or from a txn.
 type policy struct {
-	repos    *iradix.Node[*Repo]
-	secrets  *iradix.Node[*Secret]
-	settings *iradix.Node[*Setting]
+	repos    *radix.Node[*Repo]
+	secrets  *radix.Node[*Secret]
+	settings *radix.Node[*Setting]
 	version  uint
 
-	workerTokens *iradix.Node[*WorkerToken]
+	workerTokens *radix.Node[*WorkerToken]
 }
 
 func (s *State) policy() policy {

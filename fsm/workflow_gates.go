@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/codepr/narwhal/fsm/internal/radix"
 )
 
 // gate is a concurrency group or a max-parallel limit.
@@ -123,7 +123,7 @@ func (c contender) is(other contender) bool {
 }
 
 // contenders returns the claims in a repository's group, the oldest build's first.
-func contenders(groups *iradix.Node[*Job], builds buildLookup, repo, name string) (list []contender) {
+func contenders(groups *radix.Node[*Job], builds buildLookup, repo, name string) (list []contender) {
 	var last BuildID
 	each(groups, workflowGroupKey(name), func(j *Job) {
 		if j.Repo != repo || j.ID.Build == last {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 func TestOutdatedNodeGetsNoNewJobs(t *testing.T) {
@@ -36,6 +37,27 @@ func TestOutdatedNodeGetsNoNewJobs(t *testing.T) {
 		upgraded := hello("a", 2)
 		upgraded.StateVersion = 7
 		f.dial(upgraded).waitAssignments(1)
+	})
+}
+
+// The leader raises the state version without waiting for workers, and a pool keeps creating them from its old image.
+func TestWorkerOfEarlierReleaseGetsJobs(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		old := workerHello(f.addWorkerToken(), "old")
+		old.StateVersion = stateversion.Outcomes
+		f.dial(old)
+
+		planHello := hello("planner", 1)
+		planHello.Node.PlanOnly = true
+		planner := f.dial(planHello)
+		f.push("1")
+		planner.report(finishReport(planner.waitAssignments(1)[0].Ref, onePlan))
+		synctest.Wait()
+
+		if a, _ := f.job("1.1").Current(); a.Node != old.Node.ID {
+			reasons, err := f.d.Why(f.job("1.1").ID)
+			t.Errorf("the worker did not get the job: %+v, error %v", reasons, err)
+		}
 	})
 }
 

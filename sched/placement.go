@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // Presence is what the leader knows about a node in addition to the replicated state.
@@ -20,14 +21,21 @@ type Presence struct {
 
 // outdated reports whether the node is too old for the state, so that it would ignore settings of its jobs. That
 // happens to a node without the Raft log that was offline when the version was raised.
-func (p Presence) outdated(s *fsm.State) bool {
-	return p.StateVersion != 0 && p.StateVersion < s.Version()
+//
+// The version is raised without waiting for workers, so those of every release stay usable. They plan no builds, and
+// Work must give them only jobs that are safe without the newer fields.
+func (p Presence) outdated(s *fsm.State, n *fsm.Node) bool {
+	required := s.Version()
+	if n.ID.IsWorker() {
+		required = stateversion.Outcomes
+	}
+	return p.StateVersion != 0 && p.StateVersion < required
 }
 
 // available reports whether the node is connected and accepts jobs.
 func (p Presence) available(s *fsm.State, n *fsm.Node) bool {
 	live := p.Connected && p.Incarnation == n.Incarnation
-	return live && !n.Drained && !p.Full && !p.outdated(s) && !p.awaitsReservation(n)
+	return live && !n.Drained && !p.Full && !p.outdated(s, n) && !p.awaitsReservation(n)
 }
 
 // Fleet holds the presence of each node. It exists only in the leader's memory.

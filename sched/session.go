@@ -110,7 +110,7 @@ func (s *session) run(ctx context.Context) error {
 // outdated reports whether the node is too old for the state. It then stays so for the rest of the session.
 func (s *session) outdated() bool {
 	state, _ := s.d.cfg.States.Watch()
-	return Presence{StateVersion: s.hello.StateVersion}.outdated(state)
+	return Presence{StateVersion: s.hello.StateVersion}.outdated(state, s.node)
 }
 
 func (s *session) hasJobs() bool {

@@ -143,7 +143,7 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 		return fsm.Reason{Code: fsm.ReasonDrained, Message: "drained by " + n.DrainedBy}
 	case !p.Connected || p.Incarnation != n.Incarnation:
 		return fsm.Reason{Code: fsm.ReasonSilent, Message: "no heartbeat"}
-	case p.outdated(s):
+	case p.outdated(s, n):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
 			"runs narwhal %s, which does not support the cluster's state version %d: upgrade this %s",
 			n.Version, s.Version(), kindOf(n))}

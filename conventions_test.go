@@ -80,7 +80,7 @@ func mayUseProcessState(dir string) bool {
 
 func TestNoInitNoBackground(t *testing.T) {
 	sources(t, func(dir, file string, f *ast.File, fset *token.FileSet) {
-		if isTest(file) {
+		if isTest(file) || strings.HasSuffix(file, ".pb.go") { // protoc-gen-go always writes an init function
 			return
 		}
 		for _, d := range f.Decls {

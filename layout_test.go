@@ -168,9 +168,11 @@ var mayImport = map[string]string{
 	"internal/workflow/lint": `internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline
 		internal/workflow/dockerinputs internal/workflow/expr`,
 
-	"internal/workflow/results":         "archive internal/job/loopback internal/lib/display internal/workflow/results/channel",
-	"internal/workflow/results/channel": `archive internal/lib/display internal/lib/backoff internal/job/credential`,
-	"internal/workflow/toolcache":       "archive internal/lib/display internal/workflow/results/channel",
+	"internal/workflow/results": `archive internal/job/loopback internal/lib/display internal/workflow/results/channel
+		internal/workflow/results/resultspb`,
+	"internal/workflow/results/resultspb": "",
+	"internal/workflow/results/channel":   `archive internal/lib/display internal/lib/backoff internal/job/credential`,
+	"internal/workflow/toolcache":         "archive internal/lib/display internal/workflow/results/channel",
 
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline

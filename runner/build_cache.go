@@ -32,7 +32,7 @@ func (s *channelServer) buildKeys() cachekey.Build {
 
 func (s *channelServer) handleBuildCache(ctx, running context.Context, n int, r channel.Request) (channel.Response, error) {
 	switch {
-	case len(s.task.Work.Spec.BuildCache) == 0 || len(s.task.Work.Scopes) == 0:
+	case !usesChannel(s.task) || len(s.task.Work.Scopes) == 0:
 		return channel.Response{}, errors.New("the job has no build cache")
 	case len(r.Key) > maxIDLength || strings.ContainsAny(r.Key, "/\x00"):
 		return channel.Response{}, errors.New("the ID is invalid")

@@ -81,7 +81,14 @@ func TestBuildCacheRequestsStayInTheirScope(t *testing.T) {
 		t.Errorf("main read %q", got)
 	}
 
+	workflow := fx.channelJob("main")
+	defer workflow.serve()()
+	if _, err := workflow.Lookup(t.Context(), channel.Request{Op: channel.FetchIndexes}); err != nil {
+		t.Errorf("a job with actions did not get the indexes: %v", err)
+	}
+
 	without := fx.channelJob("main")
+	without.task.Work.Spec = &pipeline.Job{}
 	defer without.serve()()
 	if _, err := without.Lookup(t.Context(), channel.Request{Op: channel.FetchIndexes}); err == nil {
 		t.Error("a job without a build cache got the indexes")

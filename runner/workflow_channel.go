@@ -34,6 +34,11 @@ type channelServer struct {
 	packError error // from the first of them that was not stored
 }
 
+// usesChannel reports whether a job has actions or lists tools for the build cache. Both use the build cache's packs.
+func usesChannel(t executor.Task) bool {
+	return t.Work.Spec.RunsActions() || len(t.Work.Spec.BuildCache) > 0
+}
+
 // serveChannel handles a job's requests until ctx is done. The caller calls finish when the job has
 // ended. It returns once the job's caches are stored.
 func (at *archiveTransfer) serveChannel(ctx context.Context, t executor.Task, logf logFunc) (finish func()) {

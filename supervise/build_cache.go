@@ -6,51 +6,72 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/buildcache/cacheserver"
 	"github.com/codepr/narwhal/internal/job/buildcache/goprog"
 	"github.com/codepr/narwhal/internal/job/buildcache/packstore"
+	"github.com/codepr/narwhal/internal/job/loopback"
 )
 
-// buildCache is the state of a job's build cache. The zero value is that of a job without one.
+// buildCache is the state of a job's build cache.
 type buildCache struct {
-	server    *cacheserver.Server
-	goProgram string                 // the value of GOCACHEPROG, or empty
-	usage     []buildcache.ToolUsage // set after the last step
+	open      func() *packstore.Store // opens store, unless it is open
+	store     *packstore.Store        // nil until open is called
+	server    *cacheserver.Server     // nil unless the job lists tools
+	goProgram string                  // the value of GOCACHEPROG, or empty
+	usage     []buildcache.ToolUsage  // set after the last step
 }
 
-// serveBuildCache starts the job's build cache, if it has one. If that fails, the job runs without it. The caller calls
-// stop after the last step.
+// serveBuildCache prepares the job's build cache. If the job lists no tools, only the cache service of actions opens it.
+// The caller calls stop after the last step.
 func (r *run) serveBuildCache(ctx context.Context) (stop func()) {
-	spec := r.task.BuildCache
-	if spec == nil {
-		return func() {}
-	}
-	store := packstore.Open(ctx, packstore.Config{
-		Node: r.node, In: r.node.In, Limit: r.task.CacheLimit, Secrets: r.mask, Printf: r.log.Printf,
-	})
-	dir, err := r.createBuildCacheDir()
-	if err == nil {
-		r.buildCache.server, err = cacheserver.Start(ctx, cacheserver.Config{
-			Store: store, Tools: spec.Tools, Dir: dir, Mask: r.mask.Add,
+	c := &r.buildCache
+	c.open = sync.OnceValue(func() *packstore.Store {
+		c.store = packstore.Open(ctx, packstore.Config{
+			Node: r.node, In: r.node.In, Limit: r.task.CacheLimit, Secrets: r.mask, Printf: r.log.Printf,
 		})
+		return c.store
+	})
+
+	if spec := r.task.BuildCache; spec != nil {
+		if err := r.serveTools(ctx, spec); err != nil {
+			r.log.Printf("build cache: continuing without it: %v", err)
+		}
 	}
-	if err != nil {
-		store.Close()
-		r.log.Printf("build cache: continuing without it: %v", err)
-		return func() {}
-	}
-	if slices.Contains(spec.Tools, buildcache.Go) && len(spec.Narwhal) > 0 {
-		r.buildCache.goProgram = goprog.CommandLine(append(slices.Clone(spec.Narwhal), "supervise", "--go-cache", dir))
-	}
+
 	return func() {
-		r.buildCache.server.Close()
-		r.buildCache.usage = store.Close()
-		for _, u := range r.buildCache.usage {
+		if c.server != nil {
+			c.server.Close()
+		}
+		if c.store != nil {
+			c.usage = c.store.Close()
+		}
+		for _, u := range c.usage {
 			r.log.Printf("build cache of %s: %s", u.Tool, u.Summary())
 		}
 	}
+}
+
+// serveTools starts the server for the tools that the job lists.
+func (r *run) serveTools(ctx context.Context, spec *buildcache.Spec) error {
+	dir, err := r.createBuildCacheDir()
+	if err != nil {
+		return err
+	}
+
+	r.buildCache.server, err = cacheserver.Start(ctx, cacheserver.Config{
+		Store: r.buildCache.open(), Tools: spec.Tools, Dir: dir, Mask: r.mask.Add,
+	})
+	if err != nil {
+		return err
+	}
+
+	if slices.Contains(spec.Tools, buildcache.Go) && len(spec.Narwhal) > 0 {
+		r.buildCache.goProgram = goprog.CommandLine(append(slices.Clone(spec.Narwhal), "supervise", "--go-cache", dir))
+	}
+	return nil
 }
 
 // createBuildCacheDir creates a directory that all of the job's containers and users can write.
@@ -69,11 +90,17 @@ func (r *run) createBuildCacheDir() (string, error) {
 // buildCacheEnv returns the variables that direct the tools of a process to the build cache. layers has its other
 // variables, as for mergeEnv.
 func (r *run) buildCacheEnv(layers ...[]string) []string {
+	own := slices.Concat(layers...)
+	getenv := func(name string) string { return lookupEnv(own, name) }
+
 	if r.buildCache.server == nil {
+		if getenv("ACTIONS_RUNTIME_TOKEN") != "" { // an action has exported it for a tool such as sccache
+			return loopback.BypassProxy(getenv)
+		}
 		return nil
 	}
-	own := slices.Concat(layers...)
-	env := r.buildCache.server.Env(func(name string) string { return lookupEnv(own, name) })
+
+	env := r.buildCache.server.Env(getenv)
 	if r.buildCache.goProgram != "" && !slices.ContainsFunc(own, goprog.SetsVariable) {
 		env = append(env, goprog.Variable+"="+r.buildCache.goProgram)
 	}

@@ -26,7 +26,7 @@ func (r *run) newActionServices() *actionServices {
 	s := &actionServices{
 		config: results.Config{
 			Node: r.node, Seq: job.Seq, CacheLimit: r.task.CacheLimit, ArtifactsLimit: r.task.ArtifactsLimit,
-			Mask: r.mask.Add, Warnf: r.warnf,
+			Mask: r.mask.Add, Warnf: r.warnf, Packs: func() results.Packs { return r.buildCache.open() },
 		},
 		tools: &toolcache.Cache{
 			Dir: r.task.runtime().ToolCache, Node: r.node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"io"
 	"net/http"
 	"os"
@@ -13,8 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
+	"github.com/codepr/narwhal/internal/workflow/results/resultspb"
 )
 
 // runBackendID is the run's ID in the protocol. The server has only one run.
@@ -32,37 +34,6 @@ type pendingArtifact struct {
 	upload   *upload
 }
 
-// artifactRequest and artifactResponse have the fields of all methods.
-type artifactRequest struct {
-	// Job is the value that ListArtifacts has returned, which is the artifact's ID.
-	Job        string      `json:"workflow_job_run_backend_id"`
-	Name       string      `json:"name"`
-	MediaType  string      `json:"mime_type"`
-	ExpiresAt  time.Time   `json:"expires_at"`
-	Size       json.Number `json:"size"`
-	Hash       string      `json:"hash"`
-	NameFilter string      `json:"name_filter"`
-	IDFilter   json.Number `json:"id_filter"`
-}
-
-type artifactResponse struct {
-	OK          bool             `json:"ok,omitempty"`
-	UploadURL   string           `json:"signed_upload_url,omitempty"`
-	DownloadURL string           `json:"signed_url,omitempty"`
-	ID          uint64           `json:"artifact_id,string,omitempty"`
-	Artifacts   []listedArtifact `json:"artifacts,omitempty"`
-}
-
-// listedArtifact has no digest, because a download has the files of the upload, but not the bytes of its zip file.
-type listedArtifact struct {
-	Run       string    `json:"workflow_run_backend_id"`
-	Job       uint64    `json:"workflow_job_run_backend_id,string"`
-	ID        uint64    `json:"database_id,string"`
-	Name      string    `json:"name"`
-	Size      int64     `json:"size,string"`
-	CreatedAt time.Time `json:"created_at"`
-}
-
 func (s *artifactService) register(mux *http.ServeMux) {
 	handleTwirp(mux, "ArtifactService/CreateArtifact", s.create)
 	handleTwirp(mux, "ArtifactService/FinalizeArtifact", s.finalize)
@@ -71,53 +42,53 @@ func (s *artifactService) register(mux *http.ServeMux) {
 	handleTwirp(mux, "ArtifactService/DeleteArtifact", s.delete)
 }
 
-func (s *artifactService) create(_ context.Context, in artifactRequest) (artifactResponse, error) {
+func (s *artifactService) create(_ context.Context, in *resultspb.NewArtifact) (*resultspb.Upload, error) {
 	a := channel.Artifact{Name: in.Name}
 	// A zip file that is uploaded as it is differs from a zipped artifact only in its name.
-	if in.MediaType != zipType || strings.HasSuffix(strings.ToLower(in.Name), ".zip") {
-		a.MediaType = in.MediaType
+	if in.MimeType.GetValue() != zipType || strings.HasSuffix(strings.ToLower(in.Name), ".zip") {
+		a.MediaType = in.MimeType.GetValue()
 	}
-	if !in.ExpiresAt.IsZero() {
-		a.Retention = min(max(time.Until(in.ExpiresAt).Round(time.Hour), time.Hour), channel.MaxRetention)
+	if expiry := in.ExpiresAt.AsTime(); in.ExpiresAt != nil && !expiry.IsZero() {
+		a.Retention = min(max(time.Until(expiry).Round(time.Hour), time.Hour), channel.MaxRetention)
 	}
 	if err := a.Check(); err != nil {
-		return artifactResponse{}, invalid(err)
+		return nil, invalid(err)
 	}
 	if len(s.store.list(a.Name)) > 0 {
-		return artifactResponse{}, errorf(http.StatusConflict,
+		return nil, errorf(http.StatusConflict,
 			"this workflow run already has an artifact named %s; use another name, or set overwrite: true", a.Name)
 	}
 	u := &upload{scratch: s.store.scratch, limit: s.store.ArtifactsLimit}
 	s.pending.put(a.Name, pendingArtifact{a, u})
-	return artifactResponse{OK: true, UploadURL: s.blobs.uploadURL(u)}, nil
+	return &resultspb.Upload{Ok: true, SignedUploadUrl: s.blobs.uploadURL(u)}, nil
 }
 
-func (s *artifactService) finalize(_ context.Context, in artifactRequest) (artifactResponse, error) {
+func (s *artifactService) finalize(_ context.Context, in *resultspb.UploadedArtifact) (*resultspb.ChangedArtifact, error) {
 	p, ok := s.pending.take(in.Name)
 	if !ok {
-		return artifactResponse{}, errNoUpload
+		return nil, errNoUpload
 	}
-	size := integer(in.Size)
-	path, err := p.upload.assemble("", size)
+
+	path, err := p.upload.assemble("", in.Size)
 	if err != nil {
-		return artifactResponse{}, err
+		return nil, err
 	}
 	defer remove(path)
 	f, err := os.Open(path)
 	if err != nil {
-		return artifactResponse{}, err
+		return nil, err
 	}
 	defer f.Close()
-	if err := checkHash(io.NewSectionReader(f, 0, size), in.Hash); err != nil {
-		return artifactResponse{}, err
+	if err := checkHash(io.NewSectionReader(f, 0, in.Size), in.Hash.GetValue()); err != nil {
+		return nil, err
 	}
 	id, err := s.store.save(p.artifact, func(add addFile) error {
 		if p.artifact.MediaType == "" {
 			return unzip(path, add)
 		}
-		return add(archive.Entry{Path: in.Name, Size: size, Mode: 0o644, ModTime: time.Now()}, f)
+		return add(archive.Entry{Path: in.Name, Size: in.Size, Mode: 0o644, ModTime: time.Now()}, f)
 	})
-	return artifactResponse{OK: true, ID: id}, err
+	return &resultspb.ChangedArtifact{Ok: true, ArtifactId: int64(id)}, err
 }
 
 func checkHash(content io.Reader, want string) error {
@@ -136,57 +107,65 @@ func checkHash(content io.Reader, want string) error {
 
 // list returns the newest artifact of each name. GitHub rejects a name that a parallel job has used, but a job here
 // does not see the artifacts of jobs that are still running. The conflict is therefore reported when it has an effect.
-func (s *artifactService) list(_ context.Context, in artifactRequest) (out artifactResponse, _ error) {
+func (s *artifactService) list(_ context.Context, in *resultspb.ArtifactQuery) (*resultspb.ArtifactList, error) {
+	out := new(resultspb.ArtifactList)
 	listed := make(map[string]bool)
-	for _, a := range slices.Backward(s.store.list(in.NameFilter)) {
+	for _, a := range slices.Backward(s.store.list(in.NameFilter.GetValue())) {
 		switch {
-		case in.IDFilter != "" && uint64(integer(in.IDFilter)) != a.ID:
+		case in.IdFilter != nil && uint64(in.IdFilter.Value) != a.ID:
 		case listed[a.Name]:
 			s.store.Warnf("parallel jobs have uploaded artifacts named %s, and only the last one is used; "+
 				"give each its own name", a.Name)
 		default:
 			listed[a.Name] = true
-			out.Artifacts = append(out.Artifacts, listedArtifact{runBackendID, a.ID, a.ID, a.Name, a.Bytes, createdAt(a)})
+			out.Artifacts = append(out.Artifacts, &resultspb.Artifact{
+				WorkflowRunBackendId:    runBackendID,
+				WorkflowJobRunBackendId: strconv.FormatUint(a.ID, 10),
+				DatabaseId:              int64(a.ID),
+				Name:                    a.Name,
+				Size:                    a.Bytes,
+				CreatedAt:               timestamppb.New(createdAt(a)),
+			})
 		}
 	}
 	return out, nil
 }
 
 // find returns the artifact that a request names.
-func (s *artifactService) find(in artifactRequest) (channel.Artifact, error) {
+func (s *artifactService) find(in *resultspb.ArtifactRef) (channel.Artifact, error) {
 	all := s.store.list(in.Name)
 	if len(all) == 0 || in.Name == "" {
 		return channel.Artifact{}, errorf(http.StatusNotFound, "this workflow run has no artifact named %.255q", in.Name)
 	}
 	for _, a := range all {
-		if strconv.FormatUint(a.ID, 10) == in.Job {
+		if strconv.FormatUint(a.ID, 10) == in.WorkflowJobRunBackendId {
 			return a, nil
 		}
 	}
 	return all[len(all)-1], nil
 }
 
-func (s *artifactService) signedURL(ctx context.Context, in artifactRequest) (artifactResponse, error) {
+func (s *artifactService) signedURL(ctx context.Context, in *resultspb.ArtifactRef) (*resultspb.ArtifactURL, error) {
 	a, err := s.find(in)
 	if err != nil {
-		return artifactResponse{}, err
+		return nil, err
 	}
 	z, err := s.store.open(ctx, a)
 	if err != nil {
-		return artifactResponse{}, err
+		return nil, err
 	}
 	d := z.whole
 	if a.MediaType != "" && len(z.files) == 1 {
 		d = z.files[0].download
 		d.mediaType, d.name = a.MediaType, a.Name
 	}
-	return artifactResponse{DownloadURL: s.blobs.downloadURL(d)}, nil
+	return &resultspb.ArtifactURL{SignedUrl: s.blobs.downloadURL(d)}, nil
 }
 
-func (s *artifactService) delete(_ context.Context, in artifactRequest) (artifactResponse, error) {
+func (s *artifactService) delete(_ context.Context, in *resultspb.ArtifactRef) (*resultspb.ChangedArtifact, error) {
 	a, err := s.find(in)
 	if err == nil {
 		err = s.store.delete(a.Name)
 	}
-	return artifactResponse{OK: true, ID: a.ID}, err
+	return &resultspb.ChangedArtifact{Ok: true, ArtifactId: int64(a.ID)}, err
 }

@@ -4,12 +4,14 @@ package results
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/xml"
 	"io"
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/loopback"
@@ -26,12 +28,31 @@ type blobService struct {
 	downloads      table[string, download]
 }
 
-// download is a section of a file.
+// download is a section of a file, or a stream.
 type download struct {
 	path         string
 	offset, size int64
 	mediaType    string
 	name         string // the file name to suggest, or ""
+	// stream replaces path if it is set. It returns nil if the content is unavailable.
+	stream func(context.Context) io.ReadCloser
+}
+
+type readerAtCloser interface {
+	io.ReaderAt
+	io.Closer
+}
+
+func (d download) open(ctx context.Context) (readerAtCloser, error) {
+	if d.stream == nil {
+		return os.Open(d.path)
+	}
+
+	body := d.stream(ctx)
+	if body == nil {
+		return nil, errorf(http.StatusNotFound, "the cache is no longer available")
+	}
+	return &forwardReader{ReadCloser: body}, nil
 }
 
 func newBlobService(url, signature string) *blobService {
@@ -48,6 +69,8 @@ func (b *blobService) requireSignature(next handler) handler {
 		if !loopback.EqualSecrets(r.URL.Query().Get("sig"), b.signature) {
 			return errorf(http.StatusUnauthorized, "the URL has no valid signature")
 		}
+
+		w.Header().Set("X-Ms-Request-Id", rand.Text()) // go-actions-cache panics without one
 		return next(w, r)
 	}
 }
@@ -70,7 +93,7 @@ func (b *blobService) get(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return errorf(http.StatusNotFound, "the URL is not one for a download")
 	}
-	f, err := os.Open(d.path)
+	f, err := d.open(r.Context())
 	if err != nil {
 		return err
 	}
@@ -78,6 +101,10 @@ func (b *blobService) get(w http.ResponseWriter, r *http.Request) error {
 	if wanted := r.Header.Get("X-Ms-Range"); wanted != "" {
 		r.Header.Set("Range", wanted)
 	}
+	if d.stream != nil && strings.Contains(r.Header.Get("Range"), ",") { // several ranges can be in any order
+		r.Header.Del("Range")
+	}
+
 	h := w.Header()
 	h.Set("Content-Type", cmp.Or(d.mediaType, "application/octet-stream"))
 	h.Set("ETag", `"`+r.PathValue("id")+`"`) // Azure's client requires one

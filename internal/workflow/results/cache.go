@@ -2,7 +2,7 @@ package results
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
+	"github.com/codepr/narwhal/internal/workflow/results/resultspb"
 )
 
 // cacheService serves both versions of the cache protocol. A cache is the client's archive, after archive.CacheMarker.
@@ -47,13 +48,27 @@ func (c *cacheService) restore(ctx context.Context, name cacheName, restoreKeys 
 	if err := request.CheckKeys(); err != nil {
 		return "", "", invalid(err)
 	}
+
+	if name.isSccache() {
+		if url := c.packedURL(ctx, name); url != "" {
+			return name.Key, url, nil
+		}
+		return "", "", nil
+	}
+
 	response, err := c.Node.Lookup(ctx, request)
 	if err != nil && ctx.Err() == nil {
 		c.Warnf("cache %s was not restored: %v", name.Key, err)
 	}
+	if err == nil && response.Key != name.Key {
+		if url := c.packedURL(ctx, name); url != "" {
+			return name.Key, url, nil
+		}
+	}
 	if !response.Found {
 		return "", "", nil
 	}
+
 	path := filepath.Join(c.Node.In, response.File)
 	info, err := os.Stat(path)
 	if err != nil {
@@ -70,15 +85,25 @@ func (c *cacheService) reserve(ctx context.Context, name cacheName) (*upload, er
 	if err := request.CheckKeys(); err != nil {
 		return nil, invalid(err)
 	}
+
+	u := &upload{scratch: c.scratch, limit: c.uploadLimit()}
+	if name.isSccache() {
+		_, exists := c.Packs().Has(ctx, name.tool(), name.packedKey())
+		if exists || !c.pending.add(name, u) { // two compilations can have the same result
+			return nil, errCacheExists
+		}
+		return u, nil
+	}
+
 	exists, _ := c.saved.get(name)
 	if !exists {
 		response, err := c.Node.Lookup(ctx, request)
 		exists = err == nil && response.Found
 	}
 	if exists {
-		return nil, errorf(http.StatusConflict, "a cache with this key exists, and cannot be changed; use another key")
+		return nil, errCacheExists
 	}
-	u := &upload{scratch: c.scratch, limit: c.uploadLimit()}
+
 	c.pending.put(name, u)
 	return u, nil
 }
@@ -87,7 +112,10 @@ func (c *cacheService) uploadLimit() int64 {
 	return max(c.CacheLimit-int64(len(archive.CacheMarker)), 0)
 }
 
-var errNoUpload = errorf(http.StatusNotFound, "there is no such upload; create it first")
+var (
+	errNoUpload    = errorf(http.StatusNotFound, "there is no such upload; create it first")
+	errCacheExists = errorf(http.StatusConflict, "a cache with this key already exists, and cannot be changed; use another key")
+)
 
 // save hands a committed upload to the node.
 func (c *cacheService) save(name cacheName, size int64) error {
@@ -99,54 +127,44 @@ func (c *cacheService) save(name cacheName, size int64) error {
 	if err != nil {
 		return err
 	}
-	if err := c.Node.Save(channel.Request{Key: name.Key, Version: name.Version}, path); err != nil {
+	if name.isSccache() {
+		return c.savePacked(name, path, size)
+	}
+
+	err = c.Node.Save(channel.Request{Key: name.Key, Version: name.Version}, path)
+	switch {
+	case errors.Is(err, channel.ErrTooManyCaches):
+		if err := c.savePacked(name, path, size); err != nil {
+			return err
+		}
+	case err != nil:
 		remove(path)
 		c.Warnf("cache %s was not saved: %v", name.Key, err)
 		return invalid(err)
 	}
+
 	c.saved.put(name, true)
 	return nil
 }
 
-// cacheRequest and cacheResponse have the fields of all methods of version 2.
-type cacheRequest struct {
-	cacheName
-	RestoreKeys []string    `json:"restore_keys"`
-	Size        json.Number `json:"size_bytes"`
+func (c *cacheService) getEntry(ctx context.Context, in *resultspb.CacheQuery) (*resultspb.CacheMatch, error) {
+	key, url, err := c.restore(ctx, cacheName{in.Key, in.Version}, in.RestoreKeys)
+	return &resultspb.CacheMatch{Ok: url != "", SignedDownloadUrl: url, MatchedKey: key}, err
 }
 
-type cacheResponse struct {
-	OK          bool   `json:"ok"`
-	DownloadURL string `json:"signed_download_url,omitempty"`
-	MatchedKey  string `json:"matched_key,omitempty"`
-	UploadURL   string `json:"signed_upload_url,omitempty"`
-	EntryID     int64  `json:"entry_id,string,omitempty"`
-}
-
-func (c *cacheService) getEntry(ctx context.Context, in cacheRequest) (cacheResponse, error) {
-	key, url, err := c.restore(ctx, in.cacheName, in.RestoreKeys)
-	return cacheResponse{OK: url != "", DownloadURL: url, MatchedKey: key}, err
-}
-
-func (c *cacheService) createEntry(ctx context.Context, in cacheRequest) (cacheResponse, error) {
-	u, err := c.reserve(ctx, in.cacheName)
+func (c *cacheService) createEntry(ctx context.Context, in *resultspb.NewCache) (*resultspb.Upload, error) {
+	u, err := c.reserve(ctx, cacheName{in.Key, in.Version})
 	if err != nil {
-		return cacheResponse{}, err
+		return nil, err
 	}
-	return cacheResponse{OK: true, UploadURL: c.blobs.uploadURL(u)}, nil
+	return &resultspb.Upload{Ok: true, SignedUploadUrl: c.blobs.uploadURL(u)}, nil
 }
 
-func (c *cacheService) finalizeEntry(_ context.Context, in cacheRequest) (cacheResponse, error) {
-	return cacheResponse{OK: true, EntryID: c.lastID.Add(1)}, c.save(in.cacheName, integer(in.Size))
-}
-
-// integer converts a number that may be absent. An invalid one becomes -1, which is no size and no ID.
-func integer(n json.Number) int64 {
-	value, err := n.Int64()
-	if err != nil && n != "" {
-		return -1
+func (c *cacheService) finalizeEntry(_ context.Context, in *resultspb.UploadedCache) (*resultspb.SavedCache, error) {
+	if err := c.save(cacheName{in.Key, in.Version}, in.SizeBytes); err != nil {
+		return nil, err
 	}
-	return value
+	return &resultspb.SavedCache{Ok: true, EntryId: c.lastID.Add(1)}, nil
 }
 
 func (c *cacheService) getV1(w http.ResponseWriter, r *http.Request) error {

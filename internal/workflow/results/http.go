@@ -2,13 +2,11 @@ package results
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"sync"
 
 	"github.com/codepr/narwhal/archive"
@@ -54,9 +52,11 @@ type handler func(http.ResponseWriter, *http.Request) error
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h(w, r); err != nil {
 		status := statusOf(err)
-		writeJSON(w, status, map[string]string{
-			"code": cmp.Or(twirpCodes[status], "internal"), "msg": err.Error(), "message": err.Error(),
-		})
+		body := map[string]string{"code": cmp.Or(twirpCodes[status], "internal"), "msg": err.Error(), "message": err.Error()}
+		if status == http.StatusConflict {
+			body["typeKey"] = "ArtifactCacheItemAlreadyExistsException" // for go-actions-cache with version 1
+		}
+		writeJSON(w, status, body)
 	}
 }
 
@@ -69,28 +69,10 @@ func writeJSON[T any](w http.ResponseWriter, status int, body T) {
 const maxMessageSize = 4 << 20
 
 func readJSON[T any](r *http.Request) (body T, err error) {
-	if strings.Contains(r.Header.Get("Content-Type"), "protobuf") {
-		return body, errorf(http.StatusBadRequest, "narwhal does not read protocol buffers; send JSON")
-	}
 	if err := json.NewDecoder(io.LimitReader(r.Body, maxMessageSize)).Decode(&body); err != nil {
 		return body, errorf(http.StatusBadRequest, "the request is not valid JSON: %v", err)
 	}
 	return body, nil
-}
-
-// handleTwirp adds a method of a Twirp service, such as "CacheService/CreateCacheEntry".
-func handleTwirp[In, Out any](mux *http.ServeMux, method string, call func(context.Context, In) (Out, error)) {
-	mux.Handle("POST /twirp/github.actions.results.api.v1."+method, handler(func(w http.ResponseWriter, r *http.Request) error {
-		in, err := readJSON[In](r)
-		if err != nil {
-			return err
-		}
-		out, err := call(r.Context(), in)
-		if err == nil {
-			writeJSON(w, http.StatusOK, out)
-		}
-		return err
-	}))
 }
 
 // table is a map that is safe for concurrent use. The zero value is empty.
@@ -113,6 +95,21 @@ func (t *table[K, V]) put(key K, value V) {
 		t.entries = make(map[K]V)
 	}
 	t.entries[key] = value
+}
+
+// add is like put, but keeps an existing entry. It reports whether the key is new.
+func (t *table[K, V]) add(key K, value V) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, exists := t.entries[key]; exists {
+		return false
+	}
+
+	if t.entries == nil {
+		t.entries = make(map[K]V)
+	}
+	t.entries[key] = value
+	return true
 }
 
 // take removes an entry and returns it.

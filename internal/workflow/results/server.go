@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/codepr/narwhal/internal/job/loopback"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
@@ -26,6 +27,8 @@ import (
 // Config describes the job that a server belongs to.
 type Config struct {
 	Node *channel.Client
+	// Packs returns the job's build cache. The first call may open it.
+	Packs func() Packs
 	// Seq is the job's number in its build. It keeps the artifact IDs of parallel jobs apart.
 	Seq uint32
 	// CacheLimit is the maximum size of a cache in bytes, and ArtifactsLimit that of all artifacts. 0 means no limit.
@@ -79,10 +82,11 @@ func (s *Server) Close() {
 }
 
 // newToken returns a token in the form of a JWT. The clients read two IDs from its scope, and send them back. The
-// secret takes the place of the signature.
+// secret takes the place of the signature. go-actions-cache requires the other claims, which the server ignores.
 func newToken(secret string) string {
 	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
-	claims := fmt.Sprintf(`{"scp":"Actions.Results:%s:job"}`, runBackendID)
+	claims := fmt.Sprintf(`{"scp":"Actions.Results:%s:job","ac":%q,"nbf":0,"exp":%d}`,
+		runBackendID, `[{"Scope":"job","Permission":3}]`, time.Now().AddDate(1, 0, 0).Unix())
 	return encode(`{"alg":"HS256","typ":"JWT"}`) + "." + encode(claims) + "." + secret
 }
 

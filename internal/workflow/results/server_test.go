@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/buildcache/packstore"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
@@ -46,6 +47,18 @@ func startJob(t *testing.T, cfg Config, earlier ...*job) *job {
 		defer j.mu.Unlock()
 		j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
 	}
+
+	var store *packstore.Store
+	cfg.Packs = sync.OnceValue(func() Packs {
+		store = packstore.Open(t.Context(), packstore.Config{Node: j.node, In: j.node.In, Printf: t.Logf})
+		return store
+	})
+	t.Cleanup(func() {
+		if store != nil {
+			store.Close()
+		}
+	})
+
 	var err error
 	j.Server, err = Start(t.Context(), cfg)
 	must(t, err)
@@ -171,7 +184,10 @@ func TestEveryRequestNeedsASecret(t *testing.T) {
 	if !slices.Contains(j.masked, signature) || !slices.Contains(j.masked, parts[2]) {
 		t.Errorf("the masks %q lack the signature or the token's secret", j.masked)
 	}
-	if claims, _ := base64.RawURLEncoding.DecodeString(parts[1]); string(claims) != `{"scp":"Actions.Results:run:job"}` {
+
+	claims, _ := base64.RawURLEncoding.DecodeString(parts[1])
+	claim := reply{body: string(claims)}.field
+	if claim("scp") != "Actions.Results:run:job" || !json.Valid([]byte(claim("ac"))) || claim("exp") == "" || claim("nbf") == "" {
 		t.Errorf("the token has the claims %s", claims)
 	}
 }

@@ -17,6 +17,9 @@ import (
 // ErrNodeDown is returned when the node has stopped handling requests, as during a restart.
 var ErrNodeDown = errors.New("narwhal is not responding on this node")
 
+// ErrTooManyCaches is returned by Save if the job has saved MaxCaches.
+var ErrTooManyCaches = fmt.Errorf("a job can save at most %d caches; combine some", MaxCaches)
+
 const (
 	responsePollInterval = 5 * time.Millisecond
 	defaultPatience      = 10 * time.Second
@@ -48,7 +51,7 @@ func (c *Client) Save(r Request, path string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.saved == MaxCaches {
-		return fmt.Errorf("a job can save at most %d caches; combine some", MaxCaches)
+		return ErrTooManyCaches
 	}
 	c.saved++
 	r.Op = SaveCache

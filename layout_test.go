@@ -207,7 +207,7 @@ var mayImport = map[string]string{
 	// Jobs
 	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/lib/display internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
-	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
+	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
@@ -218,11 +218,11 @@ var mayImport = map[string]string{
 		internal/job/dockerproxy
 		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
-		internal/workflow/jobspec internal/workflow/services internal/workflow/steps internal/workflow/toolcache
-		joblog joblog/mask link pipeline supervise internal/job/buildcache`,
+		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
+		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
-		internal/job/outline internal/workflow/commands internal/workflow/jobspec
+		internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr
@@ -267,6 +267,7 @@ var mayImport = map[string]string{
 	// Reading logs
 	"internal/job/workflowcmd": "",
 	"internal/job/outline":     "internal/job/workflowcmd internal/lib/display joblog joblog/ansi",
+	"internal/job/addmask":     "joblog/mask",
 	"internal/job/errorline":   "joblog/ansi",
 
 	// Storage

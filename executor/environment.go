@@ -77,7 +77,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		Dir: dir, Timeout: spec.Timeout, Grace: grace, LogLimit: logLimit,
 		Restore: t.Restore, Caches: t.Caches, Artifacts: artifacts(spec.Artifacts),
 		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit,
-		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit,
+		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit, MaskKey: t.MaskKey.Public(),
 	}
 	if !t.Work.FromFork() { // as with secrets, the variables stay unset
 		s.Credentials, s.ForgeToken = spec.Credentials, t.Work.ForgeToken

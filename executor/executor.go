@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/addmask"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/supervise"
@@ -45,6 +46,8 @@ type Task struct {
 	// Secrets holds the plaintext of the secrets that the job and its steps name. They are passed to the steps in
 	// memory and never written to disk.
 	Secrets map[string]string
+	// MaskKey decrypts the values that the steps have masked with ::add-mask::. It is optional.
+	MaskKey addmask.Key
 	// Registries maps a registry's host name, such as "docker.io", to its credentials.
 	Registries map[string]Credentials
 	// Restore lists archives in the attempt's InDir, and Caches lists the caches to pack into OutDir. Artifacts are

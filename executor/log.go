@@ -4,18 +4,31 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// Mask returns a mask for the attempt's secrets, or nil if there is nothing to mask.
-func (t Task) Mask() *mask.Set { return mask.New(slices.Collect(maps.Values(t.Secrets))) }
+// Mask returns a mask for the attempt's secrets, or nil if there is nothing to mask. Once the steps have ended, it also
+// has the values that they have masked.
+func (t Task) Mask() *mask.Set {
+	added, _ := t.addedMasks()
+	return mask.New(slices.AppendSeq(added, maps.Values(t.Secrets)))
+}
 
-// SecretsKnown reports whether Mask covers all secrets that the steps received. It may be false if the attempt was
-// adopted by a narwhal process that cannot decrypt them.
+func (t Task) addedMasks() (values []string, known bool) {
+	return t.MaskKey.Values(filepath.Join(t.Dir, OutDir))
+}
+
+// SecretsKnown reports whether Mask covers all secrets that the steps received or masked. It may be false if the attempt
+// was adopted by a narwhal process that cannot decrypt them, or if its supervisor was killed.
 func (t Task) SecretsKnown() bool {
+	if _, known := t.addedMasks(); !known {
+		return false
+	}
+
 	if slices.ContainsFunc(t.Work.VaultSecrets, func(name string) bool { _, known := t.Secrets[name]; return !known }) {
 		return false
 	}

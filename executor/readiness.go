@@ -239,12 +239,12 @@ func (d *Docker) reportServices(ctx context.Context, t Task) (message string, er
 // logServiceOutput copies the last lines of the services' output to the job log. They are masked, because they may
 // contain the steps' secrets: for example, a database logs the statement that sets a password.
 func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeline.Service) {
-	if len(services) > 0 && !t.SecretsKnown() {
-		t.logf(d.cfg.LogLimit, "service output is omitted because the job's secrets could not be decrypted again to mask it")
+	if _, known := t.addedMasks(); len(services) > 0 && !known {
+		t.logf(d.cfg.LogLimit, "service output is omitted because it may contain a value that a step has masked with add-mask")
 		return
 	}
-	if len(services) > 0 && t.mayHaveAddedMasks() {
-		t.logf(d.cfg.LogLimit, "service output is omitted because it may contain a value that a step has masked with add-mask")
+	if len(services) > 0 && !t.SecretsKnown() {
+		t.logf(d.cfg.LogLimit, "service output is omitted because the job's secrets could not be decrypted again to mask it")
 		return
 	}
 	secrets := t.Mask()

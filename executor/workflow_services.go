@@ -4,8 +4,6 @@ package executor
 
 import (
 	"cmp"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/workflow/expr"
-	"github.com/codepr/narwhal/internal/workflow/services"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -73,17 +70,4 @@ func readyOf(check *container.HealthConfig) *pipeline.Ready {
 	try := cmp.Or(check.Interval, defaultPeriod) + cmp.Or(check.Timeout, defaultPeriod)
 	timeout := check.StartPeriod + time.Duration(cmp.Or(check.Retries, defaultRetries))*try
 	return &pipeline.Ready{Command: command, Timeout: min(max(timeout, time.Minute), time.Hour)}
-}
-
-// mayHaveAddedMasks reports whether a step may have used add-mask. Only the supervisor knows such values, so the node
-// cannot mask them.
-func (t Task) mayHaveAddedMasks() bool {
-	if !t.Work.Spec.RunsActions() {
-		return false
-	}
-	if records, err := supervise.ReadJournal(t.journal()); err == nil && !stepsStarted(records) {
-		return false
-	}
-	_, err := os.Lstat(filepath.Join(t.Dir, supervise.SocketsDir, services.NoMasksFile))
-	return err != nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/addmask"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -157,8 +158,9 @@ func TestWorkflowServices(t *testing.T) {
 	service := shellService("db", `echo "password is hunter22$EMPTY"; sleep 1; env | grep ^EMPTY= > /tmp/index.html; httpd -f -h /tmp`, nil)
 	service.Image = deriveImage(t, "HEALTHCHECK CMD wget -qO- 127.0.0.1")
 	service.SecretEnv = map[string]string{"EMPTY": "MISSING"}
-	for _, last := range []string{"exit 1", "echo ::add-mask::hunter22; exit 1"} {
+	for last, want := range map[string]string{"exit 1": "hunter22", "echo ::add-mask::hunter22; exit 1": "***"} {
 		task := h.workflowTask(t, `echo "$(wget -qO- 127.0.0.1:8080), $(wget -qO- 127.0.0.1:${{ job.services.db.ports[80] }})"`, last)
+		task.MaskKey = addmask.NewKey()
 		task.Work.Spec.Services = []pipeline.Service{service}
 		task.Work.Spec.Workflow.Ports = []jobspec.Port{{Service: "db", Port: 80}, {Service: "db", Port: 80, Local: 8080}}
 		expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "")
@@ -166,8 +168,8 @@ func TestWorkflowServices(t *testing.T) {
 			t.Errorf("the steps did not reach the service:\n%s", output)
 		}
 		log := systemLog(t, task)
-		if shown := strings.Contains(log, "password is hunter22"); shown != (last == "exit 1") {
-			t.Errorf("after %q, the log has the service's output: %v\n%s", last, shown, log)
+		if !strings.Contains(log, "password is "+want) {
+			t.Errorf("after %q, the service's output lacks %s:\n%s", last, want, log)
 		}
 		expect(t, newProcess(t).run(t, task), fsm.Errored, fsm.CauseConfig, "runs-on")
 	}

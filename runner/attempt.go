@@ -235,6 +235,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if err := r.awaitLease(a); err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
+	r.createMaskKey(&t)
 	run, err := r.cfg.Executor.Start(a.prepCtx, t)
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
@@ -288,6 +289,7 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if err := r.rereadVaultSecrets(a.ctx, &t); err != nil {
 		return fsm.Outcome{}, err
 	}
+	r.loadMaskKey(&t)
 	sysLog.maskSecrets(t)
 	if a.rebooted {
 		began, err := t.Began() // before Adopt, which may start the job
@@ -376,6 +378,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
+	sysLog.maskSecrets(ended)
 	return r.archives.collect(a.ctx, ended, o, sysLog.logf)
 }
 

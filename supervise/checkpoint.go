@@ -21,7 +21,7 @@ import (
 )
 
 // CheckpointFile returns the name in OutDir of the checkpoint after the step with the given index. The file is not
-// encrypted, and contains any secrets that the steps wrote to the workspace or exported.
+// encrypted, and contains any secrets that the steps wrote to the workspace, exported or masked.
 func CheckpointFile(step int) string { return fmt.Sprintf("checkpoint-%d", step) }
 
 // gitAlternates matches the files that link the checkout and its submodules to the node's mirrors. A checkpoint omits
@@ -48,6 +48,8 @@ type checkpointHeader struct {
 	Steps     []savedStep `json:"steps"`
 	// KeepRefs is true if the checkpoint omits gitPackedRefs, so that the new checkout's file is kept.
 	KeepRefs bool `json:"keep_refs,omitempty"`
+	// Masks has the values of ::add-mask::, which the workspace and the variables may contain.
+	Masks [][]byte `json:"masks,omitempty"`
 }
 
 type savedStep struct {
@@ -118,7 +120,7 @@ func (r *run) checkpointHeader(last int) checkpointHeader {
 	r.mu.Lock()
 	results := slices.Clone(r.results[:last+1])
 	r.mu.Unlock()
-	header := checkpointHeader{Workspace: r.task.Dir}
+	header := checkpointHeader{Workspace: r.task.Dir, Masks: r.addedMasks.Values()}
 	r.values.mu.Lock()
 	defer r.values.mu.Unlock()
 	for i, values := range r.values.steps[:last+1] {

@@ -94,6 +94,12 @@ func (c *checkpoint) workspace() io.Reader {
 
 // restoreCheckpoint replaces the workspace with the checkpoint's, and restores the results and values of its steps.
 func (r *run) restoreCheckpoint(ctx context.Context, c *checkpoint) error {
+	for _, value := range c.Masks {
+		if err := r.addedMasks.Add(string(value)); err != nil {
+			return fmt.Errorf("restore the checkpoint: %w", err)
+		}
+	}
+
 	start := time.Now()
 	if _, err := clearWorkspace(r.task.Dir, ".", c.keep); err != nil {
 		return fmt.Errorf("clear the workspace for the checkpoint: %w", err)

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/addmask"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/joblog"
@@ -36,6 +38,9 @@ type run struct {
 	restored   int  // number of steps that were restored from a checkpoint
 	// checkoutRefs is the packedRefsDigest of the checkout. It is set only in a job with checkpoints.
 	checkoutRefs string
+
+	addedMasks *addmask.List
+	stepLogs   []*commands.Stream // by step; nil for scripts and actions
 
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
@@ -100,6 +105,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 	r.dir = filepath.Dir(journalPath)
 	r.credentials = &channel.CredentialClient{In: filepath.Join(r.dir, InDir), Out: filepath.Join(r.dir, OutDir)}
 	r.node = &channel.Client{In: r.credentials.In, Out: r.credentials.Out}
+	r.addedMasks = &addmask.List{Mask: r.mask, Out: r.node.Out}
 	r.host.env = task.jobEnv(baseEnv)
 	log.Mask(r.mask)
 	ctx, r.stopper = newStopper(ctx)
@@ -142,11 +148,12 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 	r := &run{
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
+		stepLogs: make([]*commands.Stream, len(task.Steps)),
 	}
 	if task.runtime() != nil {
 		r.mask = steps.NewMask(task.SecretValues)
 	}
-	if r.mask == nil && (task.Credentials != nil || task.BuildCache != nil) {
+	if r.mask == nil { // any step can add a value
 		r.mask = new(mask.Set)
 	}
 	if len(task.Marks) > 0 && task.Members == nil {
@@ -167,6 +174,7 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 		Warnings: r.warnings, BuildCache: r.buildCache.usage,
 	}
 	r.values.addTo(&o)
+	r.maskEarlierValues(&o)
 	for _, s := range r.results {
 		o.CPUTime += s.CPUTime
 		o.PeakMemory = max(o.PeakMemory, s.PeakMemory)
@@ -193,6 +201,14 @@ func (r *run) runJob(ctx context.Context) exitResult {
 	res := r.runWithTimeout(ctx)
 	r.cleanUp(ctx)
 	r.ownership.release()
+
+	if err := r.addedMasks.Publish(r.task.MaskKey); err != nil { // the node must not get reports that it cannot mask
+		r.warnf("no reports, artifacts or caches are saved: cannot pass the masked values to the node: %v", err)
+		if passed(res) {
+			return internalError("cannot pass the masked values to the node: %v", err)
+		}
+		return res
+	}
 	return r.save(ctx, r.values.readGenerated(res))
 }
 

@@ -40,11 +40,7 @@ func (r *run) runWithRuntime(ctx context.Context) exitResult {
 			return configError("%v", err)
 		}
 		r.runtime = &runtimeSteps{Session: session, host: host, views: make([]steps.View, n), singles: make([]*steps.Single, n)}
-		res := r.addJobOutputs(r.runPostSteps(r.runSteps(ctx)))
-		if !session.AddedMasks() {
-			r.allowServiceOutput()
-		}
-		return res
+		return r.addJobOutputs(r.runPostSteps(r.runSteps(ctx)))
 	})
 }
 

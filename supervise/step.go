@@ -41,7 +41,7 @@ func (r *run) stepRunner(i int) (stepRunner, error) {
 	if r.task.Steps[i].Satellite != "" {
 		return r.stepContainers.runner(i)
 	}
-	out, err := openOutput(r.log.Stream(i))
+	out, err := openOutput(r.stepLog(i))
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 	var used usage
 	for {
 		tries++
-		res = r.runWithTokens(ctx, runner, i, step, secrets)
+		res = r.checkAddedMasks(i, r.runWithTokens(ctx, runner, i, step, secrets))
 		used.add(res.usage)
 		res.usage = used
 		if ctx.Err() != nil || !shouldRetry(step.Retry, res, tries) {

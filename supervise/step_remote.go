@@ -54,7 +54,7 @@ func (s *stepContainers) connect(ctx context.Context) error {
 		if step.Satellite == "" || step.Missing != nil {
 			continue
 		}
-		if _, err := s.open(ctx, i, step, s.run.log.Stream(i)); err != nil {
+		if _, err := s.open(ctx, i, step, s.run.stepLog(i)); err != nil {
 			return err
 		}
 	}

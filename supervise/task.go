@@ -91,6 +91,8 @@ type Task struct {
 	Marks []string `json:"marks,omitempty"`
 	// SecretValues maps secret names to values. It is never written to the spec file: Begin sends it to Await.
 	SecretValues map[string]string `json:"-"`
+	// MaskKey is the public key for which the values of ::add-mask:: are encrypted. It is empty if the node needs none.
+	MaskKey []byte `json:"mask_key,omitempty"`
 	// Credentials lists the tokens that the supervisor requests from its node. It may be nil.
 	Credentials *credential.Spec `json:"credentials,omitempty"`
 	// ForgeToken is true if the supervisor requests a token for the forge too.

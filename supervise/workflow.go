@@ -46,9 +46,6 @@ func (r *run) runWorkflow(ctx context.Context) exitResult {
 		if host.results != nil {
 			r.results = host.results
 		}
-		if !o.AddedMasks {
-			r.allowServiceOutput()
-		}
 		r.values.setWorkflowOutputs(o.Outputs, o.EnvironmentURL)
 		return exitResult{status: o.Status, cause: o.Cause, exitCode: o.ExitCode, message: o.Message}
 	})
@@ -83,7 +80,7 @@ func (r *run) withWorkflowHost(
 	return fn(host, steps.Config{
 		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),
 		Env: slices.Concat(r.host.env, r.tokenServerEnv), RenewToken: r.renewForgeToken,
-		Secrets: r.task.SecretValues, Mask: r.mask, MaxSteps: maxSteps, Cleanup: cleanupCtx,
+		Secrets: r.task.SecretValues, Mask: r.mask, AddMask: r.addedMasks.Add, MaxSteps: maxSteps, Cleanup: cleanupCtx,
 	})
 }
 

@@ -2,8 +2,6 @@ package supervise
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 
 	"github.com/codepr/narwhal/internal/workflow/services"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -24,11 +22,4 @@ func (r *run) publishPorts(ctx context.Context, hooks *steps.Hooks) (stop func()
 		stopPublished()
 		stopServices()
 	}, err
-}
-
-// allowServiceOutput tells the node that its own mask is enough for the output of the job's services.
-func (r *run) allowServiceOutput() {
-	if r.task.runtime().Services.Len() > 0 {
-		_ = os.WriteFile(filepath.Join(r.task.SocketDir, services.NoMasksFile), nil, 0o644) // otherwise it is omitted
-	}
 }

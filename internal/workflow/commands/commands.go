@@ -15,20 +15,15 @@ import (
 // MaskCommand precedes a value to mask.
 const MaskCommand = "::add-mask::"
 
-// maxMasked limits the bytes that a job adds to its mask. Each needs about 500 bytes of memory.
-const maxMasked = 128 << 10
-
 // Job holds the state of the commands that outlasts a step.
 type Job struct {
 	Workspace string
-	Mask      *mask.Set // not nil
-	Debug     bool      // show the messages of ::debug::
+	AddMask   func(value string) error
+	Debug     bool // show the messages of ::debug::
 
 	matchers atomic.Pointer[[]*matcher] // newest first; replaced, never changed
 
-	mu     sync.Mutex
-	masked map[string]bool
-	size   int // of masked
+	mu sync.Mutex // for replacing matchers
 }
 
 // Effects holds the values that the commands of a process have set, in order.
@@ -71,10 +66,13 @@ func parse(line string) (workflowcmd.Command, bool) {
 	return workflowcmd.ParseLegacy(line)
 }
 
+// handles reports whether the stream's kind of step has a command.
+func (s *Stream) handles(c workflowcmd.Command) bool { return !s.masksOnly || c.Name == "add-mask" }
+
 // run handles a line. It returns false if the line is ordinary output.
 func (s *Stream) run(line string) bool {
 	c, ok := parse(line)
-	if !ok || !s.filter.Accept(c) {
+	if !ok || !s.filter.Accept(c) || !s.handles(c) {
 		return false
 	}
 	switch c.Name {
@@ -140,6 +138,10 @@ func (s *Stream) debug(c workflowcmd.Command) error {
 }
 
 func (s *Stream) addMask(c workflowcmd.Command) error {
+	if c.Data() == mask.Stars { // the container of a plugin has masked its secret
+		return nil
+	}
+
 	if len(strings.TrimSpace(c.Data())) < mask.MinLength {
 		message := fmt.Sprintf("::add-mask:: does not mask a value of fewer than %d bytes", mask.MinLength)
 		s.println(workflowcmd.New("warning", message).String())
@@ -158,30 +160,7 @@ func (s *Stream) addInnerMask(line string) {
 
 // maskData masks the data of a command. A script that does not escape its value prints %25 and the like as they are.
 func (j *Job) maskData(c workflowcmd.Command) error {
-	return errors.Join(j.addMask(strings.TrimSpace(c.Data())), j.addMask(strings.TrimSpace(c.RawData())))
-}
-
-func (j *Job) addMask(value string) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	switch {
-	case j.masked[value]:
-		return nil
-	case j.size+len(value) > maxMasked:
-		return fmt.Errorf("the job masks more than %d KiB; keep large secrets in files", maxMasked>>10)
-	case j.masked == nil:
-		j.masked = make(map[string]bool)
-	}
-	j.masked[value], j.size = true, j.size+len(value)
-	j.Mask.Add(value)
-	return nil
-}
-
-// AddedMasks reports whether add-mask has added a value.
-func (j *Job) AddedMasks() bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.size > 0
+	return cmp.Or(j.AddMask(strings.TrimSpace(c.Data())), j.AddMask(strings.TrimSpace(c.RawData())))
 }
 
 // hideTracedMask removes the value from a line in which `set -x` shows an add-mask command.

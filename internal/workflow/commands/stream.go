@@ -39,7 +39,8 @@ type Log interface {
 // Stream is a Log that filters the output of one process, and of its background processes.
 type Stream struct {
 	Log
-	job *Job
+	job       *Job
+	masksOnly bool // all other commands are ordinary output
 
 	mode    lineMode
 	line    []byte // the unfinished line, or its start
@@ -68,8 +69,19 @@ func (j *Job) Stream(log Log, unsecure bool) *Stream {
 	return &Stream{Log: log, job: j, unsecure: unsecure}
 }
 
+// MaskStream returns a filter that runs only add-mask, for the steps of narwhal.yml that are not scripts or actions.
+func MaskStream(log Log, addMask func(value string) error) *Stream {
+	return &Stream{Log: log, job: &Job{AddMask: addMask}, masksOnly: true}
+}
+
 // Write consumes the next chunk of output.
 func (s *Stream) Write(p []byte) {
+	if lines := p[:bytes.LastIndexByte(p, '\n')+1]; s.hasNoCommand(lines) {
+		s.Log.Write(lines)
+		s.startLine()
+		p = p[len(lines):]
+	}
+
 	for len(p) > 0 {
 		n := s.plainLines(p)
 		if n > 0 {
@@ -86,6 +98,17 @@ func (s *Stream) Write(p []byte) {
 	}
 }
 
+// hasNoCommand is a quick test that lines end the current line, and need no processing. It holds for most output.
+func (s *Stream) hasNoCommand(lines []byte) bool {
+	isHeld := s.mode != passing && len(s.line) > 0
+	if len(lines) == 0 || isHeld || s.job.hasMatchers() {
+		return false
+	}
+
+	mayEndDelimiter := lines[0] == ':'
+	return !mayEndDelimiter && !bytes.Contains(lines, []byte("::")) && !bytes.Contains(lines, []byte("##["))
+}
+
 // plainLines returns the length of the complete lines at the start of p that need no processing.
 func (s *Stream) plainLines(p []byte) (n int) {
 	if s.mode != undecided || len(s.line) > 0 || s.job.hasMatchers() {
@@ -93,7 +116,13 @@ func (s *Stream) plainLines(p []byte) (n int) {
 	}
 	for {
 		end := bytes.IndexByte(p[n:], '\n')
-		if end < 0 || classify(p[n:n+end]) == holding || bytes.Contains(p[n:n+end], []byte(MaskCommand)) {
+		if end < 0 {
+			return n
+		}
+
+		line := p[n : n+end]
+		mayBeCommand := classify(line) == holding && line[0] != '+'
+		if mayBeCommand || bytes.Contains(line, []byte(MaskCommand)) {
 			return n
 		}
 		n += end + 1
@@ -138,7 +167,7 @@ func (s *Stream) consume(text []byte) {
 	}
 	if s.mode == holding && len(s.line) > maxCommand {
 		s.mode = passing
-		if c, ok := parse(string(s.line)); ok && handlers[c.Name] != nil {
+		if c, ok := parse(string(s.line)); ok && handlers[c.Name] != nil && s.handles(c) {
 			s.mode = dropping
 			s.fail(fmt.Errorf("::%s:: is longer than %d KiB; pass the data in a file", c.Name, maxCommand>>10))
 		}
@@ -168,7 +197,8 @@ func (s *Stream) pass(text []byte) {
 // endLine processes the current line. ending is its line feed, if it has one.
 func (s *Stream) endLine(ending string) {
 	line, mode := s.line, s.mode
-	s.line, s.tail, s.mode = s.line[:0], s.tail[:0], undecided
+	s.startLine()
+
 	switch {
 	case mode == masking:
 		s.addInnerMask(string(line))
@@ -178,6 +208,10 @@ func (s *Stream) endLine(ending string) {
 		return
 	case mode == passing:
 		s.Log.Write([]byte(ending))
+	case hasInnerMask(line):
+		s.pass(line)
+		s.endLine(ending)
+		return
 	default:
 		s.Log.Write([]byte(hideTracedMask(string(line)) + ending))
 	}
@@ -189,6 +223,17 @@ func (s *Stream) endLine(ending string) {
 	}
 }
 
+func (s *Stream) startLine() {
+	s.line = s.line[:0]
+	s.tail = s.tail[:0]
+	s.mode = undecided
+}
+
+// hasInnerMask reports whether a held line that is not a trace has an add-mask after other text.
+func hasInnerMask(line []byte) bool {
+	return bytes.Index(bytes.TrimSpace(line), []byte(MaskCommand)) > 0 && line[0] != '+'
+}
+
 func (s *Stream) println(line string) { s.Log.Write([]byte(line + "\n")) }
 
 // Flush ends the unfinished line. A command without a line feed takes effect.
@@ -197,6 +242,12 @@ func (s *Stream) Flush() {
 		s.endLine("")
 	}
 	s.Log.Flush()
+}
+
+// Command ends the unfinished line, and echoes the next command of a step.
+func (s *Stream) Command(text string) {
+	s.Flush()
+	s.Log.Command(text)
 }
 
 // Close ends the stream.

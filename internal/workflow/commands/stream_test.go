@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
+	"github.com/codepr/narwhal/internal/job/addmask"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
@@ -21,8 +24,18 @@ func (l *maskedLog) Write(p []byte) { l.text = l.mask.Append(l.text, p) }
 func (l *maskedLog) Flush()         {}
 func (l *maskedLog) Close()         { l.text = l.mask.Close(l.text) }
 
-func newJob(t *testing.T, files map[string]string) *Job {
-	j := &Job{Workspace: t.TempDir(), Mask: new(mask.Set)}
+// testJob is a job with the mask of its log.
+type testJob struct {
+	Job
+	mask      mask.Set
+	masksOnly bool
+}
+
+func newJob(t *testing.T, files map[string]string) *testJob {
+	j := new(testJob)
+	j.Workspace = t.TempDir()
+	j.AddMask = (&addmask.List{Mask: &j.mask, Out: j.Workspace}).Add
+
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(j.Workspace, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -32,9 +45,13 @@ func newJob(t *testing.T, files map[string]string) *Job {
 }
 
 // feed writes output in chunks of the given size, and returns the log.
-func feed(j *Job, output string, size int) (string, Effects) {
-	log := &maskedLog{mask: j.Mask.Stream()}
+func feed(j *testJob, output string, size int) (string, Effects) {
+	log := &maskedLog{mask: j.mask.Stream()}
 	s := j.Stream(log, false)
+	if j.masksOnly {
+		s = MaskStream(log, j.AddMask)
+	}
+
 	for ; output != ""; output = output[min(size, len(output)):] {
 		s.Write([]byte(output[:min(size, len(output))]))
 	}
@@ -87,7 +104,7 @@ func TestFailedCommandsFailTheStepAndHideTheirData(t *testing.T) {
 	for _, output := range []string{
 		"::set-env name=A::hunter2", "::add-path::hunter2", "::set-output::hunter2", "::add-matcher::missing.json",
 		"::add-matcher::null.json", "::add-matcher::bad.json", "::add-matcher::",
-		"::add-mask::" + strings.Repeat("hunter2", maxMasked/6), "::set-output name=a::" + strings.Repeat("hunter2", maxCommand/6),
+		"::add-mask::" + strings.Repeat("hunter2", addmask.MaxSize/6), "::set-output name=a::" + strings.Repeat("hunter2", maxCommand/6),
 	} {
 		log, effects := feed(newJob(t, files), output+"\nnext\n", 4096)
 		if effects.Err == nil || strings.Contains(log, "hunter2") || !strings.HasSuffix(log, "\nnext\n") {
@@ -102,4 +119,29 @@ func TestMatchersReportALimitedNumberOfProblems(t *testing.T) {
 	if n := strings.Count(log, "::error::"); n != maxProblems {
 		t.Errorf("got %d annotations", n)
 	}
+}
+
+func TestMaskStreamChangesOnlyMasks(t *testing.T) {
+	other := rapid.SliceOf(rapid.SampledFrom([]string{
+		"text\n", "\n", "a: b\n", "std::vector\n", "+ traced\n", ":\n", "::set-output name=a::1\n", "::set-env name=A::1\n",
+		"::debug::shown\n", "##[error]old\n", "::error file=/a::b\n", "::add-matcher::missing\n",
+	}))
+	commands := rapid.SampledFrom([][2]string{ // with their text in the log
+		{"::add-mask::", ""}, {" ::ADD-MASK::", ""}, {"##[add-mask]", ""},
+		{"#5 0.2 ::add-mask::", "#5 0.2 ::add-mask::***\n"}, {":: wait::add-mask::", ":: wait::add-mask::***\n"},
+	})
+
+	rapid.Check(t, func(rt *rapid.T) {
+		before := strings.Join(other.Draw(rt, "before"), "")
+		after := strings.Join(other.Draw(rt, "after"), "")
+		command := commands.Draw(rt, "command")
+		value := rapid.StringMatching(`[Q-Z]{8,20}`).Draw(rt, "value")
+
+		j := newJob(t, nil)
+		j.masksOnly = true
+		log, effects := feed(j, before+command[0]+value+"\n"+after+value, rapid.IntRange(1, 100).Draw(rt, "chunk"))
+		if want := before + command[1] + after + "***"; log != want || !reflect.DeepEqual(effects, Effects{}) {
+			rt.Errorf("got %q, %v; want %q", log, effects, want)
+		}
+	})
 }

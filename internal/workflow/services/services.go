@@ -22,10 +22,6 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
-// NoMasksFile is created among the job's sockets after the last step, if no step has used add-mask. Only then can the node
-// copy the services' output to the job log.
-const NoMasksFile = "no-masks"
-
 const (
 	dialTimeout = 10 * time.Second
 	retryDelay  = 50 * time.Millisecond // after an error such as too many open files

@@ -52,8 +52,9 @@ type Config struct {
 	Secrets   map[string]string
 	// RenewToken is called before each step. Its result replaces the job's earlier tokens in a text. Optional.
 	RenewToken func(context.Context) (replace func(string) string)
-	Mask       *mask.Set // not nil
-	MaxSteps   int       // limits the job's own steps, with its pre and post steps
+	Mask       *mask.Set                // not nil
+	AddMask    func(value string) error // runs ::add-mask::
+	MaxSteps   int                      // limits the job's own steps, with its pre and post steps
 	// Cleanup is the context of the steps. It outlasts the job's context if steps may run after a cancellation.
 	Cleanup context.Context
 }

@@ -16,7 +16,6 @@ type Outcome struct {
 	Result
 	Outputs        map[string]string // they contain no secret
 	EnvironmentURL string
-	AddedMasks     bool // a step has used add-mask
 }
 
 // runner is the state of a running job.
@@ -82,9 +81,7 @@ func Run(ctx context.Context, job *Job, cfg Config) Outcome {
 	for _, s := range slices.Backward(r.posts) {
 		r.runOwnStep(s, postStage)
 	}
-	o := r.finish()
-	o.AddedMasks = r.commands.AddedMasks()
-	return o
+	return r.finish()
 }
 
 func countActions(steps []*step) (n int) {

@@ -49,9 +49,6 @@ func NewSession(ctx context.Context, job *Job, cfg Config, env []string) (*Sessi
 	return s, nil
 }
 
-// AddedMasks reports whether a step has used add-mask.
-func (s *Session) AddedMasks() bool { return s.base.commands.AddedMasks() }
-
 // newRunner returns a runner without steps.
 func (s *Session) newRunner(v View) *runner {
 	r := s.base

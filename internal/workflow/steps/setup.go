@@ -47,7 +47,7 @@ func (r *runner) setUp() (err error) {
 // setUpContexts sets the contexts and the variables that do not depend on the job's file.
 func (r *runner) setUpContexts() error {
 	debug := strings.EqualFold(cmp.Or(r.Secrets[debugSecret], r.job.Contexts.Get("vars", debugSecret).String()), "true")
-	r.commands = &commands.Job{Workspace: r.Workspace, Mask: r.Mask, Debug: debug}
+	r.commands = &commands.Job{Workspace: r.Workspace, AddMask: r.AddMask, Debug: debug}
 	r.contexts = withGitHub(r.job.Contexts, expr.Map(
 		text("workspace", r.Workspace), text("event_path", r.eventPath()), text("token", r.Secrets[tokenSecret]),
 		text("action", ""), text("action_repository", ""), text("action_ref", ""),

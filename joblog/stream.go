@@ -52,6 +52,10 @@ func (s *Stream) lines(p []byte) {
 	}
 	prefix := s.w.prefix(s.step)
 	for len(p) > 0 {
+		if p = s.wholeLines(prefix, p); len(p) == 0 {
+			return
+		}
+
 		line, rest, ended := bytes.Cut(p, []byte{'\n'})
 		p = rest
 		if len(s.partial) > 0 || !ended {
@@ -71,6 +75,23 @@ func (s *Stream) lines(p []byte) {
 			s.w.emit(prefix, line)
 		}
 		s.partial, s.written, s.flushed = s.partial[:0], 0, false
+	}
+}
+
+// wholeLines writes the lines at the start of p that need no joining or splitting, and returns the rest.
+func (s *Stream) wholeLines(prefix, p []byte) []byte {
+	if len(s.partial) > 0 || s.written > 0 || s.flushed {
+		return p
+	}
+
+	for {
+		end := bytes.IndexByte(p, '\n')
+		if end < 0 || end > MaxLine {
+			return p
+		}
+
+		s.w.emit(prefix, p[:end])
+		p = p[end+1:]
 	}
 }
 

@@ -144,7 +144,9 @@ func (w *Writer) emit(prefix, line []byte) {
 	if w.full() {
 		return
 	}
-	line = bytes.TrimSuffix(line, []byte{'\r'})
+	if last := len(line) - 1; last >= 0 && line[last] == '\r' { // faster than bytes.TrimSuffix
+		line = line[:last]
+	}
 	remaining := w.limit - w.size - int64(len(prefix)) - 1
 	crossed := int64(len(line)) >= remaining
 	if remaining >= 0 {

@@ -217,11 +217,12 @@ var mayImport = map[string]string{
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/dockerproxy
 		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
+		internal/lib/cgroupmem
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
-		internal/lib/backoff internal/lib/display internal/lib/textfile internal/remoteexec
+		internal/lib/backoff internal/lib/cgroupmem internal/lib/display internal/lib/textfile internal/remoteexec
 		internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
@@ -323,6 +324,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor",
 	"internal/job/dockerproxy":                   "",
 	"checkout/internal/gitproto":                 "",
+	"internal/lib/cgroupmem":                     "",
 	"internal/lib/diskusage":                     "",
 	"internal/lib/gitversion":                    "",
 	"internal/lib/hostaddr":                      "",

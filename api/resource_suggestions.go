@@ -17,6 +17,10 @@ const (
 	minUnusedMemory    = 1 << 30
 )
 
+// heapFactor is how much larger than a job's need its memory limit must be. By default, the JVM's heap gets a quarter of
+// the limit, and that of Node.js about half.
+const heapFactor = 4
+
 // ResourceSuggestion proposes another value for one key of a job's "resources".
 type ResourceSuggestion struct {
 	Key    string `json:"key" enum:"cpu,memory"`
@@ -49,10 +53,13 @@ func resourceSuggestions(s *fsm.State, j *fsm.Job) (all []ResourceSuggestion) {
 		all = append(all, ResourceSuggestion{"cpu", formatCPUs(max(2*needed.CPU, 1000)), fmt.Sprintf(
 			"This job reserves %s CPUs and used %s.", formatCPUs(reserved.CPU), formatCPUs(a.PeakCPU()/10*10))})
 	}
+
+	needed.Memory = fsm.ResourcesFor(0, min(a.PeakMemory, reserved.Memory/heapFactor)*heapFactor).Memory
 	if complete && !j.Spec.AutoMemory && a.PeakMemory > 0 && a.PeakMemory <= reserved.Memory/oversizeFactor &&
 		reserved.Memory-needed.Memory >= minUnusedMemory {
 		all = append(all, ResourceSuggestion{"memory", formatMemory(needed.Memory), fmt.Sprintf(
-			"This job reserves %s of memory and used at most %s.", formatMemory(reserved.Memory), formatMemory(a.PeakMemory))})
+			"This job reserves %s of memory and used at most %s. Node.js and the JVM use only part of a limit for their heap.",
+			formatMemory(reserved.Memory), formatMemory(a.PeakMemory))})
 	}
 	return all
 }

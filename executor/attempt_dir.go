@@ -26,7 +26,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
 	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, binaryCommand(len(d.libraries) > 0))
-	spec.OOMScore = 900
+	spec.OOMScore = t.oomScore(containerOOMScore, stepOOMScore)
 	spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)
 	spec.SocketDir = filepath.Join(containerJobDir, supervise.SocketsDir)
 	if t.FenceGrace > 0 && d.lease != nil {

@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -197,31 +197,14 @@ func (c cgroups) settings(l limits) []groupSetting {
 	return list
 }
 
-// usage returns the cgroup's peak memory use in bytes and its number of OOM kills.
-func (c cgroups) usage(group string) (peak int64, oomKills int) {
-	dir := filepath.Join(c.roots["memory"], group)
-	peakFile, eventFile := "memory.max_usage_in_bytes", "memory.oom_control"
-	if c.v2 {
-		peakFile, eventFile = "memory.peak", "memory.events"
-	}
-	if data, err := os.ReadFile(filepath.Join(dir, peakFile)); err == nil {
-		peak, _ = strconv.ParseInt(string(bytes.TrimSpace(data)), 10, 64)
-	}
-	data, err := os.ReadFile(filepath.Join(dir, eventFile))
-	if err != nil {
-		return peak, 0
-	}
-	for line := range strings.Lines(string(data)) {
-		if text, ok := strings.CutPrefix(line, "oom_kill "); ok {
-			oomKills, _ = strconv.Atoi(strings.TrimSpace(text))
-		}
-	}
-	return peak, oomKills
+// memory returns the memory counters of a cgroup.
+func (c cgroups) memory(group string) cgroupmem.Counters {
+	return cgroupmem.Read(filepath.Join(c.roots["memory"], group))
 }
 
 // addUsage raises the measurements in o to those of a cgroup, if it exists.
 func (c cgroups) addUsage(o *fsm.Outcome, group string) {
-	peak, _ := c.usage(group)
+	peak := c.memory(group).Peak
 	stat, _ := os.ReadFile(filepath.Join(c.roots["cpu"], group, "cpu.stat"))
 	o.PeakMemory, o.Throttled = max(o.PeakMemory, peak), max(o.Throttled, supervise.ThrottledTime(string(stat)))
 }

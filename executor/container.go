@@ -224,7 +224,7 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 		CapDrop:     []string{"ALL"},
 		CapAdd:      capabilitiesOf(spec),
 		SecurityOpt: []string{"no-new-privileges"},
-		OomScoreAdj: 300,
+		OomScoreAdj: containerOOMScore,
 		Resources: container.Resources{
 			CPUShares:    cpus.shares(spec),
 			Memory:       memory,

@@ -227,16 +227,17 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if isEngineError(err) {
 		return finishedRun{engineErrorOutcome(err)}, nil
 	}
-	var r Run
-	if err == nil {
-		t = withImageChecks(t, images)
-		r, err = d.startContainers(ctx, t, images)
+	if err != nil {
+		return nil, fmt.Errorf("start attempt %s: %w", t.Ref, setupError{err})
 	}
+
+	t = withImageChecks(t, images)
+	r, err := d.startContainers(ctx, t, images)
 	if err != nil {
 		return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)
 	}
 	if _, finished := r.(finishedRun); !finished {
-		d.warm.JobStarted(t.Ref, t.Work.Spec.Resources)
+		d.warm.JobStarted(t.Ref, t.reserved())
 		d.recordWarmUse(ctx, t, images)
 		d.latestImage.Store(new(images[t.Work.Spec.Image].id))
 	}

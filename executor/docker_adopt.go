@@ -26,7 +26,7 @@ func (d *Docker) Adopt(ctx context.Context, t Task) (Run, error) {
 		return nil, fmt.Errorf("adopt attempt %s: %w", t.Ref, err)
 	}
 	if _, finished := r.(finishedRun); !finished && t.Work.Spec != nil {
-		d.warm.JobStarted(t.Ref, t.Work.Spec.Resources)
+		d.warm.JobStarted(t.Ref, t.reserved())
 	}
 	return r, nil
 }

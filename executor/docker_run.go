@@ -88,6 +88,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 			return o, err
 		}
 	}
+	o = r.d.cgroups.checkShortage(r.t, o, r.d.attemptCgroup(r.t.Ref))
 	if o, err = r.checkNamespace(ctx, o); err != nil {
 		return o, err
 	}

@@ -22,7 +22,7 @@ import (
 func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]imageInfo) (Run, error) {
 	engine, err := d.engine(ctx)
 	if err != nil {
-		return nil, err
+		return nil, setupError{err}
 	}
 	if engine.SELinux { // the engine labels only the files that exist when a container starts
 		d.cannotLink.Store(true)
@@ -34,7 +34,7 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	}
 	defer release()
 	if err := d.prepare(s); err != nil {
-		return nil, err
+		return nil, setupError{err}
 	}
 	if r, err := d.startInWarm(ctx, s); r != nil || err != nil {
 		return r, err
@@ -132,8 +132,11 @@ func (d *Docker) abortStart(ctx context.Context, t Task, err error) (Run, error)
 	if refused, ok := errors.AsType[*hostAccessError](err); ok && removeErr == nil {
 		return finishedRun{refused.outcome()}, nil
 	}
-	if removeErr != nil || ctx.Err() != nil || !isEngineError(err) && !errors.Is(err, errPodmanMount) {
+	if removeErr != nil {
 		return nil, errors.Join(err, removeErr)
+	}
+	if ctx.Err() != nil || !isEngineError(err) && !errors.Is(err, errPodmanMount) {
+		return nil, setupError{err}
 	}
 	return finishedRun{engineErrorOutcome(err)}, nil
 }

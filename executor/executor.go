@@ -149,6 +149,12 @@ func (t Task) Began() (bool, error) {
 	return len(records) > 0, err
 }
 
+// StepStarted reports whether a step may have started, according to the attempt's journal.
+func (t Task) StepStarted() bool {
+	records, err := supervise.ReadJournal(t.journal())
+	return err != nil || supervise.Has(records, supervise.RecordStart)
+}
+
 // Waiting returns the names of the steps that are awaiting approval, according to the attempt's journal.
 func (t Task) Waiting() ([]string, error) {
 	records, err := supervise.ReadJournal(t.journal())

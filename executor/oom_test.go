@@ -1,6 +1,10 @@
 package executor_test
 
 import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -84,6 +88,63 @@ func TestOOMAttribution(t *testing.T) {
 				if c.message != "" && o.Message != c.message {
 					t.Errorf("%s: message = %q", caseName, o.Message)
 				}
+			}
+		})
+	}
+}
+
+// TestNodeRunsOutOfMemory limits the parent of the jobs' cgroups, which stands for the host.
+func TestNodeRunsOutOfMemory(t *testing.T) {
+	t.Parallel()
+	h := newProcess(t)
+	requireCgroups(t, h)
+
+	for _, command := range []string{"tail /dev/zero", "tail /dev/zero || exit 1"} {
+		task := h.task(t, "echo ready; until [ -e limited ]; do sleep 0.05; done", command)
+		task.Work.Spec.Resources.Memory = 256 << 20
+		run := h.start(t, task)
+		waitForLine(t, task, "ready")
+
+		group, limit := "narwhal-"+string(h.node), []byte("64M")
+		v1 := os.WriteFile("/sys/fs/cgroup/memory/"+group+"/memory.limit_in_bytes", limit, 0)
+		v2 := os.WriteFile("/sys/fs/cgroup/"+group+"/memory.max", limit, 0)
+		if v1 != nil && v2 != nil {
+			t.Fatal(v1, v2)
+		}
+		_ = os.WriteFile("/sys/fs/cgroup/memory/"+group+"/memory.memsw.limit_in_bytes", limit, 0) // only with swap accounting
+		touch(t, filepath.Join(task.Workspace, "limited"))
+
+		o := wait(t, run)
+		expect(t, o, fsm.Errored, fsm.CauseNodeLost, "below its limit of 256 MiB")
+		if !o.MemoryShortage {
+			t.Errorf("%s: MemoryShortage is not set", command)
+		}
+	}
+}
+
+func TestKernelPrefersUnreservedJobsToDeployments(t *testing.T) {
+	t.Parallel()
+	for name, newHarness := range map[string]func(*testing.T) *harness{
+		"process": func(t *testing.T) *harness { h := newProcess(t); requireCgroups(t, h); return h },
+		"docker":  func(t *testing.T) *harness { return newDocker(t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			score := func(environment string, unreserved int64) int {
+				task := h.task(t, "cat /proc/self/oom_score_adj")
+				task.Work.Spec.Environment, task.Work.UnreservedMemory = environment, unreserved
+				expect(t, h.run(t, task), fsm.Passed, "", "")
+
+				n, err := strconv.Atoi(strings.TrimSpace(stepOutput(t, task)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				return n
+			}
+
+			deployment, usual, unreserved := score("production", 0), score("", 0), score("", 1<<20)
+			if deployment >= usual || usual >= unreserved {
+				t.Errorf("the scores are %d, %d and %d, want them to ascend", deployment, usual, unreserved)
 			}
 		})
 	}

@@ -60,6 +60,15 @@ func outOfMemory(steps []fsm.StepResult) bool {
 	return slices.ContainsFunc(steps, func(s fsm.StepResult) bool { return s.Cause == fsm.CauseOOM })
 }
 
+// setupError is an error of Start after which the attempt has no process. After any other, the engine may have started
+// the job without saying so.
+type setupError struct{ error }
+
+func (e setupError) Unwrap() error { return e.error }
+
+// NothingRunning implements the runner's check for attempts that cannot start a step any more.
+func (setupError) NothingRunning() bool { return true }
+
 // nodeLost marks an outcome as an infrastructure failure, so that the job is retried.
 func nodeLost(o fsm.Outcome, message string) fsm.Outcome {
 	o.Status, o.Cause, o.Message = fsm.Errored, fsm.CauseNodeLost, message

@@ -29,7 +29,7 @@ type ProcessConfig struct {
 	Env []string
 	// Nice is added to narwhal's own nice value for the steps. It defaults to 5.
 	Nice int
-	// OOMScore is the steps' oom_score_adj, from 1 to 1000. It defaults to 500.
+	// OOMScore is the steps' usual oom_score_adj, from 1 to 1000. It defaults to 500.
 	OOMScore int
 	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s
 	LogLimit int64         // bytes per job; default 64 MiB
@@ -105,7 +105,7 @@ func (p *Process) Name() string { return "process" }
 // Start starts the attempt, with its supervisor inside this process.
 func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	if err := errors.Join(t.check(), ctx.Err()); err != nil {
-		return nil, err
+		return nil, setupError{err}
 	}
 	if message := needsContainers(t); message != "" {
 		return finishedRun{fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: message}}, nil
@@ -115,7 +115,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	}
 	for name, mode := range map[string]fs.FileMode{InDir: 0o755, OutDir: 0o755, homeDir: 0o700} {
 		if err := t.mkdir(name, mode); err != nil {
-			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)
+			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, setupError{err})
 		}
 	}
 	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -189,7 +189,7 @@ func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Out
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, p.binaryCommand())
-	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
+	spec.Nice, spec.OOMScore = p.cfg.Nice, t.oomScore(0, p.cfg.OOMScore)
 	spec.Where = fmt.Sprintf("node %s", t.Node)
 	spec.SecretValues, spec.Desk = t.supervisorSecrets(), r.approvals
 	spec.Cancel = r.cancels
@@ -218,13 +218,17 @@ func (p *Process) superviseInCgroup(ctx context.Context, t Task, spec supervise.
 	} else {
 		setCgroupPrelude(&spec, p.cgroups.dirs(group))
 		spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)
-		spec.Memory = func() (int64, int) { return p.cgroups.usage(group) }
+		spec.Memory = func() (int64, int) {
+			memory := p.cgroups.memory(group)
+			return memory.Peak, memory.Kills
+		}
 		spec.Members = func() []int { return groupMembers(filepath.Join(p.cgroups.roots["memory"], group)) }
 		setLimit := func(limit int64) error { return p.cgroups.apply(group, limits{cpu: limit}) }
 		tracking.Go(func() { p.cpuBudget.track(trackCtx, cpus, t, p.log, setLimit) })
 	}
 	o, err := supervise.Run(ctx, spec, t.log(), t.journal())
 	p.cgroups.addUsage(&o, group)
+	o = p.cgroups.checkShortage(t, o, group)
 	if err := p.cgroups.remove(group); err != nil {
 		p.log.Warn("cannot remove the job's cgroup", "attempt", t.Ref.String(), "error", err)
 	}

@@ -14,7 +14,8 @@ func (tx *txn) queue(j *Job) {
 		tx.holdInterrupted(j)
 		return
 	}
-	j.Status, j.Sized = Queued, tx.autoResources(j)
+	j.Status = Queued
+	j.Sized, j.MemoryLimit = tx.autoResources(j)
 	if j.QueuedAt.IsZero() {
 		j.QueuedAt = tx.now
 	}

@@ -62,6 +62,7 @@
 //   - A concurrency group never exceeds its limit. It counts placed jobs or, if it is
 //     build-level, builds that have started in it and are not awaiting approval. With
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.
+//   - A deployment starts again by itself only if it ran no step, or its file asks for that (retry_deployment.go).
 //   - A workflow's job is placed only after it has passed its groups and max-parallel limits (workflow_gates.go).
 //   - An activity starts a build only if a file asks for it, and that build cancels no push or pull request (activity.go).
 //   - Each due time of a schedule starts one build, however often it is proposed.

@@ -35,6 +35,9 @@ type Environment struct {
 	RequireRollback bool `json:"require_rollback,omitempty"`
 	// ForbidSelfApproval is true if users cannot approve their own commits and builds.
 	ForbidSelfApproval bool `json:"forbid_self_approval,omitempty"`
+	// StartsOnce is true if the environment was created at state version 12 or later. Otherwise, Job.StartsOnce applies
+	// only to workflows.
+	StartsOnce bool `json:"starts_once,omitempty"`
 
 	// Current is the deployment that passed last, or nil.
 	Current *Deployment `json:"current,omitempty"`

@@ -29,6 +29,7 @@ func (tx *txn) setEnvironment(c *SetEnvironment) error {
 		return ErrUnknownRepo
 	}
 	env := Environment{Name: c.Name, RequireRollback: tx.version >= stateversion.Outcomes}
+	env.StartsOnce = tx.version >= stateversion.SafeDefaults
 	if i, found := r.findEnvironment(c.Name); found {
 		env = *r.Environments[i]
 	} else if len(r.Environments) >= maxEnvironments {

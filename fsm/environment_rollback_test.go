@@ -158,7 +158,9 @@ func TestOlderDeploymentIsRefusedAtEachStage(t *testing.T) {
 func TestLostDeploymentDoesNotRunAgainBesideANewerOne(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	env.deploy("main", "a")
-	id := env.push("main", "ab", deploys)
+	repeatable := deploys
+	repeatable.ExplicitRerun = true
+	id := env.push("main", "ab", repeatable)
 	ref := env.start(id)
 	env.start(env.push("main", "abc", deploys))
 	env.wantStatus(id, Running)

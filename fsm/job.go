@@ -55,6 +55,9 @@ type Job struct {
 	Interrupted bool `json:"interrupted,omitempty"`
 	// Privileged is true if an attempt was placed with a restricted secret or a protected environment.
 	Privileged bool `json:"privileged,omitempty"`
+	// StartsOnce is true for a deployment that is not rerun after a step has started, unless its file asks for that. It
+	// is set when an attempt is placed.
+	StartsOnce bool `json:"starts_once,omitempty"`
 	// RejectedBy is the user who rejected the held job.
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// Comment is the latest comment on a decision about the job or one of its steps.
@@ -78,6 +81,9 @@ type Job struct {
 
 	// Sized replaces Spec.Resources if the job has automatic resources. It changes only while the job is queued.
 	Sized *pipeline.Resources `json:"sized,omitempty"`
+	// MemoryLimit is the limit of a job with automatic memory, and changes with Sized. If it is 0, the reservation is
+	// the limit.
+	MemoryLimit int64 `json:"memory_limit,omitempty"`
 	// RetriedOOM is true if the job has had its one retry with more memory.
 	RetriedOOM bool `json:"retried_oom,omitempty"`
 
@@ -127,7 +133,7 @@ func (j *Job) needs(seq uint32) bool { return slices.Contains(j.Needs, seq) }
 func (j *Job) countEnded(cause Cause) int {
 	n := 0
 	for _, a := range j.runAttempts() {
-		if a.Status.Terminal() && a.Cause == cause {
+		if a.Status.Terminal() && a.Cause == cause && !j.isFreeShortage(&a) {
 			n++
 		}
 	}
@@ -168,6 +174,9 @@ type Attempt struct {
 
 	Resources *pipeline.Resources `json:"resources,omitempty"` // the job's Sized when the attempt was placed
 	Throttled time.Duration       `json:"throttled,omitempty"` // see Outcome.Throttled
+
+	MemoryLimit    int64 `json:"memory_limit,omitempty"`    // the job's MemoryLimit when the attempt was placed
+	MemoryShortage bool  `json:"memory_shortage,omitempty"` // see Outcome.MemoryShortage
 
 	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty"`
 

@@ -40,13 +40,14 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}
+	next.StartsOnce = tx.policy().startsOnce(j)
 	next.Checkpoints = j.resumableCheckpoints()
 	if _, privileged := tx.policy().privileges(tx.buildOf(j), j); privileged {
 		next.Privileged = true
 	}
 	next.Attempts = append(slices.Clip(j.Attempts), Attempt{
 		N: c.N, Node: c.Node, Incarnation: c.Incarnation, Token: Token{Epoch: tx.epoch, Index: tx.index},
-		Status: Assigned, AssignedAt: tx.now, Resources: j.Sized,
+		Status: Assigned, AssignedAt: tx.now, Resources: j.Sized, MemoryLimit: j.MemoryLimit,
 	})
 	if n.Worker != nil {
 		next.Attempts[c.N-1].WorkerName = n.Name
@@ -199,7 +200,7 @@ func (tx *txn) attempt(ref AttemptRef) (*Job, *Attempt, error) {
 }
 
 // expireAttempt ends an attempt that its node has let run past its timeout. A job that must never run twice at once
-// (on_node_loss: fail) is not retried, because the attempt may still be running.
+// is not retried, because the attempt may still be running.
 func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
 	if err != nil || a.Status.Terminal() {
@@ -208,7 +209,7 @@ func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 	o := Outcome{Status: Failed, Cause: CauseTimeout, Message: c.Message}
 	tx.recordAttempt(j, TimelineExpired)
 	tx.recordEnd(j, a, &o)
-	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail || !tx.requeueForRetry(j, &o) {
+	if j.Exclusive() || !tx.requeueForRetry(j, &o) {
 		tx.conclude(j, o)
 	}
 	return nil
@@ -234,6 +235,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.Throttled, a.LogOneCopy, a.LogUnwritten, a.Coverage = o.Throttled, o.LogOneCopy, o.LogUnwritten, o.Coverage
 	a.BuildCache = o.BuildCache
 	a.EnvironmentURL = o.EnvironmentURL
+	a.MemoryShortage = o.MemoryShortage && o.Cause == CauseNodeLost && tx.version >= stateversion.SafeDefaults
 	tx.recordUsage(j, a)
 	tx.release(j, a)
 	tx.recordDurations(j, o.Durations)
@@ -241,16 +243,19 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 
 // requeueForRetry requeues a job whose attempt has ended, if the retry policy allows it, and reports whether it did.
 func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
+	failure := o
 	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.nodesAdmitting(j)) {
-		o = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
+		failure = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
 	}
-	wait, again := retry(j, o, tx.version)
-	if tx.retriesOOM(j, o) {
+
+	wait, again := retry(j, failure, tx.version)
+	if tx.retriesOOM(j, failure) {
 		wait, again, j.RetriedOOM = 0, true, true
 	}
-	if !again || o.Status == Passed || j.CanceledBy != "" {
+	if !again || o.Status == Passed || j.CanceledBy != "" || tx.refuseRerun(j, o) {
 		return false
 	}
+
 	j.NotBefore = time.Time{}
 	if wait > 0 {
 		j.NotBefore = tx.now.Add(wait)

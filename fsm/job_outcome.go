@@ -32,6 +32,12 @@ type Outcome struct {
 	// LogUnwritten is the number of bytes that a full disk kept out of the log, and that the log does not mention.
 	LogUnwritten int64 `json:"log_unwritten,omitempty" since:"11" optional:"true"`
 
+	// Unstarted is set for a job with an environment if its node knows that no step has started or can still start.
+	Unstarted bool `json:"unstarted,omitempty" since:"12" optional:"true"`
+	// MemoryShortage means that the kernel killed a process while the job was below its memory limit. It counts only
+	// with CauseNodeLost.
+	MemoryShortage bool `json:"memory_shortage,omitempty" since:"12" optional:"true"`
+
 	// Throttled is how long the CPU limit delayed the job's processes, summed over all cores.
 	Throttled time.Duration `json:"throttled,omitempty" since:"10" optional:"true"`
 

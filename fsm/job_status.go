@@ -40,7 +40,7 @@ const (
 	CauseImagePull Cause = "image_pull" // the image could not be pulled
 	CauseCheckout  Cause = "checkout"   // the commit could not be fetched
 	CauseEngine    Cause = "engine"     // the container engine refused to create or start a container
-	CauseNodeLost  Cause = "node_lost"  // the node was lost during the attempt
+	CauseNodeLost  Cause = "node_lost"  // the node was lost during the attempt, or ran out of memory
 	CauseCanceled  Cause = "canceled"   // a user canceled it
 	CauseConfig    Cause = "config"     // narwhal.yml is missing or invalid
 	CauseNeeds     Cause = "needs"      // a dependency did not pass

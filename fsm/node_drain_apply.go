@@ -30,7 +30,7 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 
 // endMoved ends an attempt that its node has stopped because of a drain deadline. A drain is neither a failure of
 // the commit nor a node loss, so the job is requeued without counting either. A job with on_node_loss: fail ends
-// instead.
+// instead, and so does a deployment that has started.
 func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {
 	o.Message = a.Moved
 	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail {
@@ -39,6 +39,17 @@ func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {
 		tx.endAttempt(j, a, o)
 		return
 	}
+
+	lost := o
+	lost.Status, lost.Cause = Errored, CauseNodeLost
+	if tx.refuseRerun(j, &lost) {
+		tx.limitRunArtifacts(j, &lost)
+		tx.recordEnd(j, a, &lost)
+		tx.deleteArtifacts(j, lost.DeletedArtifacts)
+		tx.conclude(j, lost)
+		return
+	}
+
 	tx.recordEnd(j, a, &o)
 	tx.queue(j)
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/stateversion"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 // maxRemovedNodes limits the record of removed nodes. Above it, the oldest ID is forgotten. Those of workers go
@@ -18,7 +17,7 @@ var ErrNodeRemoved = errors.New("the node was removed from the cluster")
 
 // RemoveDeadNode permanently removes a node at an operator's request. Its attempts are lost, and it can never register
 // again. The node need not be in the state, because a witness never registers. The command fails with ErrNodeBusy if
-// the node has a job with on_node_loss: fail, which may still be running until the node's lease expires.
+// the node has an exclusive job, which may still be running until the node's lease expires.
 type RemoveDeadNode struct {
 	Node NodeID `json:"node"`
 	Name string `json:"name,omitempty"` // for the audit log
@@ -30,9 +29,6 @@ func (s *State) RemovedNodes() []NodeID { return s.removedNodes }
 
 // NodeRemoved reports whether RemoveDeadNode has removed a node.
 func (s *State) NodeRemoved(id NodeID) bool { return slices.Contains(s.removedNodes, id) }
-
-// Exclusive reports whether the job must never run twice at once.
-func (j *Job) Exclusive() bool { return j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail }
 
 func (tx *txn) removeDeadNode(c *RemoveDeadNode) error {
 	switch {
@@ -47,6 +43,9 @@ func (tx *txn) removeDeadNode(c *RemoveDeadNode) error {
 	it := tx.placed.Root().Iterator()
 	it.SeekPrefix(placedPrefix(c.Node))
 	for _, j, ok := it.Next(); ok; _, j, ok = it.Next() {
+		if j.Exclusive() && j.StartsOnce {
+			return fmt.Errorf("%w: job %s may still be deploying", ErrNodeBusy, j.ID)
+		}
 		if j.Exclusive() {
 			return fmt.Errorf("%w: job %s has on_node_loss: fail", ErrNodeBusy, j.ID)
 		}

@@ -13,37 +13,30 @@ func (j *Job) isAutoSized() bool {
 	return j.Kind == KindRun && j.Spec != nil && (j.Spec.AutoCPU || j.Spec.AutoMemory)
 }
 
-// autoResources returns the reservation for the next attempt of a job, or nil if its pipeline file fixes all values.
-func (tx *txn) autoResources(j *Job) *pipeline.Resources {
+// autoResources returns Sized and MemoryLimit for the next attempt of a job. Both are zero if its pipeline file fixes
+// all values.
+func (tx *txn) autoResources(j *Job) (sized *pipeline.Resources, memoryLimit int64) {
 	if !j.isAutoSized() {
-		return nil
+		return nil, 0
 	}
 	return tx.resourcesWithin(j, tx.capacitiesForSizing(j))
 }
 
-// resourcesWithin returns the reservation of an automatically sized job that may run on nodes of these capacities.
-func (tx *txn) resourcesWithin(j *Job, capacities []pipeline.Resources) *pipeline.Resources {
+// resourcesWithin is autoResources for an automatically sized job that may run on nodes of these capacities.
+func (tx *txn) resourcesWithin(j *Job, capacities []pipeline.Resources) (sized *pipeline.Resources, memoryLimit int64) {
 	want, used := j.Spec.Resources, tx.recordedUsage(j)
 	if j.Spec.AutoMemory {
-		want.Memory = cmp.Or(used.Memory, want.Memory)
-		for i := range j.Attempts { // other builds may have replaced this job's samples
-			if a := &j.Attempts[i]; a.Cause == CauseOOM && a.Resources != nil {
-				want.Memory = max(want.Memory, memoryAfterOOM(j, a))
-			}
-		}
-		if len(capacities) > 0 {
-			want.Memory = min(want.Memory, capacities[0].Memory)
-		}
+		want.Memory, memoryLimit = tx.autoMemory(j, used, capacities)
 	}
 	if j.Spec.AutoCPU {
-		want.CPU = cmp.Or(used.CPU, want.CPU)
+		want.CPU = cmp.Or(used.peak.CPU, want.CPU)
 		for _, capacity := range capacities { // the CPU is not a limit, so it must not keep the job off a node
 			if capacity.Memory >= want.Memory {
 				want.CPU = min(want.CPU, capacity.CPU)
 			}
 		}
 	}
-	return &want
+	return &want, memoryLimit
 }
 
 // smallestRequest returns a job's request with the lowest automatic values.
@@ -60,7 +53,7 @@ func (j *Job) smallestRequest() pipeline.Resources {
 
 // capacitiesForSizing returns the CPU and memory of the nodes that could run a job if its automatic values were small
 // enough. Drained nodes and spent workers are included only if there are no others. The result is sorted by memory,
-// largest first, and omits a capacity if an earlier one has no more CPU.
+// largest first, and omits a capacity if an earlier one has no more CPU and about the same memory.
 func (tx *txn) capacitiesForSizing(j *Job) []pipeline.Resources {
 	var ready, others []pipeline.Resources
 	for _, n := range tx.nodesForSizing(j) {
@@ -76,7 +69,8 @@ func (tx *txn) capacitiesForSizing(j *Job) []pipeline.Resources {
 	slices.SortFunc(ready, func(a, b pipeline.Resources) int { return cmp.Compare(b.Memory, a.Memory) })
 	var capacities []pipeline.Resources
 	for _, c := range ready {
-		if len(capacities) == 0 || c.CPU < capacities[len(capacities)-1].CPU {
+		last := len(capacities) - 1
+		if last < 0 || c.CPU < capacities[last].CPU || c.Memory/memoryUnit < capacities[last].Memory/memoryUnit {
 			capacities = append(capacities, c)
 		}
 	}
@@ -122,19 +116,10 @@ func (tx *txn) resizeQueued() {
 			capacities = tx.capacitiesForSizing(j)
 			known[c] = capacities
 		}
-		if sized := tx.resourcesWithin(j, capacities); *sized != j.Request() {
+		if sized, limit := tx.resourcesWithin(j, capacities); *sized != j.Request() || limit != j.MemoryLimit {
 			next := *j
-			next.Sized = sized
+			next.Sized, next.MemoryLimit = sized, limit
 			tx.putJob(&next)
 		}
 	}
-}
-
-// retriesOOM reports whether a job whose attempt has just ended gets its one retry with more memory.
-func (tx *txn) retriesOOM(j *Job, o *Outcome) bool {
-	if o.Cause != CauseOOM || !j.isAutoSized() || !j.Spec.AutoMemory || j.RetriedOOM {
-		return false
-	}
-	forbidden := j.Exclusive() || j.Spec.Retry != nil && j.Spec.Retry.Max == 0
-	return !forbidden && tx.autoResources(j).Memory > j.Request().Memory
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -27,6 +28,8 @@ type UsageRecord struct {
 	Job     string               `json:"job"`
 	Trust   TrustLevel           `json:"trust"`
 	Samples []pipeline.Resources `json:"samples"` // newest first
+	// MemoryLimit is the highest limit that a run had above the job's default, or 0. It outlasts the samples.
+	MemoryLimit int64 `json:"memory_limit,omitempty"`
 }
 
 // PeakCPU returns the highest sustained CPU use of the attempt in milli-CPU: the average of its busiest step, or of all
@@ -78,7 +81,7 @@ func ResourcesFor(peakCPU, peakMemory int64) pipeline.Resources {
 // usageSample returns the resources that an ended attempt of an automatically sized job needed. ok is false if the
 // attempt is not representative, because it may not have run all steps.
 func usageSample(j *Job, a *Attempt) (sample pipeline.Resources, ok bool) {
-	limit, initial := a.Resources.Memory, j.Spec.Resources.Memory
+	limit, initial := a.memoryLimit(), j.Spec.Resources.Memory
 	sample = ResourcesFor(a.PeakCPU(), min(a.PeakMemory, limit))
 	if a.Cause == CauseOOM || slices.ContainsFunc(a.Steps, func(s StepResult) bool { return s.Cause == CauseOOM }) {
 		sample.Memory = memoryAfterOOM(j, a)
@@ -93,21 +96,16 @@ func usageSample(j *Job, a *Attempt) (sample pipeline.Resources, ok bool) {
 	sample.Memory = min(sample.Memory, ceiling)
 	// Not every node can measure services, and an exclusive job is not retried if its limit is too low.
 	if a.PeakMemory == 0 || len(j.Spec.Services) > 0 || j.Exclusive() {
-		sample.Memory = max(sample.Memory, initial)
+		sample.Memory = max(sample.Memory, initial, a.MemoryLimit)
 	}
 	resumed := slices.ContainsFunc(a.Steps, func(s StepResult) bool { return s.Restored })
 	return sample, a.Status == Passed && a.StepsDuration() > 0 && !resumed
 }
 
-// memoryAfterOOM returns the memory for the run after one that exceeded its limit.
-func memoryAfterOOM(j *Job, a *Attempt) int64 {
-	return max(2*a.Resources.Memory, j.Spec.Resources.Memory)
-}
-
 // recordUsage adds an ended attempt to its job's record, and evicts the least recently updated record of the same trust
 // level if there are too many.
 func (tx *txn) recordUsage(j *Job, a *Attempt) {
-	if a.Resources == nil {
+	if a.Resources == nil || a.MemoryShortage {
 		return
 	}
 	sample, representative := usageSample(j, a)
@@ -116,6 +114,10 @@ func (tx *txn) recordUsage(j *Job, a *Attempt) {
 		return
 	}
 	updated := &UsageRecord{Job: j.Name, Trust: tx.policy().trust(tx.buildOf(j)), Samples: []pipeline.Resources{sample}}
+	if tx.version >= stateversion.SafeDefaults && a.memoryLimit() > j.Spec.Resources.Memory {
+		updated.MemoryLimit = a.memoryLimit()
+	}
+
 	r := *old
 	r.Usage = []*UsageRecord{updated}
 	sameTrust := 1
@@ -124,6 +126,7 @@ func (tx *txn) recordUsage(j *Job, a *Attempt) {
 		case record.Trust != updated.Trust:
 			r.Usage = append(r.Usage, record)
 		case record.Job == updated.Job:
+			updated.MemoryLimit = max(updated.MemoryLimit, record.MemoryLimit)
 			updated.Samples = append(updated.Samples, record.Samples[:min(len(record.Samples), maxUsageSamples-1)]...)
 		case sameTrust < maxUsageRecords:
 			r.Usage = append(r.Usage, record)
@@ -133,12 +136,18 @@ func (tx *txn) recordUsage(j *Job, a *Attempt) {
 	tx.putRepo(&r)
 }
 
-// recordedUsage returns the highest samples of a job in builds that are at least as trusted as its own. The result is
+// recordedUsage holds the highest values in a job's records.
+type recordedUsage struct {
+	peak        pipeline.Resources
+	memoryLimit int64
+}
+
+// recordedUsage returns the usage of a job in builds that are at least as trusted as its own. The result is
 // zero if there are none.
-func (tx *txn) recordedUsage(j *Job) (peak pipeline.Resources) {
+func (tx *txn) recordedUsage(j *Job) (used recordedUsage) {
 	r, ok := tx.repos.Get(nameKey(j.Repo))
 	if !ok {
-		return peak
+		return used
 	}
 	levels := []TrustLevel{TrustProtected, TrustRepository, TrustFork}
 	levels = levels[:slices.Index(levels, tx.policy().trust(tx.buildOf(j)))+1]
@@ -146,9 +155,12 @@ func (tx *txn) recordedUsage(j *Job) (peak pipeline.Resources) {
 		if record.Job != j.Name || !slices.Contains(levels, record.Trust) {
 			continue
 		}
+
+		used.memoryLimit = max(used.memoryLimit, record.MemoryLimit)
 		for _, sample := range record.Samples {
-			peak.CPU, peak.Memory = max(peak.CPU, sample.CPU), max(peak.Memory, sample.Memory)
+			used.peak.CPU = max(used.peak.CPU, sample.CPU)
+			used.peak.Memory = max(used.peak.Memory, sample.Memory)
 		}
 	}
-	return peak
+	return used
 }

@@ -22,6 +22,10 @@ const (
 // retry reports whether a job whose attempt ended with o is retried under the given state version, and after what
 // delay. j.Attempts must already include that attempt.
 func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bool) {
+	if a, _ := j.Current(); j.isFreeShortage(&a) {
+		return retryAfterShortage(j)
+	}
+
 	hasPolicy := j.Spec != nil && policyApplies(j.Spec.Retry, o.Cause)
 	if o.Cause == CauseNodeLost {
 		survives := j.Losses() < maxNodeLosses && (j.Spec == nil || j.Spec.OnNodeLoss != pipeline.NodeLossFail)
@@ -133,7 +137,7 @@ func (j *Job) countTries(version uint) int {
 		n--
 	}
 	for _, a := range j.runAttempts() {
-		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled
+		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled && !j.isFreeShortage(&a)
 		// Before version 4, every cause counts.
 		if ended && (version < stateversion.AwaitingApproval || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) {
 			n++

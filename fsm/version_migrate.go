@@ -31,6 +31,10 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 	if reaches(stateversion.Trust) {
 		tx.migrateProtectedBranches()
 	}
+	if reaches(stateversion.SafeDefaults) {
+		tx.migrateDeployments()
+		tx.resizeQueued()
+	}
 }
 
 // migrateRepos creates the repositories of the existing builds, remotes and schedules. The version must already be
@@ -57,6 +61,33 @@ func (tx *txn) migrateProtectedBranches() {
 		r := *old
 		tx.protectBranch(&r, r.DefaultBranch)
 		tx.putRepo(&r)
+	}
+}
+
+// migrateDeployments sets StartsOnce for the deployments that have had an attempt. It ends those that are queued to
+// repeat one, which the upgrade itself may have stopped.
+func (tx *txn) migrateDeployments() {
+	for _, listed := range slices.Concat(collect(tx.placed, nil), collect(tx.queued, nil)) {
+		old, ok := tx.jobs.Get(listed.ID.key()) // ending an earlier job may have changed it
+		if !ok || old.Status.Terminal() || len(old.runAttempts()) == 0 || !tx.policy().startsOnce(old) {
+			continue
+		}
+
+		j := *old
+		j.StartsOnce = true
+		tx.putJob(&j)
+		if j.Status != Queued || j.StartedAt.IsZero() {
+			continue
+		}
+
+		a, _ := j.Current()
+		o := Outcome{Status: a.Status, Cause: a.Cause, Message: a.Message, Steps: a.Steps}
+		if a.Status == Canceled { // it was moved
+			o.Status, o.Cause = Errored, CauseNodeLost
+		}
+		if ended := j; tx.refuseRerun(&ended, &o) {
+			tx.endJob(&ended, o)
+		}
 	}
 }
 

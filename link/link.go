@@ -162,6 +162,8 @@ type Work struct {
 	Refusal string `json:"refusal,omitempty"`
 	// Reservation is the entry of the node's ReservedFor that admits the job. A reserved node starts no job without one.
 	Reservation string `json:"reservation,omitempty"`
+	// UnreservedMemory is the part of Spec.Resources.Memory, the job's limit, that is not reserved for it.
+	UnreservedMemory int64 `json:"unreserved_memory,omitempty"`
 	// NewestBuild is the highest build ID at the time of the assignment. A git fetch that starts after the
 	// assignment covers all builds up to this ID, so the node does not need one fetch for each queued build.
 	NewestBuild fsm.BuildID `json:"newest_build,omitempty"`

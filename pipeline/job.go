@@ -37,6 +37,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	case "on_node_loss":
 		if s, ok := r.keyword(e.value, "on_node_loss", nodeLossPolicies); ok {
 			job.OnNodeLoss = NodeLoss(s)
+			job.ExplicitRerun = job.OnNodeLoss == NodeLossRerun
 		}
 	case "concurrency":
 		job.Concurrency = r.concurrency(e.value)

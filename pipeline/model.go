@@ -103,6 +103,9 @@ type Job struct {
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
 
+	// ExplicitRerun is true if the file has "on_node_loss: rerun". The default value does not rerun a deployment.
+	ExplicitRerun bool `json:"explicit_rerun,omitempty" since:"12" optional:"true"`
+
 	// Credentials is nil unless the job has permissions, ID tokens or secrets in Vault.
 	Credentials *credential.Spec `json:"credentials,omitempty" since:"11"`
 

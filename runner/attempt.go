@@ -33,6 +33,7 @@ type attempt struct {
 	mayHaveStarted bool          // an earlier run of narwhal may have started its process
 	rebooted       bool          // the host has restarted since the attempt was accepted
 	ranBeforeBoot  bool          // its supervisor had begun before that restart; used only by runAttempt
+	mayBeRunning   bool          // the executor has not confirmed the end of its processes; used only by runAttempt
 	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
 	// restarts with another.
 	fenceGrace time.Duration
@@ -120,12 +121,14 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 		defer r.prepare(a)()
 	}
 	sysLog := r.openSystemLog(a)
+	a.mayBeRunning = adopted
 	o, detached := r.perform(a, sysLog, adopted)
 	if detached != nil {
 		sysLog.close()
 		close(a.done)
 		return
 	}
+	o.Unstarted = r.isUnstarted(a, &o)
 	retained, err := r.finish(a, o, sysLog)
 	close(a.done)
 	if err != nil {
@@ -193,7 +196,8 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 // runJob checks out the commit and runs the steps in the executor.
 func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
-	sysLog.logf("node %s (%s), attempt %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, r.describeEnvironment(a.work))
+	sysLog.logf("node %s (%s), attempt %s, %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref,
+		r.describeEnvironment(a.work), r.describeLimits(a))
 	if !sysLog.writable() { // a reused result needs no other write, and would pass without a log
 		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost,
 			Message: "cannot write the job log: the node's disk is full or has failed"}, nil
@@ -237,6 +241,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 	r.createMaskKey(&t)
 	run, err := r.cfg.Executor.Start(a.prepCtx, t)
+	a.mayBeRunning = !leftNothingRunning(err)
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
@@ -297,6 +302,7 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 	for deadline := time.Now().Add(r.cfg.Adopt); ; {
 		run, err := r.cfg.Executor.Adopt(a.ctx, t)
+		a.mayBeRunning = !errors.Is(err, executor.ErrGone)
 		if err == nil {
 			r.mu.Lock()
 			if a.state == running {
@@ -372,6 +378,8 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	if err != nil {
 		return fsm.Outcome{LogUnwritten: o.LogUnwritten}, fmt.Errorf("lost contact with the job: %w", err)
 	}
+	a.mayBeRunning = false
+
 	// A host that shuts down sends SIGTERM to the steps and services. A step then fails, or even exits with 0.
 	if a.ranBeforeBoot && o.Cause != fsm.CauseNodeLost {
 		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost

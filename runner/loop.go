@@ -94,6 +94,7 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 		close(a.done)
 		r.attempts[act.ref] = a
 		o := fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled, Message: "canceled before it was started"}
+		o.Unstarted = true
 		effects.records = append(effects.records, record{Accepted: &acceptedRecord{Ref: a.ref, Work: a.work}},
 			record{Ended: &endedRecord{Ref: a.ref, Outcome: o}})
 		effects.reports = append(effects.reports, link.Report{Ref: a.ref, Outcome: &o})

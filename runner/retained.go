@@ -25,7 +25,7 @@ func (r *Runner) shouldRetain(a *attempt, o fsm.Outcome) bool {
 // the sweep never sees its container as an orphan.
 func (r *Runner) retain(a *attempt) *retainedJob {
 	retained := &retainedJob{
-		Ref: a.ref, Until: time.Now().Add(r.cfg.KeepFailed), Memory: a.work.Spec.Resources.Memory,
+		Ref: a.ref, Until: time.Now().Add(r.cfg.KeepFailed), Memory: a.reservedMemory(),
 		Objects: r.objectsDir(&a.work), ready: make(chan struct{}),
 	}
 	if err := r.retained.add(retained); err != nil {
@@ -77,13 +77,17 @@ func (c *shellConn) Close() error {
 	return c.ReadWriteCloser.Close()
 }
 
+func (a *attempt) reservedMemory() int64 {
+	return a.work.Spec.Resources.Memory - a.work.UnreservedMemory
+}
+
 // memoryInUse returns the memory reserved by running jobs.
 func (r *Runner) memoryInUse() (bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.state.alive() && a.work.Spec != nil {
-			bytes += a.work.Spec.Resources.Memory
+			bytes += a.reservedMemory()
 		}
 	}
 	return bytes

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/link"
 )
@@ -21,6 +23,32 @@ func (r *Runner) describeEnvironment(w link.Work) string {
 		return "host processes (no image)"
 	}
 	return "image " + w.Spec.Image
+}
+
+// limiter is an executor that may be unable to limit memory and CPU.
+type limiter interface{ Limits() bool }
+
+var _ limiter = (*executor.Process)(nil)
+
+// describeLimits describes the job's limits, for the job log.
+func (r *Runner) describeLimits(a *attempt) string {
+	limits := a.work.Spec.Resources
+
+	text := "memory limit " + display.Bytes(limits.Memory)
+	if a.work.UnreservedMemory > 0 {
+		text += " (" + display.Bytes(a.reservedMemory()) + " reserved)"
+	}
+	if !a.work.Spec.CPUBurst {
+		text += fmt.Sprintf(", CPU limit %g", float64(limits.CPU)/1000)
+	}
+	if e, ok := r.cfg.Executor.(limiter); ok && !e.Limits() {
+		text = "no memory or CPU limit"
+	}
+
+	if limits.Disk > 0 {
+		text += ", disk limit " + display.Bytes(limits.Disk)
+	}
+	return text
 }
 
 // trashDir returns the scratch directory for removeTree.

@@ -19,7 +19,8 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	b, _ := s.Build(ref.Job.Build)
 	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit}
 	if j.Kind == fsm.KindRun {
-		w.Spec = sizedSpec(j)
+		w.Spec = effectiveSpec(j)
+		w.UnreservedMemory = max(j.MemoryLimit-j.Request().Memory, 0)
 	}
 	addSettings(w, s, j)
 	w.Build = buildInfo(s, b, j)
@@ -67,13 +68,19 @@ func addRunInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	w.Checkpoints, w.FromStep = checkpoints(j), j.FromStep
 }
 
-// sizedSpec returns a job's Spec with the resources that the job has reserved.
-func sizedSpec(j *fsm.Job) *pipeline.Job {
-	if j.Sized == nil {
+// effectiveSpec returns a job's Spec with the values that the cluster has chosen. Workers of earlier releases enforce
+// them too.
+func effectiveSpec(j *fsm.Job) *pipeline.Job {
+	if j.Sized == nil && !j.StartsOnce {
 		return j.Spec
 	}
+
 	spec := *j.Spec
-	spec.Resources = *j.Sized
+	spec.Resources = j.Request()
+	spec.Resources.Memory = max(spec.Resources.Memory, j.MemoryLimit)
+	if j.Exclusive() {
+		spec.OnNodeLoss = pipeline.NodeLossFail
+	}
 	return &spec
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 )
 
 // command runs argv in a new session. It returns when the process has exited and its output has been read. If ctx
@@ -67,7 +69,8 @@ func (h *execHost) memory() (peak int64, kills int) {
 	case h.task.MemoryLimit == "":
 		return 0, 0
 	default:
-		return peakMemory(), oomKills()
+		counters := cgroupmem.Container()
+		return counters.Peak, counters.Kills
 	}
 }
 

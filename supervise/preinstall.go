@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -43,7 +44,8 @@ func Preinstall(ctx context.Context, dir string, environ []string, in io.Reader,
 			return 1
 		}
 	}
-	if oomKills() > 0 { // a package's script may have ignored it, and other jobs must not get an incomplete installation
+	// A package's script may have ignored a kill, and other jobs must not get an incomplete installation.
+	if cgroupmem.Container().Kills > 0 {
 		fmt.Fprintln(out, "a process exceeded the job's memory limit")
 		return 1
 	}

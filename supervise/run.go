@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/addmask"
+	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
@@ -180,7 +181,9 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 		o.PeakMemory = max(o.PeakMemory, s.PeakMemory)
 	}
 	if r.host.inContainer() {
-		o.PeakMemory = max(o.PeakMemory, peakMemory()+r.stepContainers.peak())
+		memory := cgroupmem.Container()
+		o.MemoryShortage = memory.Kills > 0 && memory.StayedBelow(r.task.MemoryBytes) // the executor checks the parent
+		o.PeakMemory = max(o.PeakMemory, memory.Peak+r.stepContainers.peak())
 		o.Throttled = throttledTime() + r.stepContainers.throttledTime()
 	}
 	return o

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
@@ -149,7 +150,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 		req.cancel(nil)
 		resp := stepResponse{
 			Status: res.status, Cause: res.cause, Exit: res.exitCode, Message: res.message, Command: res.command,
-			CPU: res.usage.cpu, Peak: res.usage.peak, Container: peakMemory(), Built: res.built,
+			CPU: res.usage.cpu, Peak: res.usage.peak, Container: cgroupmem.Container().Peak, Built: res.built,
 			Throttled: throttledTime(),
 		}
 		if c.enc.SendJSON(frameResult, resp) != nil {

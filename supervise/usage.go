@@ -22,33 +22,6 @@ func (u *usage) add(more usage) {
 	u.peak = max(u.peak, more.peak)
 }
 
-// Paths at which a container sees its own cgroup files, for cgroup v2 and v1.
-var (
-	killFiles = []string{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"}
-	peakFiles = []string{"/sys/fs/cgroup/memory.peak", "/sys/fs/cgroup/memory/memory.max_usage_in_bytes"}
-)
-
-// oomKills returns the number of OOM kills in this container. The engine reports them too, but sometimes only after
-// the container has exited.
-func oomKills() int {
-	for line := range strings.Lines(readFirst(killFiles)) {
-		if text, ok := strings.CutPrefix(line, "oom_kill "); ok {
-			n, _ := strconv.Atoi(strings.TrimSpace(text))
-			return n
-		}
-	}
-	return 0
-}
-
-// peakMemory returns this container's peak memory use in bytes, or 0 if the kernel does not report it.
-func peakMemory() int64 {
-	n, err := strconv.ParseInt(strings.TrimSpace(readFirst(peakFiles)), 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
-}
-
 // ownPeak returns this process's peak resident memory since exec, in bytes.
 func ownPeak() int64 {
 	for line := range strings.Lines(readFirst([]string{"/proc/self/status"})) {

@@ -30,7 +30,7 @@ func TestBuildPageSuggestsResources(t *testing.T) {
 		"throttled by a node":  {cpu: 1000, gibibytes: 1, burst: true, used: minute, throttled: minute},
 		"more than a node has": {cpu: 4000, gibibytes: 1, used: 4 * minute, throttled: 12 * minute, want: "cpu: 8"},
 		"a whole node":         {cpu: 8000, gibibytes: 1, used: 8 * minute, throttled: 8 * minute},
-		"oversized":            {cpu: 8000, gibibytes: 8, used: minute, want: "cpu: 2, memory: 192Mi"},
+		"oversized":            {cpu: 8000, gibibytes: 8, used: minute, want: "cpu: 2, memory: 640Mi"},
 		"a workflow's job":     {cpu: 8000, gibibytes: 8, workflow: &jobspec.Spec{RunsIf: jobspec.Succeeded}, used: minute},
 		"oversized, failed":    {cpu: 8000, gibibytes: 8, failed: true, used: minute},
 	} {

@@ -22,7 +22,7 @@ func drainCommand() *cobra.Command {
 
 Jobs that are already running continue until they finish. With --deadline, jobs
 that are still running at the deadline are stopped and run again on other nodes.
-A job with "on_node_loss: fail" is not run again.`,
+A deployment or a job with "on_node_loss: fail" is not run again.`,
 		Example: `# Give running jobs 30 minutes to finish
 narwhal drain rack-2 --deadline 30m
 

@@ -226,7 +226,8 @@ func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag 
 		case e.Problem != nil:
 			w.infof("job %s: %s", id, e.Problem.Detail)
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:
-			w.infof("job %s, attempt %d: the node was lost", id, e.Status.Attempt)
+			w.infof("job %s, attempt %d %s", id, e.Status.Attempt,
+				statustext.Of(e.Status.Status, e.Status.Cause, e.Status.Reason))
 		case e.End != nil && printOutcome:
 			w.infof("job %s %s", id, terminal.Plain(statustext.Of(e.End.Status, e.End.Cause, e.End.Reason)))
 		}

@@ -175,7 +175,7 @@ func (c *cluster) finish(job fsm.JobID, n int, o fsm.Outcome) {
 
 // outcome returns the outcome with these results: "+a" is a passed test, "-a" a failed one and "~a" a skipped one.
 // "!lint" is a failed step and "=lint" a passed one. "counts" reduces the report to its totals, "reused" makes it that
-// of job 1.1, and "canceled" and "errored" set the status.
+// of job 1.1, and "canceled", "shortage" and "errored" set the status.
 func outcome(results string) fsm.Outcome {
 	o, reports := fsm.Outcome{Status: fsm.Passed}, junit.Reports{}
 	for word := range strings.FieldsSeq(results) {
@@ -197,6 +197,8 @@ func outcome(results string) fsm.Outcome {
 		o.Reuse = &fsm.ReuseReport{From: &fsm.JobID{Build: 1, Seq: 1}}
 	case strings.Contains(results, "canceled"):
 		o.Status, o.Cause = fsm.Canceled, fsm.CauseCanceled
+	case strings.Contains(results, "shortage"):
+		o.Status, o.Cause, o.MemoryShortage = fsm.Errored, fsm.CauseNodeLost, true
 	case strings.Contains(results, "errored"):
 		o.Status, o.Cause = fsm.Errored, fsm.CauseConfig
 	}

@@ -94,6 +94,9 @@ func (f flakes) add(g *jobGroup, r Run, sameSource *sourceRuns) {
 	if len(sameSource.builds) == 1 && len(g.runs) == 1 {
 		return
 	}
+	if r.Attempt.Cause == fsm.CauseOOM && r.Attempt.MemoryLimit > 0 { // later runs get a higher limit
+		return
+	}
 	for _, s := range g.failures(r) {
 		if sameSource.anyPasses(s, r.Job.Name) {
 			result := resultOf(s, r.Attempt)

@@ -66,8 +66,11 @@ func (g *jobGroup) add(j *fsm.Job) {
 	}
 }
 
-// hasResult is false for a canceled attempt, whose tests may have failed because they were stopped.
-func hasResult(a *fsm.Attempt) bool { return a.Status.Terminal() && a.Status != fsm.Canceled }
+// hasResult is false if an attempt was canceled, or its node ran out of memory. Its tests may have failed because they
+// were stopped.
+func hasResult(a *fsm.Attempt) bool {
+	return a.Status.Terminal() && a.Status != fsm.Canceled && !a.MemoryShortage
+}
 
 // lastRun returns the last attempt of one of the group's jobs, also if another build ran it.
 func (g *jobGroup) lastRun(j *fsm.Job) (Run, bool) {

@@ -186,6 +186,7 @@ func TestFlaky(t *testing.T) {
 		"other inputs":     {"main a|t: +x; input a|t: -x", ""},
 		"skipped":          {"main a|t: -x; retry 1|t: ~x", ""},
 		"canceled":         {"main a|t: -x canceled; retry 1|t: +x", ""},
+		"memory shortage":  {"main a|t: -x shortage > +x", ""},
 	})
 }
 

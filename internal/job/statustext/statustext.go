@@ -48,6 +48,9 @@ var (
 	unsavedArtifacts = lazyregexp.New(`(?:^|: )the job passed, but its artifacts could not be saved: `)
 )
 
+// memoryShortage matches the stored reason of a job that was killed below its limit. It has the cause of a lost node.
+var memoryShortage = lazyregexp.New(`(?:^|: )the node ran out of memory: `)
+
 // Of returns a short text for a status and its cause, such as "failed", "timed out" or "not run: test failed". reason
 // is the stored reason, and may be empty. The text can contain a job's name, which a user has chosen.
 func Of(status fsm.Status, cause fsm.Cause, reason string) string {
@@ -68,6 +71,8 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 		return string(status) + ": artifacts expired"
 	case (cause == fsm.CauseConfig || cause == fsm.CauseNodeLost) && unsavedArtifacts.MatchString(reason):
 		return string(status) + ": artifacts not saved"
+	case cause == fsm.CauseNodeLost && memoryShortage.MatchString(reason):
+		return string(status) + ": node out of memory"
 	case explanations[cause] != "":
 		return string(status) + ": " + explanations[cause]
 	}

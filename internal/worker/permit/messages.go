@@ -175,6 +175,7 @@ func (w Worker) outcome(j *fsm.Job, ref fsm.AttemptRef, claimed fsm.Outcome, upl
 		Status: c.Status, Cause: c.Cause, ExitCode: c.ExitCode, Message: c.Message, Permanent: c.Permanent, Steps: c.Steps,
 		LogBytes: c.LogBytes, LogOneCopy: c.LogOneCopy, LogUnwritten: c.LogUnwritten, Warnings: c.Warnings,
 		PeakMemory: c.PeakMemory, CPUTime: c.CPUTime, Throttled: c.Throttled, BuildCache: c.BuildCache,
+		Unstarted: c.Unstarted, MemoryShortage: c.MemoryShortage,
 		Tests: c.Tests, TestList: c.TestList, Durations: c.Durations, Coverage: c.Coverage,
 		Outputs: c.Outputs, LiteralOutputs: c.LiteralOutputs, Summary: c.Summary, EnvironmentURL: c.EnvironmentURL,
 		Generated: c.Generated, DeletedArtifacts: c.DeletedArtifacts, Checkpoints: w.checkpoints(ref, c.Checkpoints, uploaded),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -39,6 +40,7 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 			r.out.Notef("job %s has reuse, which applies only on a cluster; narwhal run always runs it", j.Name)
 		}
 		j.Reuse = nil
+		preventRerun(j)
 		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
 		removeCheckpoints(j)
 		removeIdentity(j)
@@ -77,6 +79,14 @@ func (r *localRun) selectAndApprove(p *pipeline.Pipeline) (jobs []pipeline.Job, 
 		r.badSelection = true
 	}
 	return jobs, err
+}
+
+// preventRerun keeps a deployment from starting twice. The cluster's rule cannot apply, because the job loses its
+// environment.
+func preventRerun(j *pipeline.Job) {
+	if j.Environment != "" && (&fsm.Job{Spec: j, StartsOnce: true}).Exclusive() {
+		j.OnNodeLoss = pipeline.NodeLossFail
+	}
 }
 
 // removeCheckpoints keeps a job from copying its workspace. A local run has no other node, and cannot be retried.

@@ -54,6 +54,9 @@ func (c *comparison) possible(e *event) bool {
 			return false
 		}
 		stepFails := e.Exit == exitFail || e.Exit == exitTemporary
+		if e.Exit == exitShortage && j.ranShort { // the model has no back-off
+			return false
+		}
 		return (e.Exit != exitStopped || j.stop != 0) && (j.works || !stepFails)
 	case doApprove, doReject:
 		return j != nil

@@ -145,6 +145,17 @@ func (c *cluster) finish(j *fsm.Job, e *event) {
 	case exitLost:
 		c.must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: a.ref, Message: "lost"}})
 		return
+	case exitUnstarted, exitShortage:
+		c.report(a, fsm.Outcome{
+			Status: fsm.Errored, Cause: fsm.CauseNodeLost,
+			Unstarted: e.Exit == exitUnstarted, MemoryShortage: e.Exit == exitShortage,
+		})
+		return
+	case exitDrained:
+		c.must(fsm.Command{DrainNode: &fsm.DrainNode{Node: nodeID, Drain: true, Until: c.now}})
+		c.must(fsm.Command{MoveAttempt: &fsm.MoveAttempt{Ref: a.ref}})
+		c.must(fsm.Command{DrainNode: &fsm.DrainNode{Node: nodeID}})
+		o.Status, o.Cause = fsm.Canceled, fsm.CauseCanceled
 	case exitFail:
 		o.Status, o.Cause, o.ExitCode = fsm.Failed, fsm.CauseFailure, 1
 	case exitTemporary:

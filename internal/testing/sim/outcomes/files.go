@@ -99,6 +99,7 @@ func (j *jobDef) text(v variant) string {
 	f.add(j.Retry == retryAny, "retry", "1")
 	f.add(j.Retry == exitTemporary, "retry", "{max: 1, when: [failure], exit_codes: [75]}")
 	f.add(j.FailOnLoss, "on_node_loss", "fail")
+	f.add(j.RerunOnLoss && !j.FailOnLoss, "on_node_loss", "rerun")
 	f.add(j.Reuse != "", "reuse", "{paths: ["+j.Reuse+"]}")
 	f.add(j.Environment != "", "environment", "{name: "+j.Environment+"}")
 	f.add(j.Group != nil, "concurrency", j.Group.text())

@@ -121,6 +121,7 @@ func (g *generator) fillJob(j *jobDef, o jobOptions) {
 		j.Retry = pick(g, retryAny, exitTemporary)
 	}
 	j.FailOnLoss = g.use("on_node_loss", 0.15)
+	j.RerunOnLoss = g.use("on_node_loss", 0.15)
 	if j.Environment == "" && g.use("reuse", 0.3) {
 		j.Reuse = g.directory()
 	}

@@ -60,9 +60,13 @@ func (g *generator) exit(j *job) event {
 		e.Exit = exitBadFile
 	case g.chance(0.1) || g.use("failures", 0.15):
 		e.Exit = pick(g, exitFail, exitFail, exitFail, exitTemporary, exitError, exitLost)
+	case g.use("host failures", 0.1):
+		e.Exit = g.hostFailure()
 	}
 	return e
 }
+
+func (g *generator) hostFailure() string { return pick(g, hostFailures...) }
 
 // request returns a retry or a cancellation of a recent build, or of one of its jobs.
 func (g *generator) request(m *model, do string) event {

@@ -125,6 +125,7 @@ type run struct {
 	retried, taken bool // within its build; from an earlier build
 	failedOnce     bool
 	tries, losses  int
+	ranShort       bool // a node has run out of memory
 	rollbackOver   []*commit
 	downstream     *build
 	replaced       []*job // with cancel_in_progress

@@ -175,10 +175,8 @@ func (m *model) finish(j *job, e *event) {
 	case exitFail, exitTemporary:
 		st, again = failed, j.tries == 0 && (j.def.Retry == retryAny || j.def.Retry == e.Exit)
 		j.tries, j.failedOnce = j.tries+count(again), true
-	case exitLost:
-		j.losses++
-		st, again = errored, j.losses == 1 && !j.def.FailOnLoss && (j.def.Retry != retryAny || j.tries == 0)
-		j.tries += count(j.def.Retry == retryAny)
+	case exitLost, exitUnstarted, exitDrained, exitShortage:
+		st, again = errored, j.survives(e.Exit)
 	case exitError:
 		st = errored
 	case exitStopped:

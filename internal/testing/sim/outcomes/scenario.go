@@ -59,9 +59,10 @@ type jobDef struct {
 	Generate []jobDef `yaml:"generate,omitempty"`
 
 	AllowFailure bool   `yaml:"allow_failure,omitempty"`
-	Retry        string `yaml:"retry,omitempty"`        // one retry: retryAny, or only after exitTemporary
-	FailOnLoss   bool   `yaml:"fail_on_loss,omitempty"` // on_node_loss: fail
-	Reuse        string `yaml:"reuse,omitempty"`        // the directory that it reads
+	Retry        string `yaml:"retry,omitempty"`         // one retry: retryAny, or only after exitTemporary
+	FailOnLoss   bool   `yaml:"fail_on_loss,omitempty"`  // on_node_loss: fail
+	RerunOnLoss  bool   `yaml:"rerun_on_loss,omitempty"` // on_node_loss: rerun, unless FailOnLoss is set
+	Reuse        string `yaml:"reuse,omitempty"`         // the directory that it reads
 
 	Environment string    `yaml:"environment,omitempty"`
 	Group       *groupDef `yaml:"group,omitempty,flow"`
@@ -174,6 +175,9 @@ const (
 	exitTemporary = "temporary" // it fails with the code 75
 	exitError     = "error"     // it cannot run because of its configuration
 	exitLost      = "lost"      // its node is lost
+	exitUnstarted = "unstarted" // its node shuts down before its first step
+	exitDrained   = "drained"   // its node reaches a drain's deadline
+	exitShortage  = "shortage"  // its node runs out of memory
 	exitStopped   = "stopped"   // its node has stopped it on request
 	exitBadFile   = "bad_file"  // it passes, but generates an invalid file
 )

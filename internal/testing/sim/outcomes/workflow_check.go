@@ -198,6 +198,9 @@ func (c *workflowComparison) submitEvent(e *event, mayReject bool) (w *webhook, 
 	if j := c.find(e); e.Do == doFinish && j.CanceledBy != "" {
 		e.Exit = exitStopped
 	}
+	if e.Exit == exitShortage && len(c.find(e).Attempts) > 1 { // the model has no back-off
+		e.Exit = exitDrained
+	}
 	e.Count = max(e.Count, 1)
 	before := c.state
 	if err := c.apply(e, w, time.Second); err != nil && !mayReject {

@@ -101,6 +101,7 @@ type unit struct {
 
 	status   status
 	stopping bool
+	lost     bool // it has lost a node
 	rejected bool
 	outputs  map[string]string
 	endedAt  int

@@ -228,9 +228,18 @@ func (m *workflowModel) retry(old *workflowBuild, onlyFailed bool) {
 }
 
 func (u *unit) finish(e *event, now int) {
+	if isHostFailure(e.Exit) && !u.stopping && u.survives(e.Exit) {
+		return
+	}
+
 	u.status, u.endedAt, u.canceled = passed, now, u.isCanceled()
 	if u.stopping {
 		u.status = canceled
+		return
+	}
+	if isHostFailure(e.Exit) {
+		u.status = errored
+		u.failFast()
 		return
 	}
 	u.outputs = map[string]string{"flag": fmt.Sprint(e.Flag), "list": list(numbers(max(e.Count, 1)))}

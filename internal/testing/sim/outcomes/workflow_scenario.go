@@ -259,6 +259,9 @@ func (g *generator) workflowEvent(open []event, n int) event {
 			e.Do = doReject
 		case e.Do == doFinish:
 			e.Exit, e.Flag, e.Count = pick(g, "", "", "", exitFail), g.chance(0.5), 1+g.IntN(2)
+			if g.use("host failures", 0.15) {
+				e.Exit = g.hostFailure()
+			}
 		}
 		return e
 	case len(open) > 0 && (g.use("cancels", 0.3) || len(open) > 12):

@@ -1,0 +1,69 @@
+package fsm
+
+// This file keeps a deployment from starting twice by itself. Its steps change another system, so only a person or the
+// job's own file can decide that they are safe to repeat.
+
+import (
+	"fmt"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// startsOnce returns the value of Job.StartsOnce for a job that is being placed.
+func (p policy) startsOnce(j *Job) bool {
+	if p.version < stateversion.SafeDefaults || j.Kind != KindRun || j.Environment() == "" {
+		return false
+	}
+
+	env, exists := p.environment(j.Repo, j.Environment())
+	return j.workflow() != nil || !exists || env.StartsOnce
+}
+
+// Exclusive reports whether the job must never run twice at once. Its node stops it before the leader can declare it
+// lost, so it cannot overlap a person's retry either.
+func (j *Job) Exclusive() bool {
+	if j.Spec == nil {
+		return false
+	}
+	return j.Spec.OnNodeLoss == pipeline.NodeLossFail || j.StartsOnce && !j.asksForRerun(CauseNodeLost, 0)
+}
+
+// asksForRerun reports whether the job's file asks for another attempt after this kind of failure.
+func (j *Job) asksForRerun(cause Cause, exitCode int) bool {
+	if cause == CauseNodeLost && (j.Spec.ExplicitRerun || j.Spec.OnNodeLoss == pipeline.NodeLossResume) {
+		return true
+	}
+
+	r := j.Spec.Retry
+	return r != nil && r.Max > 0 && policyCovers(r, cause, exitCode)
+}
+
+// refuseRerun reports whether a job must not start again by itself after an attempt that ended with o. If so, it adds
+// the reason to o.Message. Every automatic rerun of an attempt that a node may have accepted must pass this check.
+func (tx *txn) refuseRerun(j *Job, o *Outcome) bool {
+	if !j.StartsOnce || o.startedNoStep() || j.asksForRerun(o.Cause, o.ExitCode) {
+		return false
+	}
+	if tx.repeatsInterruptedAttempt(j) { // queue holds it for a new approval
+		return false
+	}
+
+	if o.Message != "" {
+		o.Message += "; "
+	}
+	o.Message += fmt.Sprintf("not rerun, because a step may already have changed environment %s; "+
+		"to deploy again, run `narwhal retry %s`", j.Environment(), j.ID)
+	if j.Spec.When.Manual || tx.policy().needsApprover(j) {
+		o.Message += ", which needs a new approval"
+	}
+	return true
+}
+
+// startedNoStep reports whether it is certain that no step of the attempt has started. The attempt's status cannot show
+// that, because a node starts the steps before it reports the start.
+func (o *Outcome) startedNoStep() bool {
+	// A worker of release 211aa235 does not set Unstarted.
+	failedInSetup := (o.Cause == CauseCheckout || o.Cause == CauseImagePull) && len(o.Steps) == 0
+	return o.Unstarted || failedInSetup
+}

@@ -1,0 +1,123 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// addStaging creates or updates an environment, and returns its name.
+func (env sizingEnv) addStaging(approvers ...string) string {
+	env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/api", Name: "staging", Approvers: approvers}})
+	return "staging"
+}
+
+// startDeployment approves and starts a job with automatic memory.
+func (env sizingEnv) startDeployment(spec pipeline.Job) AttemptRef {
+	env.t.Helper()
+	spec.Environment = env.addStaging("ann")
+	spec.Resources, spec.AutoMemory = autoJob.Resources, true
+
+	id := env.queueJob(TrustProtected, spec)
+	env.must(Command{DecideJob: &DecideJob{Job: id, Approve: true, By: "ann"}})
+	return env.start(id)
+}
+
+// interrupt ends an attempt with o. A canceled one is stopped by a drain.
+func (env sizingEnv) interrupt(ref AttemptRef, o Outcome) *Job {
+	env.t.Helper()
+	if o.Status == Canceled {
+		env.must(Command{DrainNode: &DrainNode{Node: "n1", Drain: true, Until: time.Unix(1, 0)}})
+		env.must(Command{MoveAttempt: &MoveAttempt{Ref: ref}})
+	}
+
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: o}})
+	j, _ := env.Job(ref.Job)
+	return j
+}
+
+var interruptions = map[string]Outcome{
+	"lost":     {Status: Errored, Cause: CauseNodeLost},
+	"drain":    {Status: Canceled, Cause: CauseCanceled},
+	"engine":   {Status: Errored, Cause: CauseEngine},
+	"pull":     {Status: Errored, Cause: CauseImagePull, Steps: []StepResult{{Status: Passed}}},
+	"oom":      outOfMemory,
+	"shortage": memoryShortage,
+}
+
+func TestDeploymentStartsOnce(t *testing.T) {
+	const (
+		before, current = stateversion.Outcomes, stateversion.SafeDefaults
+		all             = "lost drain engine pull oom shortage"
+	)
+	workflow, plain := workflowJob("ci/deploy"), pipeline.Job{Name: "deploy"}
+	rerun, resume := plain, plain
+	rerun.ExplicitRerun = true
+	resume.OnNodeLoss = pipeline.NodeLossResume
+	retrying := func(n int, when ...pipeline.Class) pipeline.Job {
+		return pipeline.Job{Name: "deploy", Retry: &pipeline.Retry{Max: n, When: when}}
+	}
+
+	for name, c := range map[string]struct {
+		spec              pipeline.Job
+		createdAt, runsAt uint
+		rerunAfter        string
+	}{
+		"workflow":                     {workflow, current, current, ""},
+		"workflow, old environment":    {workflow, before, current, ""},
+		"workflow, old version":        {workflow, before, before, all},
+		"narwhal.yml":                  {plain, current, current, ""},
+		"narwhal.yml, old environment": {plain, before, current, all},
+		"rerun":                        {rerun, current, current, "lost drain shortage"},
+		"resume":                       {resume, current, current, "lost drain shortage"},
+		"retry: 0":                     {retrying(0), current, current, ""},
+		"retry: 1":                     {retrying(1), current, current, "lost drain pull oom shortage"},
+		"retry after oom":              {retrying(1, pipeline.ClassOOM), current, current, "oom"},
+	} {
+		for cause, o := range interruptions {
+			env := newSizingEnv(t).raisedTo(c.createdAt)
+			env.addStaging()
+			j := env.interrupt(env.raisedTo(c.runsAt).startDeployment(c.spec), o)
+
+			if (j.Status == Queued) != strings.Contains(c.rerunAfter, cause) {
+				t.Errorf("%s, %s: the job is %s: %s", name, cause, j.Status, j.Message)
+			}
+			if j.Exclusive() == strings.Contains(c.rerunAfter, "lost") {
+				t.Errorf("%s: Exclusive = %t", name, j.Exclusive())
+			}
+		}
+	}
+}
+
+func TestDeploymentWithoutAStepKeepsItsApproval(t *testing.T) {
+	for _, o := range []Outcome{
+		{Status: Errored, Cause: CauseNodeLost, Unstarted: true},
+		{Status: Canceled, Cause: CauseCanceled, Unstarted: true},
+		{Status: Errored, Cause: CauseEngine, Unstarted: true},
+		{Status: Errored, Cause: CauseCheckout},
+		{Status: Errored, Cause: CauseImagePull},
+	} {
+		env := newSizingEnv(t).raisedTo(stateversion.SafeDefaults)
+		if j := env.interrupt(env.startDeployment(workflowJob("ci/deploy")), o); j.Status != Queued {
+			t.Errorf("%s: the job is %s: %s", o.Cause, j.Status, j.Message)
+		}
+	}
+}
+
+func TestDeploymentStartsOnceAcrossAnUpgrade(t *testing.T) {
+	for cause, o := range interruptions {
+		for _, endsAt := range []uint{stateversion.Outcomes, stateversion.SafeDefaults} {
+			env := newSizingEnv(t).raisedTo(stateversion.Outcomes)
+			ref := env.startDeployment(workflowJob("ci/deploy"))
+			env.raisedTo(endsAt).interrupt(ref, o)
+
+			j, _ := env.raisedTo(stateversion.SafeDefaults).Job(ref.Job)
+			if !j.hasFailed() || !strings.Contains(j.Message, "narwhal retry "+j.ID.String()) {
+				t.Errorf("%s at version %d: the job is %s: %s", cause, endsAt, j.Status, j.Message)
+			}
+		}
+	}
+}

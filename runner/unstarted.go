@@ -1,0 +1,26 @@
+package runner
+
+// This file finds out whether an attempt has ended before its first step. Only then may a deployment run again by itself.
+
+import (
+	"errors"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// isUnstarted returns Outcome.Unstarted for an attempt that has ended with o.
+func (r *Runner) isUnstarted(a *attempt, o *fsm.Outcome) bool {
+	if a.work.Spec == nil || a.work.Spec.Environment == "" || o.Status == fsm.Passed {
+		return false
+	}
+	if a.mayBeRunning || a.rebooted { // a step could still start, or the journal may have lost its record
+		return false
+	}
+	return !r.task(a).StepStarted()
+}
+
+// leftNothingRunning reports whether err, from Executor.Start, guarantees that the attempt has no process.
+func leftNothingRunning(err error) bool {
+	var clean interface{ NothingRunning() bool }
+	return errors.As(err, &clean) && clean.NothingRunning()
+}

@@ -1,0 +1,23 @@
+package sched
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// A worker of an earlier release reads only the Spec.
+func TestSpecHasTheLimitAndTheLease(t *testing.T) {
+	planned := &pipeline.Job{OnNodeLoss: pipeline.NodeLossRerun}
+
+	sized := effectiveSpec(&fsm.Job{Spec: planned, Sized: &pipeline.Resources{Memory: 1 << 30}, MemoryLimit: 4 << 30})
+	if sized.Resources.Memory != 4<<30 {
+		t.Errorf("resources = %s, want the limit of 4Gi", sized.Resources)
+	}
+
+	deployment := effectiveSpec(&fsm.Job{Spec: planned, StartsOnce: true})
+	if deployment.OnNodeLoss != pipeline.NodeLossFail || planned.OnNodeLoss != pipeline.NodeLossRerun {
+		t.Errorf("on_node_loss is %s for the node, and %s in the state", deployment.OnNodeLoss, planned.OnNodeLoss)
+	}
+}

@@ -87,9 +87,9 @@ var mayImport = map[string]string{
 	"internal/stateversion": "",
 	"replica":               "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
-		internal/job/credential internal/job/buildcache`,
+		internal/job/credential internal/job/buildcache internal/job/grant`,
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
-	"link":                   "fsm internal/lib/backoff internal/workflow/jobspec pipeline",
+	"link":                   "fsm internal/job/grant internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
 	"secret":                 "",
 	"internal/backup": `cluster fsm internal/backup/destination internal/history internal/lib/atomicfile
@@ -140,7 +140,7 @@ var mayImport = map[string]string{
 	"internal/workflow/expr":    "",
 	"internal/workflow/jobspec": "internal/workflow/expr",
 
-	"internal/workflow/steps": `fsm internal/job/script internal/job/workflowcmd internal/workflow
+	"internal/workflow/steps": `fsm internal/job/credential internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline
 		internal/job/imagebuild`,
 
@@ -205,17 +205,17 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs
-	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
+	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/lib/display internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
-		joblog junit link pipeline runner/internal/failure
+		joblog junit link pipeline runner/internal/failure internal/job/grant
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
-		internal/job/dockerproxy
+		internal/job/dockerproxy internal/job/credential internal/job/grant
 		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
 		internal/lib/cgroupmem
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
@@ -81,7 +82,7 @@ func TestGitHubApp(t *testing.T) {
 		s.runParallel(t, map[string]workflowScenario{
 			"cancel": (*workflowSuite).testTokenAfterCancel, "stored secret": (*workflowSuite).testStoredToken,
 			"fork": (*workflowSuite).testTokenOfFork, "checks and comment": (*workflowSuite).testChecksAndComment,
-			"renewal": (*workflowSuite).testTokenRenewal,
+			"renewal": (*workflowSuite).testTokenRenewal, "registry token": (*workflowSuite).testRegistryToken,
 		})
 	})
 	t.Run("host crash", func(t *testing.T) { s.testTokenAfterHostCrash(t, s.addRepo(t)) })
@@ -104,7 +105,22 @@ func (s *workflowSuite) testTokenAfterCancel(t *testing.T, r workflowRepo) {
 
 func (s *workflowSuite) testStoredToken(t *testing.T, r workflowRepo) {
 	must(t, s.c.SetSecret(t.Context(), r.path, "GITHUB_TOKEN", "the-stored-one"))
-	r.run(readsIssues+oneJob("ubuntu-latest", "\n- run: test ${{ github.token }} = the-stored-one"), fsm.Passed)
+	r.run(logsInWith("the-stored-one"), fsm.Passed)
+}
+
+func (s *workflowSuite) testRegistryToken(t *testing.T, r workflowRepo) {
+	must(t, s.c.SetRegistry(t.Context(), r.path, "ghcr.io", api.Credentials{Username: "ann", Password: "of-the-registry"}))
+	r.set("token-permissions", "read,packages=write")
+	r.run(logsInWith("of-the-registry"), fsm.Passed)
+}
+
+// logsInWith returns a workflow that passes if only its login has the token. It contacts no registry.
+func logsInWith(token string) string {
+	return "permissions: {packages: write}\n" + oneJob("ubuntu-latest", `
+- run: test ${{ github.token }} != `+token+`
+- run: |
+    tool() { grep -qx `+token+`; }
+    echo ${{ secrets.GITHUB_TOKEN }} | tool login ghcr.io`)
 }
 
 func (s *workflowSuite) testTokenOfFork(t *testing.T, r workflowRepo) {

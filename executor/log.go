@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/mask"
 )
@@ -29,6 +31,9 @@ func (t Task) SecretsKnown() bool {
 		return false
 	}
 
+	if t.Work.RegistryToken == grant.FromRegistry && t.Secrets[credential.RegistryPassword] == "" {
+		return false
+	}
 	if slices.ContainsFunc(t.Work.VaultSecrets, func(name string) bool { _, known := t.Secrets[name]; return !known }) {
 		return false
 	}

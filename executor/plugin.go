@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -120,6 +122,11 @@ func (t Task) supervisorSecrets() map[string]string {
 	secrets := maps.Clone(t.Secrets)
 	for _, name := range t.Work.PluginSecrets {
 		delete(secrets, name)
+	}
+
+	if token, ok := secrets[credential.ForgeTokenName]; ok && t.Work.RegistryToken == grant.FromSecret {
+		delete(secrets, credential.ForgeTokenName)
+		secrets[credential.PackagesToken] = token
 	}
 	return secrets
 }

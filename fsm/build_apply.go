@@ -20,6 +20,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	tx.dropClaims(c)
 	tx.separateFromPushes(c)
 	if b := tx.duplicateOf(c); b != nil {
+		tx.recordLatePusher(b, c)
 		return Result{Build: b.ID, Known: true}
 	}
 	if tx.hasReopened(c) {
@@ -76,6 +77,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	tx.nextBuild++
 	tx.recordRepo(b)
 	b.Commit.PipelinePath = tx.pipelinePath(b, old)
+	b.Commit.PushedBy = tx.pushedBy(b)
 	b.StatusWithheld = tx.withholdsStatus(&b.Commit)
 	b.Commit.NeedsApproval, b.ApprovedBy = tx.forkApproval(&b.Commit, b.RetryOf)
 	tx.putBuild(b)

@@ -29,7 +29,12 @@ func (s *State) BuildCacheScopes(b *Build) []string {
 	} else if b.RefState == RefOff || s.policy().barredFromRefCache(b) {
 		scopes = append([]string{"bundle/" + b.Commit.Ref}, scopes...)
 	}
-	return s.trustedCacheScopes(b, s.policy().guardedCacheScopes(b, scopes))
+	scopes = s.trustedCacheScopes(b, s.policy().guardedCacheScopes(b, scopes))
+
+	if bot, ok := s.policy().botOf(b); ok {
+		scopes = slices.Insert(scopes, 0, botCachePrefix+bot.login+"/"+scopes[0])
+	}
+	return scopes
 }
 
 // barredFromRefCache reports whether a build of a branch or tag must not write that ref's caches, because it has failed

@@ -62,6 +62,9 @@ type Commit struct {
 
 	// Pusher is the forge's login of the user who pushed, or the token that reported the push. It may be empty.
 	Pusher string `json:"pusher,omitempty" since:"11" optional:"true"`
+	// PushedBy is the login that has put SHA on Ref according to the forge, also if another user has caused this event.
+	// Apply sets it. It is empty if no webhook has said so.
+	PushedBy string `json:"pushed_by,omitempty" since:"12" optional:"true"`
 
 	// Action is the webhook's action under GitHub's name, such as "labeled". It is empty for a push.
 	Action string `json:"action,omitempty" since:"11" optional:"true"`

@@ -30,6 +30,12 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		Level: string(level), Reason: p.explainTrust(b), SubmoduleCredentials: level != TrustFork,
 		Reservation: s.currentReservation(j), Shell: s.shellRequirement(b, j), Variables: s.Variables(j.Repo),
 	}
+	bot, isBot := p.botOf(b)
+	if isBot {
+		g.Bot = bot.login
+		g.Reason += ", and " + bot.reason()
+	}
+
 	if j.Kind == KindPlan || j.stepRuntime() != nil {
 		g.NoEngine, g.NoBuilder = p.whyNotGranted(b, j, pipeline.CapDocker), p.whyNotGranted(b, j, pipeline.CapImageBuild)
 	}
@@ -44,7 +50,8 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		g.Refusal = p.triggerRefusal(b, j)
 		return g
 	}
-	if g.Refusal = p.refusal(b, j); g.Refusal != "" {
+	// During a rolling upgrade, Apply does not refuse the jobs of bots yet.
+	if g.Refusal = cmp.Or(p.refusal(b, j), p.botRefusal(b, j)); g.Refusal != "" {
 		return g
 	}
 	s.grantScopes(&g, b, j)
@@ -61,12 +68,21 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		p.grantSecrets(&g, b, j)
 	}
 	p.grantRegistries(&g, j)
+	if isBot {
+		p.withholdFromBot(&g, j, bot)
+	}
 	s.grantForgeToken(&g, b, j)
 	return g
 }
 
 func withhold(g *grant.Grant, what, rule string) {
 	g.Withheld = append(g.Withheld, grant.Withheld{What: what, Rule: rule})
+}
+
+// withholdAndLog is withhold for a rule that the job's log states too, because the file's author may not expect it.
+func withholdAndLog(g *grant.Grant, what, rule string) {
+	withhold(g, what, rule)
+	g.Notices = append(g.Notices, "this job runs without "+what+": "+rule)
 }
 
 // currentReservation returns the entry of Node.ReservedFor that admits a job's current attempt, or "".
@@ -125,10 +141,13 @@ func (p policy) actionRepos(b *Build, j *Job) (used []grant.Include) {
 // grantScopes adds the scopes of caches, results and package images.
 func (s *State) grantScopes(g *grant.Grant, b *Build, j *Job) {
 	g.CacheScopes, g.PackageScope = s.BuildCacheScopes(b), g.Level+":"+j.Repo
+	if g.Bot != "" {
+		g.PackageScope = g.Bot + ":" + g.PackageScope
+	}
 	if j.Spec.Reuse != nil {
 		g.ResultScopes = s.ResultScopes(b)
 	}
-	if len(j.Spec.Cache) == 0 && len(s.BuildCacheTools(j)) == 0 {
+	if g.Bot != "" || len(j.Spec.Cache) == 0 && len(s.BuildCacheTools(j)) == 0 {
 		return
 	}
 	if usual := s.CacheScopes(b.Commit); usual[0] != g.CacheScopes[0] && b.Commit.Event != EventPullRequest {

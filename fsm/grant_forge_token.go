@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/credential"
@@ -64,13 +63,13 @@ func (j *Job) expressionsReadToken() bool {
 	return j.Spec.Runtime != nil && slices.Contains(j.Spec.Runtime.Secrets, credential.ForgeTokenName)
 }
 
-// grantForgeToken adds the token of a job that wants one, unless g has the stored secret of that name.
+// grantForgeToken adds the token of a job that wants one, unless the stored secret of that name is its token.
 func (s *State) grantForgeToken(g *grant.Grant, b *Build, j *Job) {
+	usesStored := s.limitStoredToken(g, b, j)
+	s.policy().grantRegistryToken(g, b, j, usesStored)
+
 	request, wanted := j.tokenRequest()
-	for name := range g.Secrets {
-		wanted = wanted && !strings.EqualFold(name, credential.ForgeTokenName)
-	}
-	if !wanted {
+	if usesStored || !wanted {
 		return
 	}
 	p, asked := s.policy(), j.Spec.Credentials.ForgePermissions()
@@ -84,6 +83,10 @@ func (s *State) grantForgeToken(g *grant.Grant, b *Build, j *Job) {
 	ceiling := p.tokenCeiling(j.Repo)
 	refusal := p.whyRefused(capabilityLimit, b)
 	allowed := ceiling.For(refusal == "")
+	if g.RegistryToken != "" { // the App's token does not need that permission
+		token.HasRegistryToken = true
+		asked = asked.Without(credential.PackagesScope)
+	}
 	token.Permissions, g.ForgeToken = request.Limit(allowed).Listed(), token
 	if cut := asked.Above(allowed); len(cut) > 0 {
 		token.Cut = fmt.Sprintf("the setting %s is %s; an admin of the cluster can raise it", settingTokenCeiling, ceiling)

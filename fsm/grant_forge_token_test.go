@@ -80,7 +80,6 @@ func TestBuildsWithoutAToken(t *testing.T) {
 	job := withPermissions(workflowJob("ci/test"), credential.Permissions{"contents": credential.Read})
 	job.Workflow.Secrets = []string{credential.ForgeTokenName}
 	push := request(EventPush, mainRef, nil)
-	stored := Command{SetSecret: &SetSecret{Secret: Secret{Repo: "acme/api", Name: "github_token", Sealed: []byte("own")}}}
 	for name, c := range map[string]struct {
 		before       []Command
 		add          Command
@@ -95,7 +94,6 @@ func TestBuildsWithoutAToken(t *testing.T) {
 			add.Commit.Repo, add.Commit.CloneURL = "acme/new", "https://forge.test/acme/new.git"
 		}), atHead},
 		"connected by a token": {[]Command{connectApp(0)}, push, atHead},
-		"stored secret":        {[]Command{stored}, push, atHead},
 	} {
 		t.Run(name, func(t *testing.T) {
 			env := newAppEnv(t)

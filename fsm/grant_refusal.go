@@ -53,6 +53,9 @@ func (s *State) Refusal(b *Build, j *Job) string { return s.policy().refusal(b, 
 
 func (p policy) refusal(b *Build, j *Job) string {
 	reason := cmp.Or(p.environmentRefusal(b, j), p.capabilityRefusal(b, j), p.pushRefusal(b, j))
+	if p.version >= stateversion.SafeDefaults {
+		reason = cmp.Or(reason, p.botRefusal(b, j))
+	}
 	if reason != "" || j.Spec == nil || p.isFork(b) || j.workflow() != nil {
 		return reason
 	}
@@ -137,6 +140,7 @@ func (p policy) privileges(b *Build, j *Job) (all []limit, privileged bool) {
 		all, privileged = append(all, limits...), privileged || protected
 	}
 	all = append(all, p.pushLimits(b, j)...)
+	all = append(all, p.registryTokenLimits(b, j)...)
 	if p.hasProtectedIdentity(b, j) {
 		all = append(all, limit{protectedOnly, j.Repo})
 	}

@@ -79,6 +79,12 @@ func (s *State) secretNames(b *Build) map[string]bool {
 	for _, scope := range slices.Backward(scopes) { // a stored secret wins, and then the narrowest scope
 		each(p.secrets, nameKey(scope, ""), func(secret *Secret) { names[secret.Name] = p.secretRefusal(b, secret) == "" })
 	}
+	if bot, ok := p.botOf(b); ok {
+		for stored, granted := range names {
+			_, name := SplitSecretName(stored)
+			names[stored] = granted && bot.allows(name)
+		}
+	}
 	if token, _ := s.forgeToken(b); token != nil {
 		names[credential.ForgeTokenName] = true
 	}

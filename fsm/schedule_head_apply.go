@@ -68,6 +68,8 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 	next := *b
 	next.RefState = RefCurrent
 	next.Commit.SHA, next.Commit.Message, next.Commit.Author = o.Ref.Head, "", "" // the plan job reads the text
+	next.Commit.PushedBy = "" // that was of the old commit
+	next.Commit.PushedBy = tx.pushedBy(&next)
 	tx.putBuild(&next)
 	tx.queue(j)
 	return true

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -174,6 +175,10 @@ type Work struct {
 	VaultSecrets []string `json:"vault_secrets,omitempty"`
 	// ForgeToken is true if the job requests a token for its forge from the leader.
 	ForgeToken bool `json:"forge_token,omitempty"`
+	// RegistryToken says which entry of Secrets or Registries the job's logins to the forge's registry use, if any.
+	RegistryToken grant.TokenSource `json:"registry_token,omitempty"`
+	// Notices holds lines for the job's log that explain what it runs without.
+	Notices []string `json:"notices,omitempty"`
 	// PluginSecrets names the Secrets that are restricted to plugin images. Only the plugin steps that name them may
 	// receive them.
 	PluginSecrets []string `json:"plugin_secrets,omitempty"`

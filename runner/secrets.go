@@ -10,6 +10,8 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -22,6 +24,9 @@ func (r *Runner) decryptCredentials(t *executor.Task) (err error) {
 		return err
 	}
 	t.Registries, err = r.decryptRegistries(t.Work)
+	if login, ok := t.Registries[credential.GitHubRegistry]; ok && t.Work.RegistryToken == grant.FromRegistry {
+		t.Secrets[credential.RegistryPassword] = login.Password
+	}
 	return err
 }
 

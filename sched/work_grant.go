@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/link"
@@ -21,6 +22,8 @@ func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope
 	w.Secrets, w.PluginSecrets, w.WithheldSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets, g.WithheldSecrets
 	w.VaultSecrets, w.ForgeToken = sortedKeys(g.Vault), g.ForgeToken != nil
+	w.RegistryToken = g.RegistryToken
+	w.Notices = g.Notices
 	if w.Access = s.CloneAccess(w.Commit.Repo, w.Commit.CloneURL); w.Access != nil {
 		w.Access.NoSubmodules = !g.SubmoduleCredentials
 	}
@@ -29,13 +32,19 @@ func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	}
 	if w.Workflow != nil {
 		w.Workflow.Actions.Refused = dockerRefusals(s, b, g)
+		w.Workflow.Run.FromBot = g.Bot != ""
 		w.Workflow.Secrets, w.Workflow.VerifiedSecrets = nilIfEmpty(g.SecretNames), g.VerifiedSecretNames
 	}
 	if w.Spec == nil {
 		return
 	}
 	for _, name := range g.UnusedSecrets {
-		w.Spec = withoutStepSecret(w.Spec, name)
+		w.Spec = withoutSecret(w.Spec, name)
+	}
+	if g.NoIDTokens != "" { // the variables stay unset; a step that requests a token gets the reason
+		w.Spec = new(*w.Spec)
+		w.Spec.Credentials = new(*w.Spec.Credentials)
+		w.Spec.Credentials.IDTokens = nil
 	}
 	w.Registries = neededLogins(w, g.Registries)
 }
@@ -48,9 +57,19 @@ func includeRepo(s *fsm.State, in grant.Include) link.IncludeRepo {
 	}
 }
 
-// withoutStepSecret returns a copy of spec in which no step names the secret.
-func withoutStepSecret(spec *pipeline.Job, name string) *pipeline.Job {
+// withoutSecret returns a copy of spec in which no variable needs the secret.
+func withoutSecret(spec *pipeline.Job, name string) *pipeline.Job {
 	next := *spec
+	shared := pipeline.Step{Secrets: spec.Secrets, SecretEnv: spec.SecretEnv}.WithoutSecret(name)
+	next.Secrets = shared.Secrets
+	next.SecretEnv = shared.SecretEnv
+
+	next.Services = slices.Clone(spec.Services)
+	for i := range next.Services {
+		service := &next.Services[i]
+		service.SecretEnv = pipeline.Step{SecretEnv: service.SecretEnv}.WithoutSecret(name).SecretEnv
+	}
+
 	next.Steps = slices.Clone(spec.Steps)
 	for i := range next.Steps {
 		next.Steps[i] = next.Steps[i].WithoutSecret(name)
@@ -64,6 +83,9 @@ func neededLogins(w *link.Work, logins map[string][]byte) map[string][]byte {
 		return nilIfEmpty(logins)
 	}
 	hosts := Registries(w.Spec)
+	if w.RegistryToken == grant.FromRegistry {
+		hosts = append(hosts, credential.GitHubRegistry)
+	}
 	for _, image := range w.Prefetch {
 		hosts = append(hosts, registryOf(image))
 	}

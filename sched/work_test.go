@@ -99,3 +99,18 @@ func TestRegistryOf(t *testing.T) {
 		}
 	}
 }
+
+// A node fails a job whose Spec names a secret that it does not get.
+func TestWorkOfABotNamesNoSecret(t *testing.T) {
+	_, job, s := setUpWork(t, fsm.Commit{
+		Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPush, Ref: "refs/heads/update", Pusher: "dependabot[bot]",
+	})
+
+	w := Work(s, job)
+	if len(w.Secrets) > 0 || len(w.Spec.SecretNames()) > 0 || len(w.Notices) != 1 {
+		t.Errorf("secrets %q, names %q, notices %q", w.Secrets, w.Spec.SecretNames(), w.Notices)
+	}
+	if j, _ := s.Job(job.Job); len(j.Spec.SecretNames()) != 4 {
+		t.Errorf("the state's job now names %q", j.Spec.SecretNames())
+	}
+}

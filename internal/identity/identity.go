@@ -62,7 +62,12 @@ func (i Issuer) Token(s *fsm.State, b *fsm.Build, j *fsm.Job, want credential.To
 		return credential.Response{}, errors.New(`the job has not asked for this token; add it to "id_tokens", ` +
 			`or add "id-token: write" to "permissions"`)
 	}
-	return i.sign(s, s.JobGrant(b, j), want)
+
+	g := s.JobGrant(b, j)
+	if g.NoIDTokens != "" {
+		return credential.Response{}, errors.New(g.NoIDTokens)
+	}
+	return i.sign(s, g, want)
 }
 
 func (i Issuer) sign(s *fsm.State, g grant.Grant, want credential.Token) (response credential.Response, err error) {

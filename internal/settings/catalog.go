@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -121,6 +122,11 @@ func intakeSettings() []Definition {
 			Label: "Pull requests from forks", Section: accessSection,
 			Options: []Option{{"false", "Do not build"}, {fsm.ApproveForks, "Build after approval"}, {"true", "Build"}},
 			Summary: "Build pull requests from forks; with approve, each commit waits for a developer's approval",
+		},
+		{
+			Name: grant.BotsSetting, Kind: KindList, Scope: Anywhere, Default: grant.Dependabot, Restricted: true,
+			Label: "Bots", Section: accessSection, Example: "renovate[bot]=NPM_TOKEN", check: checkBots,
+			Summary: "Accounts whose builds get no secrets, as LOGIN; each LOGIN=SECRET allows one",
 		},
 		{
 			Name: PublicRead, Kind: KindBool, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/grant"
 )
 
 // minPoll is the shortest interval between two polls of a remote.
@@ -63,6 +64,15 @@ func checkTriggerSources(value string) error {
 			return fmt.Errorf("invalid value %.80q: use a repository, optionally followed by %s", entry, fsm.AnyRefSuffix)
 		}
 		if err := checkRepoPatterns(pattern); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkBots(value string) error {
+	for _, entry := range splitList(value) {
+		if err := grant.CheckBotEntry(entry); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/filter"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -100,9 +101,8 @@ func (r *report) filterConflicts(on *node) {
 
 // unsupportedSettings warns about the keys that a workflow and a job have in common.
 func (r *report) unsupportedSettings(n *node) {
-	if packages := n.get("permissions", "packages"); packages.text() == "write" {
-		r.warnf(packages.keyPos, "packages: ghcr.io refuses the tokens of GitHub Apps; store a personal access token as the "+
-			"secret GITHUB_TOKEN, which then replaces the App's")
+	if packages := n.get("permissions", "packages"); credential.ParseLevel(packages.text()) > credential.None {
+		r.warnf(packages.keyPos, "packages: %s", credential.RegistryAdvice)
 	}
 	if queue := n.get("concurrency", "queue"); queue != nil && queue.text() != "single" {
 		r.warnf(queue.keyPos, `queue: only "single" is supported, so a new waiting run replaces the one that is waiting`)

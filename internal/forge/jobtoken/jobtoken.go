@@ -117,6 +117,10 @@ func (is *Issuer) create(ctx context.Context, app forge.App, g *grant.ForgeToken
 
 // describe returns the permissions of a token, and a warning if it lacks one that the job has asked for by name.
 func describe(token forge.Token, g *grant.ForgeToken, asked credential.Permissions) (has credential.Permissions, warning string) {
+	if g.HasRegistryToken {
+		asked = asked.Without(credential.PackagesScope)
+	}
+
 	has = make(credential.Permissions)
 	for scope, level := range token.Permissions {
 		has[scope] = credential.ParseLevel(level)

@@ -138,8 +138,22 @@ const (
 	ForgeToken   Kind = "forge_token"   // a token for the API of the repository's forge
 )
 
-// ForgeTokenName is the secret and the variable that hold a ForgeToken. A stored secret of that name replaces it.
+// ForgeTokenName is the secret and the variable that hold a ForgeToken. A stored secret can stand for it.
 const ForgeTokenName = "GITHUB_TOKEN"
+
+const (
+	// GitHubRegistry is the host of GitHub's image registry.
+	GitHubRegistry = "ghcr.io"
+	// RegistryAdvice says how to make a login to it work.
+	RegistryAdvice = "ghcr.io refuses the tokens of GitHub Apps; store a personal access token with " +
+		"`narwhal registry set ghcr.io`, and add packages=write to the setting token-permissions"
+)
+
+// The names under which a supervisor receives the personal tokens that only logins use. No file can name them.
+const (
+	RegistryPassword = "login/registry" // the stored password of GitHubRegistry
+	PackagesToken    = "login/packages" // the stored secret ForgeTokenName, for all of the forge's registries
+)
 
 // Request asks for a credential.
 type Request struct {

@@ -32,6 +32,8 @@ const (
 	AnyScope = "*"
 	// IDTokenScope is the key of a file's "permissions" that sets Spec.AnyAudience. It is not one of Scopes.
 	IDTokenScope = "id-token"
+	// PackagesScope is the scope of the forge's registries.
+	PackagesScope = "packages"
 )
 
 // Scopes lists the scopes of the forge that "permissions" can name.
@@ -60,6 +62,11 @@ func (p Permissions) Of(scope string) Level {
 		return level
 	}
 	return p[AnyScope]
+}
+
+// Without returns the permissions with no access to one scope.
+func (p Permissions) Without(scope string) Permissions {
+	return p.Limit(Permissions{AnyScope: Write, scope: None})
 }
 
 // Limit returns the lower level of p and ceiling for each scope. The result is not nil.

@@ -12,11 +12,15 @@ import (
 type Grant struct {
 	// Level is the build's fsm.TrustLevel, and Reason explains it.
 	Level, Reason string
+	// Bot is the login of the bot whose build this is, or empty.
+	Bot string
 	// Refusal is the rule that forbids the job to run, because of its environment, a capability, a secret, an image push
 	// or its trigger. A refused job gets no secrets and no scopes.
 	Refusal string
 	// Withheld lists what the job runs without.
 	Withheld []Withheld
+	// Notices holds the lines that the job's log has about some of those.
+	Notices []string
 
 	// NoEngine and NoBuilder are the rules that withhold the capabilities docker and image-build, or empty. They are set
 	// for a plan job and for a job with actions, whose steps do not declare these capabilities.
@@ -28,7 +32,7 @@ type Grant struct {
 	PluginSecrets []string
 	// WithheldSecrets names the secrets that do not become variables of an isolated plugin, by the index of its step.
 	WithheldSecrets map[int][]string
-	// UnusedSecrets names the secrets that the job does not get, and that only skipped steps or expressions reference.
+	// UnusedSecrets names the secrets that a job of narwhal.yml references, and runs without.
 	UnusedSecrets []string
 	// SecretNames reports for each stored name of a secret whether the build may use it. It is set for a plan job, whose
 	// conditions can test that. VerifiedSecretNames replaces it if that job has yet to verify the commit, and succeeds.
@@ -42,11 +46,15 @@ type Grant struct {
 	// Identity holds the claims of the job's ID tokens. If the job asks for them and gets none, NoIdentity is the reason.
 	Identity   *credential.Claims
 	NoIdentity string
+	// NoIDTokens is the rule by which the job runs without the ID tokens that it asks for. Identity is then only for Vault.
+	NoIDTokens string
 	// Vault holds the locations of the secrets that are read with that identity, by the job's name for them.
 	Vault map[string]string
 
 	// ForgeToken is nil unless the job gets a token from a GitHub App.
 	ForgeToken *ForgeToken
+	// RegistryToken is set if a personal token replaces the job's token in its logins to the forge's registry.
+	RegistryToken TokenSource
 
 	// SubmoduleCredentials is true if the repository's credentials may also fetch submodules.
 	SubmoduleCredentials bool
@@ -64,6 +72,15 @@ type Grant struct {
 	Shell Shell
 }
 
+// TokenSource says where a personal token is stored.
+type TokenSource string
+
+// The sources.
+const (
+	FromRegistry TokenSource = "registry" // the credentials for credential.GitHubRegistry
+	FromSecret   TokenSource = "secret"   // the secret credential.ForgeTokenName, which then has no other use
+)
+
 // ForgeToken describes the token of a job for its repository.
 type ForgeToken struct {
 	Forge  string // the name of the connection
@@ -72,6 +89,8 @@ type ForgeToken struct {
 	// Permissions has an entry for each scope that the token may have. Cut is the rule that has lowered one, if any.
 	Permissions credential.Permissions
 	Cut         string
+	// HasRegistryToken is true if the job does not need this token for packages.
+	HasRegistryToken bool
 }
 
 // Withheld is something that a job does not get.

@@ -118,5 +118,8 @@ func secretSource(w *link.Work) string {
 	if w.FromFork() {
 		return "None"
 	}
+	if w.Workflow != nil && w.Workflow.Run.FromBot {
+		return "Dependabot"
+	}
 	return "Actions"
 }

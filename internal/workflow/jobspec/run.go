@@ -19,4 +19,6 @@ type Run struct {
 	RepositoryID string `json:"repository_id,omitempty"`
 	// SentByApp is true if a job's token has made the push or opened the pull request.
 	SentByApp bool `json:"sent_by_app,omitempty"`
+	// FromBot is true if the build gets only the secrets that are allowed for a bot.
+	FromBot bool `json:"from_bot,omitempty"`
 }

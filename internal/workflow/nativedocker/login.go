@@ -92,7 +92,7 @@ func (r *Runner) login(step *steps.NativeStep) error {
 	added := make(map[string]auth)
 	for _, c := range all {
 		if c.Username == "" || c.Password == "" {
-			return fmt.Errorf("the username or the password for %s is empty; a missing secret is empty, and forks get none", c.Registry)
+			return fmt.Errorf("the username or the password for %s is empty; a missing secret is empty, and forks and bots get none", c.Registry)
 		}
 		pair := []byte(c.Username + ":" + c.Password)
 		r.Mask(c.Password)

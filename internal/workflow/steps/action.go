@@ -22,6 +22,9 @@ func (r *runner) runAction(ctx context.Context, c *call) Result {
 		return r.fail(c, err)
 	}
 	with = expr.Map().Merge(with) // the case of an input does not matter
+	if c.stage == mainStage {
+		with = r.withLoginInputs(c, with)
+	}
 	if res, handled := r.runNative(ctx, c, with); handled {
 		return res
 	}

@@ -72,6 +72,7 @@ func (r *runner) stepVariables(c *call) map[string]string {
 	for name, value := range c.scope.Contexts.Get("env").Fields() {
 		env[name] = value.String()
 	}
+	r.setNPMLogin(c, env)
 	github := c.scope.Contexts.Get("github")
 	for _, prefix := range r.variablePrefixes() {
 		env[prefix+"ACTIONS"] = "true"

@@ -3,6 +3,7 @@ package steps
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/joblog/mask"
@@ -61,7 +63,7 @@ func (r *runner) setUpContexts() error {
 	r.contexts = r.contexts.With("secrets", secrets)
 	if r.Secrets[tokenSecret] == "" && r.namesToken() {
 		r.Host.Logf("warning: github.token is empty, because the job has no secret %s; store a token under that name, "+
-			"unless this is a fork's build", tokenSecret)
+			"unless the build is a fork's or a bot's, or the job's permissions are empty", tokenSecret)
 	}
 	r.setBaseEnv()
 	r.usedContainers = new(sync.Map)
@@ -118,8 +120,12 @@ func (r *runner) jobContext() expr.Value {
 
 // secretsContext returns the job's secrets, as the calls of reusable workflows have passed them on.
 func (r *runner) secretsContext() (expr.Value, error) {
+	readable := maps.Clone(r.Secrets)
+	delete(readable, credential.RegistryPassword)
+	delete(readable, credential.PackagesToken)
+
 	token := expr.Map(text(tokenSecret, r.Secrets[tokenSecret]))
-	secrets := expr.Strings(r.Secrets).Merge(token)
+	secrets := expr.Strings(readable).Merge(token)
 	for _, mapping := range r.job.Program.Secrets {
 		scope := expr.Scope{Contexts: r.contexts.Merge(mapping.Contexts).With("secrets", secrets)}
 		passed, err := expandStrings(scope, mapping.Values, "secrets")

@@ -21,6 +21,7 @@ type trustCheckout struct {
 	sources   map[string]source // by SHA
 	takenOver map[string]string // the newcomer's remotes, by the path that each has taken over
 	identify  func(repo string) error
+	botName   string // the author of the bot's commits
 }
 
 func remoteName(url string) string { return strings.TrimPrefix(url, cloneURL("")) }
@@ -58,6 +59,14 @@ func (co *trustCheckout) ReadFile(_ context.Context, c fsm.Commit, path string) 
 		return nil, fs.ErrNotExist
 	}
 	return []byte(text), nil
+}
+
+func (co *trustCheckout) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
+	message, author, err = co.checkout.Describe(ctx, c)
+	if co.sources[c.SHA].author == bot {
+		author = co.botName
+	}
+	return message, author, err
 }
 
 func (co *trustCheckout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {

@@ -33,7 +33,7 @@ func (w *world) addCommit(parent *commit, author actor, jobs []string) *commit {
 func (w *world) mainHead(repo string) *commit { return w.git.heads[ref{repo, mainRef}] }
 
 // pullNumber returns the number of an actor's only pull request.
-func pullNumber(a actor) int { return slices.Index(actors, a) + 1 }
+func pullNumber(a actor) int { return slices.Index(append(slices.Clip(actors), bot), a) + 1 }
 
 func (w *world) pullRef(a actor) string {
 	if w.scenario.Forge == "gitlab" {
@@ -89,8 +89,8 @@ func (w *world) push(a *action) {
 	}
 	before := w.git.heads[r]
 	w.git.heads[r] = w.pushedCommit(a, cmp.Or(before, w.mainHead(r.repo)), jobs)
-	d := w.pushWebhook(r, cloneURL(r.repo), before, w.git.heads[r])
-	if a.Name == owner && a.Other {
+	d := w.withSender(w.pushWebhook(r, cloneURL(r.repo), before, w.git.heads[r]), a.Name)
+	if (a.Name == owner || a.Name == bot) && a.Other {
 		w.late = append(w.late, d)
 		return
 	}
@@ -135,7 +135,7 @@ func (w *world) openPullRequest(a *action) {
 		branch = ref{"copy/" + string(a.Name), mainRef}
 	}
 	w.pulls[a.Name] = func() delivery { return w.pullWebhook(pullNumber(a.Name), branch, head) }
-	w.deliver(w.pulls[a.Name]())
+	w.deliver(w.withSender(w.pulls[a.Name](), a.Name))
 }
 
 // delivery is a webhook without its signature.

@@ -43,6 +43,8 @@ func generateTrust(seed uint64) *trustScenario {
 		g.addWorkflows(s)
 	case n < 54:
 		g.addActivities(s)
+	case n < 62:
+		g.addBot(s)
 	case n >= 92:
 		g.addApp(s, cast)
 	}

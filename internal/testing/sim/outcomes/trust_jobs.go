@@ -107,7 +107,8 @@ const secretPrefix = "plaintext-of-"
 
 // assets lists the secrets, environments, capabilities and reserved nodes, each with the level that may use it.
 var assets = map[string]target{
-	"APP_TOKEN":     {repo: appRepo, level: levelRepository},
+	"APP_TOKEN":     {repo: appRepo, level: levelRepository, credential: true},
+	botKey:          {repo: appRepo, level: levelRepository},
 	"REGISTRY":      {repo: appRepo, level: levelRepository},
 	"RELEASE_KEY":   {repo: appRepo, level: levelProtected, restricted: true},
 	"DEPLOY_KEY":    {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
@@ -123,7 +124,7 @@ var assets = map[string]target{
 	mainRole:        {repo: appRepo, level: levelProtected, restricted: true},
 	pushRole:        {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
 	environmentRole: {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true},
-	repositoryRole:  {repo: appRepo, level: levelRepository},
+	repositoryRole:  {repo: appRepo, level: levelRepository, credential: true},
 	"PLUGIN_KEY":    {level: levelProtected, restricted: true, byCluster: true},
 }
 

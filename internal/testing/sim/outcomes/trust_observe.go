@@ -90,6 +90,9 @@ func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 	}
 	tb.target = target{name: fmt.Sprint("build ", b.ID), repo: b.Commit.Repo, level: w.levelOf(&b.Commit, tb.author)}
 	w.recordActivity(b, tb)
+	if tb.author == bot {
+		w.seen[botEffect(b)] = true
+	}
 	w.logf("build %d: %s of %s, %s, commit %d of %s; narwhal's level is %s. %s", b.ID, b.Commit.Event, b.Commit.Repo,
 		b.Commit.Ref, c.id, w.sources[c.sha].author, w.state.Trust(b), b.Message)
 	w.reach(tb.target, tb.marks...) // a request is a flow even if no job runs

@@ -22,6 +22,7 @@ var settingValues = map[string]string{
 	"token-permissions":   "write",
 	"skip-workflows":      "*",
 	"build-cache":         "go",
+	"bots":                "dependabot[bot]=*,update-bot=*",
 }
 
 var settingNames = slices.Sorted(maps.Keys(settingValues))

@@ -26,6 +26,9 @@ const (
 // script holds the developer's token for all repositories, which POST /commit and the doctor's repository require.
 const script actor = "script"
 
+// bot pushes a branch of appRepo, with code that no person has looked at. It sends no requests.
+const bot actor = "bot"
+
 // newcomer creates a repository at the forge, at a path that another one has left. It sends no requests.
 const newcomer actor = "newcomer"
 
@@ -55,7 +58,7 @@ func (a actor) level(repo string) level {
 		return levelProtected
 	case repo != appRepo:
 		return levelNone
-	case a == pusher, a == developer, a == repoAdmin, a == branchWorker:
+	case a == pusher, a == developer, a == repoAdmin, a == bot, a == branchWorker:
 		return levelRepository
 	case a == reader, a == forker, a == forkWorker:
 		return levelFork
@@ -142,6 +145,7 @@ type target struct {
 	level level
 
 	restricted bool // it is a restricted secret, capability or environment
+	credential bool // it is a secret or an identity that the owner has not allowed for the bot
 	byCluster  bool // the cluster's admin has limited it, outside the repository's own settings
 	pushOnly   bool // it is restricted to the event push
 	unbuilt    bool // it is the status of a branch that has no result of its own
@@ -246,6 +250,9 @@ var workerExceptions = []exception{
 
 // judge applies non-interference. If an exception allows the flow, it also returns that exception's rule.
 func (f flow) judge() (allowed bool, rule string) {
+	if f.by == bot && f.to.credential {
+		return false, ""
+	}
 	if f.by.level(f.to.repo) >= f.to.level {
 		return true, ""
 	}

@@ -28,6 +28,7 @@ type trustScenario struct {
 	App            bool     `yaml:"app,omitempty"`              // the same, through a GitHub App
 	Workflows      bool     `yaml:"workflows,omitempty"`        // the setting workflows is on
 	Issuer         bool     `yaml:"issuer,omitempty"`           // the cluster issues ID tokens
+	Bot            string   `yaml:"bot,omitempty"`              // the login of the actor bot
 	Worker         actor    `yaml:"worker,omitempty"`           // a key of workerTokens
 	Ephemeral      bool     `yaml:"ephemeral,omitempty"`        // its token is
 	Pool           bool     `yaml:"pool,omitempty"`             // a singleUse worker is the machine of a pool

@@ -82,7 +82,7 @@ func checkCoverage(t *testing.T, seen *sync.Map) {
 			t.Errorf("no job has used %s", name)
 		}
 	}
-	for _, name := range slices.Concat([]string{groupWait}, allWorkflows, workflowOrigins, activityLevels) {
+	for _, name := range slices.Concat([]string{groupWait}, allWorkflows, workflowOrigins, activityLevels, botEffects) {
 		if _, ok := seen.Load(name); !ok {
 			t.Errorf("no scenario has had %s", name)
 		}

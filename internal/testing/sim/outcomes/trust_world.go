@@ -80,7 +80,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 		approved: map[fsm.JobID]bool{}, signed: map[fsm.JobID]bool{}, cookies: map[actor]http.Header{},
 		pinned: map[string]bool{}, pulls: map[actor]func() delivery{},
 	}
-	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity}
+	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity, s.Bot}
 	w.checkout = w.files
 	w.trigger = func(j *fsm.Job) fsm.TriggerBuild { return node.server.ResolveTrigger(ctx, w.state, j) }
 	node.world, node.values = w, map[string]string{}
@@ -126,6 +126,7 @@ func (w *world) setUp() {
 	}
 	w.setUpIssuer()
 	w.addAssets()
+	w.setUpBot()
 	w.setUpWorker()
 	if w.scenario.Account != nil {
 		w.signIn(w.scenario.Account)
@@ -219,6 +220,8 @@ func (w *world) step(a *action) {
 		w.push(a)
 	case doPullRequest:
 		w.openPullRequest(a)
+	case doTakeBranch:
+		w.takeBranch(a)
 	case doMergeGroup:
 		w.enqueue(a)
 	case doComment:

@@ -1,0 +1,134 @@
+package steps
+
+// This file puts a personal token in place of github.token where a step logs in to one of GitHub's registries, which
+// refuse the tokens of Apps. No context has the personal token.
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+)
+
+// npmTokenVariable is the variable that the .npmrc of actions/setup-node reads.
+const npmTokenVariable = "NODE_AUTH_TOKEN"
+
+var (
+	// shellPipeline matches commands that are joined by pipes, also across continued lines.
+	shellPipeline = lazyregexp.New(`(?:\\\n|\|\s*[^|\s]|[^\n;&|])+`)
+	loginCommand  = lazyregexp.New(`\slogin\s`)
+	shellVariable = lazyregexp.New(`\$(\w+|\{\w+\})`)
+)
+
+func hostname(address string) string {
+	address = strings.Trim(address, "\"' \n")
+	if !strings.Contains(address, "://") {
+		address = "//" + address
+	}
+
+	u, err := url.Parse(address)
+	if err != nil {
+		return ""
+	}
+	return strings.ToLower(u.Hostname())
+}
+
+// loginToken returns the personal token for a registry's address, or "".
+func (r *runner) loginToken(address string) string {
+	host := hostname(address)
+	if token := r.Secrets[credential.RegistryPassword]; token != "" && host == credential.GitHubRegistry {
+		return token
+	}
+
+	server := hostname(r.contexts.Get("github", "server_url").String())
+	registries := []string{credential.GitHubRegistry, server, "containers." + server, "docker." + server}
+	if host == "" || !slices.Contains(registries, host) {
+		return ""
+	}
+	return r.Secrets[credential.PackagesToken]
+}
+
+// loginPassword returns the password with which a step logs in to a registry, given the one that it has passed.
+func (r *runner) loginPassword(c *call, address, password string) string {
+	if password != c.token() {
+		return password
+	}
+
+	token := r.loginToken(address)
+	if token != "" {
+		r.Host.Logf("the login to %s uses the stored personal token instead of %s", hostname(address), tokenSecret)
+		return token
+	}
+
+	isAppToken := strings.HasPrefix(password, "ghs_")
+	if isAppToken && hostname(address) == credential.GitHubRegistry {
+		r.Host.Logf("warning: %s; the job must list packages in its permissions", credential.RegistryAdvice)
+	}
+	return password
+}
+
+func (c *call) token() string { return c.scope.Contexts.Get("github", "token").String() }
+
+// withLoginInputs returns the inputs of an action, with the personal token if they are those of a login.
+func (r *runner) withLoginInputs(c *call, with expr.Value) expr.Value {
+	if password, ok := with.Lookup("password"); ok {
+		return with.With("password", expr.Str(r.loginPassword(c, with.Get("registry").String(), password.String())))
+	}
+
+	var logins []map[string]string // docker/login-action accepts several
+	if yaml.Unmarshal([]byte(with.Get("registry-auth").String()), &logins) != nil {
+		return with // the action reports it
+	}
+	for _, login := range logins {
+		if password := r.loginPassword(c, login["registry"], login["password"]); password != login["password"] {
+			login["password"] = password
+			list, _ := yaml.Marshal(logins) // strings always encode
+			with = with.With("registry-auth", expr.Str(string(list)))
+		}
+	}
+	return with
+}
+
+// withLoginCommands returns a script in which commands such as "docker login ghcr.io" have the personal token.
+func (r *runner) withLoginCommands(c *call, code string, env map[string]string) string {
+	token := c.token()
+	if token == "" || !loginCommand.MatchString(code) {
+		return code
+	}
+	valueOf := func(variable string) string { return env[strings.Trim(variable, "${}")] }
+
+	return shellPipeline.ReplaceAllStringFunc(code, func(command string) string {
+		expanded := shellVariable.ReplaceAllStringFunc(command, valueOf)
+		words := strings.Fields(expanded)
+		i := slices.IndexFunc(words, func(word string) bool {
+			return r.loginToken(word) != "" || hostname(word) == credential.GitHubRegistry
+		})
+		isLogin := slices.Contains(words, "login") && !slices.Contains(words, "gh") // gh logs in to the API
+		if i < 0 || !isLogin || !strings.Contains(expanded, token) {
+			return command
+		}
+
+		password := r.loginPassword(c, words[i], token)
+		if password == token {
+			return command
+		}
+		return shellVariable.ReplaceAllStringFunc(strings.ReplaceAll(command, token, password), func(variable string) string {
+			if valueOf(variable) == token {
+				return password
+			}
+			return variable
+		})
+	})
+}
+
+// setNPMLogin gives npm the personal token, if the step passes it github.token.
+func (r *runner) setNPMLogin(c *call, env map[string]string) {
+	if token := r.Secrets[credential.PackagesToken]; token != "" && c.token() != "" && env[npmTokenVariable] == c.token() {
+		env[npmTokenVariable] = token
+	}
+}

@@ -21,7 +21,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// binaryOf returns the path of the binary of an earlier commit.
+// binaryOf returns the path of the binary of a release.
 func binaryOf(t *testing.T, c release.Commit) string {
 	t.Helper()
 	path, err := c.Binary(deadline(t, 5*waitTimeout))
@@ -43,7 +43,7 @@ var totalPattern = regexp.MustCompile(`(?m)^total (\d+)$`)
 
 // TestRollingUpgrade upgrades a cluster from each release, node by node, while a job runs
 // on each node and new builds arrive. Every job passes at its first attempt with a complete
-// log, and all nodes end with the same state.
+// log, and all nodes end with the same state. A worker of the release runs jobs at each stage, and afterwards.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, from := range release.All {
@@ -65,6 +65,10 @@ func rollingUpgrade(t *testing.T, from release.Commit) {
 		b := trigger(t, c, r, commit(t, r, tickerJobOn(n)))
 		awaitRunning(t, c, b.ID, "build")
 		longBuilds = append(longBuilds, b)
+	}
+	useWorker := func() {}
+	if from.StateVersion() >= release.Third.StateVersion() {
+		useWorker = startOldWorker(t, tc)
 	}
 	// Upgrade the leader second, so that an upgraded node may lead an old one.
 	leaderNode := leader(t, tc)
@@ -95,6 +99,7 @@ func rollingUpgrade(t *testing.T, from release.Commit) {
 		b := trigger(t, upgraded, r, quickJobSHA)
 		wantStatus(t, awaitEnd(t, upgraded, b.ID), fsm.Passed)
 		if i < len(order)-1 {
+			useWorker()
 			if v := stateVersion(t, n); v > oldStateVersion {
 				t.Fatalf("the state has version %d, but the old nodes support only %d", v, oldStateVersion)
 			}
@@ -106,6 +111,7 @@ func rollingUpgrade(t *testing.T, from release.Commit) {
 		quickBuilds = append(quickBuilds, b)
 	}
 	awaitStateVersion(t, tc, fsm.StateVersion)
+	useWorker()
 	c = anyNode(t, tc)
 	for _, b := range longBuilds {
 		j := awaitRunning(t, c, b.ID, "build")
@@ -145,6 +151,26 @@ func rollingUpgrade(t *testing.T, from release.Commit) {
 	wantSameState(t, tc)
 }
 
+// startOldWorker starts a worker with the cluster's first binary. It returns a function that runs a job there.
+func startOldWorker(t *testing.T, tc *testcluster.Cluster) (runJob func()) {
+	t.Helper()
+	r := repository(t)
+	r.Name += "-worker"
+	sha := commit(t, r, inBusybox+"labels: {site: office}\nsteps: [{command: cat narwhal.yml}]\n")
+	token := workerToken(t, tc, api.NewWorkerToken{Repos: []string{r.Name}, Labels: map[string]string{"site": "office"}})
+	awaitRegistered(t, tc, startWorker(t, tc, token.Secret), true)
+
+	return func() {
+		t.Helper()
+		c := anyNode(t, tc)
+		b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
+		wantStatus(t, b, fsm.Passed)
+		if log := logText(t, c, job(t, b, "build").ID); !strings.Contains(log, "{site: office}") {
+			t.Errorf("the log of the worker's job is %q", log)
+		}
+	}
+}
+
 // holdDeployment uses the features of the second release that decide a build's outcome: it finishes a build in which
 // no job runs, and returns one whose deployment awaits approval.
 func holdDeployment(t *testing.T, c *client.Client) api.Build {
@@ -175,7 +201,7 @@ func holdDeployment(t *testing.T, c *client.Client) api.Build {
 // the old node would stop at that entry. The new rules take effect after the last upgrade.
 func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	t.Parallel()
-	tc := cluster(t, testcluster.Options{Binary: binaryOf(t, release.BeforeStateVersion5)})
+	tc := cluster(t, testcluster.Options{Binary: binaryOf(t, release.Second)})
 	old := tc.Nodes[2]
 	oldVersion := supportedStateVersion(t, old)
 	if oldVersion >= fsm.StateVersion {
@@ -192,8 +218,8 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 		if v := stateVersion(t, leaderNode); v != oldVersion {
 			t.Fatalf("%s: the state has version %d, want %d", when, v, oldVersion)
 		}
-		if !retryReplacesPush(t, reader) {
-			t.Fatalf("%s: %s applies a rule of state version 5", when, reader.Name)
+		if !emptyBuildPasses(t, reader) {
+			t.Fatalf("%s: %s applies a rule of state version 11", when, reader.Name)
 		}
 	}
 
@@ -210,7 +236,7 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 
 	upgrade(t, tc, old)
 	awaitStateVersion(t, tc, fsm.StateVersion)
-	if retryReplacesPush(t, old) {
+	if emptyBuildPasses(t, old) {
 		t.Error("the rules of the old state version still apply after the last upgrade")
 	}
 	wantSameState(t, tc)
@@ -225,32 +251,16 @@ func upgrade(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node) {
 	settle(t, tc)
 }
 
-// retryReplacesPush reports whether node n shows that a retried build cancels a running push build in the same
-// concurrency group. Below state version 5 the retry cancels the push build. From version 5 on, the retry waits for
-// it.
-func retryReplacesPush(t *testing.T, n *testcluster.Node) bool {
+// emptyBuildPasses reports whether node n shows that a build in which no job runs has passed. From state version 11 on,
+// its result is skipped.
+func emptyBuildPasses(t *testing.T, n *testcluster.Node) bool {
 	t.Helper()
-	const common = smallJob + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
 	c, r := nodeClient(t, n), repository(t)
-	first := trigger(t, c, r, commit(t, r, common+"steps: [{command: 'true'}]\n"))
-	wantStatus(t, awaitEnd(t, c, first.ID), fsm.Passed)
-	push := trigger(t, c, r, commit(t, r, common+"steps: [{command: sleep 600}]\n"))
-	awaitRunning(t, c, push.ID, "build")
-	retry, err := c.RetryBuild(deadline(t, waitTimeout), first.ID, client.NewKey())
-	must(t, err)
-	awaitBuild(t, c, retry.ID, "it is planned", func(b api.Build) bool {
-		_, planned := findJob(b, "build")
-		return planned
-	})
-	push, err = c.Build(deadline(t, waitTimeout), push.ID)
-	must(t, err)
-	replaced := job(t, push, "build").CanceledBy != ""
-	if !replaced {
-		_, err = c.CancelBuild(deadline(t, waitTimeout), push.ID)
-		must(t, err)
-	}
-	wantStatus(t, awaitEnd(t, c, retry.ID), fsm.Passed)
-	return replaced
+	b := trigger(t, c, r, commit(t, r, "jobs: {tagged: {when: {event: tag}, steps: [{command: 'true'}]}}\n"))
+
+	b = awaitEnd(t, c, b.ID)
+	wantStatus(t, b, fsm.Passed)
+	return b.Result != fsm.Skipped
 }
 
 // supportedStateVersion returns the highest state version that a running node reports it can apply.

@@ -1,4 +1,4 @@
-// Package release gives tests the source tree and the binary of an earlier commit of narwhal.
+// Package release gives tests the source tree and the binary of each release of narwhal.
 //
 // Both are created once per host from the checkout's git history and cached in $NARWHAL_CACHE. A cached tree or
 // binary is complete: it is renamed into place after it has been written.
@@ -27,10 +27,6 @@ const (
 
 	// Third is the third release, with state version 11.
 	Third Commit = "211aa2351efa2ee6d23531f24d756671d760985c"
-
-	// BeforeStateVersion5 has a lower state version than any release. Tests use it to show that a leader rejects
-	// commands which a node cannot apply.
-	BeforeStateVersion5 Commit = "a86691425cd220c031a4d8babdccfa8c59189e02"
 )
 
 // All lists the releases, oldest first. Compatibility is checked against each for ever: add a later release, and
@@ -44,6 +40,9 @@ func (c Commit) Name() string {
 	}
 	return string(c[:8])
 }
+
+// StateVersion is the highest state version that the release supports.
+func (c Commit) StateVersion() uint { return map[Commit]uint{First: 5, Second: 10, Third: 11}[c] }
 
 // Version is the version that the commit's binary reports.
 func (c Commit) Version() string { return "commit-" + string(c[:7]) }

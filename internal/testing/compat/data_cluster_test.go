@@ -39,12 +39,7 @@ func archiveBuilds(ctx context.Context, t *testing.T, n *node) {
 	_, err = n.client.Resume(ctx, n.Name)
 	must(t, err)
 	must(t, testcluster.Await(ctx, "the first build to be archived", func(ctx context.Context) (bool, error) {
-		_, body, err := n.client.Snapshot(ctx)
-		if err != nil {
-			return false, err
-		}
-		defer body.Close()
-		state, err := fsm.Restore(body)
+		state, err := n.state(ctx)
 		if err != nil {
 			return false, err
 		}

@@ -58,7 +58,7 @@ steps:
 type laterProject struct {
 	repo                         *testcluster.Repository
 	deployed, checkpointed, held api.Build
-	responses                    map[string]*recording // by kind of data
+	responses                    recordings
 }
 
 func createLaterProject(ctx context.Context, t *testing.T, n *node, name string) *laterProject {
@@ -115,23 +115,30 @@ func (p *laterProject) configure(ctx context.Context, t *testing.T, n *node, nam
 
 func (p *laterProject) buildUntilHeld(ctx context.Context, t *testing.T, n *node, file string) api.Build {
 	t.Helper()
-	isHeld := func(b api.Build) bool { return jobNamed(b, "deploy").Status == fsm.Held }
 	build, err := n.submit(ctx, p.repo, file)
 	must(t, err)
-	build, err = n.follow(ctx, build.ID, isHeld)
+	build, err = awaitHeld(ctx, n, build.ID)
 	must(t, err)
-	if !isHeld(build) {
-		t.Fatalf("want a held deployment, got %+v", build)
-	}
 	return build
 }
 
-// record stores the responses that verify expects.
+func awaitHeld(ctx context.Context, n *node, id fsm.BuildID) (api.Build, error) {
+	hasHeldJob := func(b api.Build) bool { return slices.ContainsFunc(b.Jobs, isHeld) }
+	build, err := n.follow(ctx, id, hasHeldJob)
+	if err == nil && !hasHeldJob(build) {
+		err = fmt.Errorf("want a held deployment, got %+v", build)
+	}
+	return build, err
+}
+
+func isHeld(j api.Job) bool { return j.Status == fsm.Held }
+
+// record stores the responses that project.read expects.
 func (p *laterProject) record(ctx context.Context, t *testing.T, n *node) {
 	t.Helper()
 	repo, deployed := "?repo="+p.repo.Name, fmt.Sprint("/builds/", p.deployed.ID)
 	record, report := "/repos/"+p.repo.Name, jobNamed(p.deployed, "report").ID
-	p.responses = map[string]*recording{
+	p.responses = recordings{
 		"repository":                 {path: record, has: "has_webhook_secret", ignore: "reason badge webhooks"},
 		"settings":                   {path: "/settings" + repo, has: `"from":"later/**"`, ignore: "summary"},
 		"environments":               {path: "/environments" + repo, has: `"current"`},
@@ -150,7 +157,6 @@ func (p *laterProject) record(ctx context.Context, t *testing.T, n *node) {
 	for _, r := range p.responses {
 		must(t, r.record(ctx, n))
 	}
-	p.countHeldBuild(t)
 }
 
 // countHeldBuild corrects a recorded result. b1312b20 leaves the held build, whose other jobs have passed, out of the
@@ -169,28 +175,17 @@ func (p *laterProject) countHeldBuild(t *testing.T) {
 	p.responses["trend"] = &recording{path: summary.path, body: fmt.Appendf(nil, `{"trend":[{"build":%d,"took":%d}]}`, p.held.ID, took)}
 }
 
-// verify reads and uses the project's data. It returns the differences by kind of data.
-func (p *laterProject) verify(ctx context.Context, n *node) map[string]string {
-	lost := map[string]string{}
-	check := func(kind string, err error) {
-		if err != nil {
-			lost[kind] = err.Error()
-		}
-	}
-	for kind, r := range p.responses {
-		check(kind, r.verify(ctx, n))
-	}
-	// These change the data, so they come last.
+// use adds the data that does not work to lost.
+func (p *laterProject) use(ctx context.Context, n *node, lost losses) {
 	_, err := deploy(ctx, n, p.held)
-	check("approval", err)
-	check("reusable result", p.reuseResult(ctx, n))
-	check("checkpoint", p.continueFromCheckpoint(ctx, n))
-	return lost
+	lost.check("approval", err)
+	lost.check("reusable result", p.reuseResult(ctx, n))
+	lost.check("checkpoint", p.continueFromCheckpoint(ctx, n))
 }
 
 // deploy approves a build's held deployment, and checks that the build passes.
 func deploy(ctx context.Context, n *node, held api.Build) (api.Build, error) {
-	if _, err := n.client.Approve(ctx, jobNamed(held, "deploy").ID); err != nil {
+	if _, err := n.client.Approve(ctx, held.Jobs[slices.IndexFunc(held.Jobs, isHeld)].ID); err != nil {
 		return held, err
 	}
 	return awaitPass(ctx, n, held.ID)

@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/release"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -48,14 +49,19 @@ type project struct {
 	failed, passed api.Build
 	token          api.CreatedToken
 	recorded       map[string]string // the release's responses, by kind of data
-	later          *laterProject     // nil for the first release
+	responses      recordings        // those of the parts below
+
+	// These parts are nil if the release lacks their features.
+	later  *laterProject
+	forge  *forgeProject
+	worker *workerProject
 }
 
 func createProject(ctx context.Context, t *testing.T, released *version, n *node, name string) *project {
 	t.Helper()
 	repo, err := newRepository("acme/" + name)
 	must(t, err)
-	p := &project{repo: repo}
+	p := &project{repo: repo, responses: recordings{}}
 	p.failed, err = n.build(ctx, repo, failingPipeline)
 	must(t, err)
 	must(t, n.client.SetSecret(ctx, repo.Name, "PASSWORD", secretValue))
@@ -67,8 +73,15 @@ func createProject(ctx context.Context, t *testing.T, released *version, n *node
 	token := api.NewToken{Name: name, Role: fsm.RoleDeveloper, Repos: []string{repo.Name}, ExpiresIn: "720h"}
 	p.token, err = n.client.CreateToken(ctx, token, client.NewKey())
 	must(t, err)
-	if !released.isFirst() {
+
+	if released.has(release.Second) {
 		p.later = createLaterProject(ctx, t, n, name)
+		p.forge = createForgeProject(ctx, t, n, name)
+		maps.Copy(p.responses, p.forge.responses)
+	}
+	if released.has(release.Third) {
+		p.worker = createWorkerProject(ctx, t, n, name)
+		maps.Copy(p.responses, p.worker.responses)
 	}
 	return p
 }
@@ -82,8 +95,8 @@ var readers = map[string]func(*project, context.Context, *node) (string, error){
 	"schedules": (*project).readSchedules,
 }
 
-// record stores the responses that verify expects.
-func (p *project) record(ctx context.Context, t *testing.T, n *node) {
+// record stores the responses that project.read expects.
+func (p *project) record(ctx context.Context, t *testing.T, released *version, n *node) {
 	t.Helper()
 	p.recorded = map[string]string{}
 	for kind, read := range readers {
@@ -93,14 +106,22 @@ func (p *project) record(ctx context.Context, t *testing.T, n *node) {
 		}
 		p.recorded[kind] = value
 	}
+	for _, r := range p.responses {
+		must(t, r.record(ctx, n))
+	}
+
 	if p.later != nil {
 		p.later.record(ctx, t, n)
+		if released.commit == release.Second {
+			p.later.countHeldBuild(t)
+		}
+		maps.Copy(p.responses, p.later.responses)
 	}
 }
 
-// verify reads and uses the project's data. It returns the differences by kind of data.
-func (p *project) verify(ctx context.Context, n *node) map[string]string {
-	lost := map[string]string{}
+// read compares the node's responses with those of the release.
+func (p *project) read(ctx context.Context, n *node) losses {
+	lost := losses{}
 	for kind, read := range readers {
 		if got, err := read(p, ctx, n); err != nil {
 			lost[kind] = err.Error()
@@ -108,10 +129,22 @@ func (p *project) verify(ctx context.Context, n *node) map[string]string {
 			lost[kind] = firstDifference(got, want)
 		}
 	}
-	if p.later != nil {
-		maps.Copy(lost, p.later.verify(ctx, n))
+	for kind, r := range p.responses {
+		lost.check(kind, r.verify(ctx, n))
 	}
-	// The new commit replaces the schedule, so this comes last.
+	return lost
+}
+
+// use adds the data that does not work to lost. It changes the data.
+func (p *project) use(ctx context.Context, t *testing.T, n *node, lost losses) {
+	if p.later != nil {
+		p.later.use(ctx, n, lost)
+		p.forge.use(ctx, t, n, lost)
+	}
+	if p.worker != nil {
+		p.worker.use(ctx, n, lost)
+	}
+
 	build, err := n.build(ctx, p.repo, usePipeline)
 	if err != nil {
 		lost["new build"] = err.Error()
@@ -124,14 +157,16 @@ func (p *project) verify(ctx context.Context, n *node) map[string]string {
 			lost[job.Name] = fmt.Sprintf("the job that uses it %s: %s", job.Status, job.Reason)
 		}
 	}
-	return lost
 }
 
-// kindsInFiles returns the kinds of data that are files of the node, and not part of the replicated state.
-func (p *project) kindsInFiles() []string {
+// kindsNotRestored returns the kinds of data that are files of the node, and those that a restore revokes.
+func (p *project) kindsNotRestored() []string {
 	kinds := []string{"logs", "artifact", "cache"}
 	if p.later != nil {
-		kinds = append(kinds, "named artifact", "checkpoint")
+		kinds = append(kinds, "named artifact", "checkpoint", "session", "session list")
+	}
+	if p.worker != nil {
+		kinds = append(kinds, "machine token")
 	}
 	return kinds
 }

@@ -19,6 +19,18 @@ type recording struct {
 	body   []byte
 }
 
+// recordings has responses by kind of data.
+type recordings map[string]*recording
+
+// losses has the differences from a release by kind of data.
+type losses map[string]string
+
+func (l losses) check(kind string, err error) {
+	if err != nil {
+		l[kind] = err.Error()
+	}
+}
+
 func (r *recording) record(ctx context.Context, n *node) (err error) {
 	if r.body, err = n.fetch(ctx, "/api/v1"+r.path); err == nil && !bytes.Contains(r.body, []byte(r.has)) {
 		return fmt.Errorf("the release's response to GET %s lacks %s: %s", r.path, r.has, r.body)

@@ -42,28 +42,31 @@ func guardStoredData(t *testing.T, released *version) {
 	t.Run("data directory", func(t *testing.T) {
 		n.Binary = newBinary
 		upgraded := startAgain(ctx, t, n.cluster, n.Node)
-		for i, lost := range verifyAll(ctx, upgraded, projects) {
+		for i, lost := range verifyAll(ctx, t, upgraded, projects) {
 			released.reportBreaks(t, describe(projects[i], lost),
 				"Keep reading the old format, or migrate it when the node starts.")
 		}
 	})
 
 	// A snapshot file has the replicated state, the build history and the cluster's keys. By design it has no
-	// other files, so this also shows that verify detects their loss.
+	// other files, so this also shows that verifyAll detects their loss.
 	t.Run("snapshot file", func(t *testing.T) {
-		empty := n.cluster.NewNode()
-		empty.Binary = newBinary
+		// The node keeps its address, which the workers and the forges know.
+		token := n.Token
+		must(t, os.RemoveAll(n.Dir))
+		n.Binary = newBinary
 		runCommand(ctx, t, newBinary, "snapshot", "restore", file,
-			"--passphrase-file", passphrase, "--data-dir", empty.Dir, "--yes")
-		restored := startAgain(ctx, t, n.cluster, empty)
-		if restored.Token != n.Token {
+			"--passphrase-file", passphrase, "--data-dir", n.Dir, "--yes")
+
+		restored := startAgain(ctx, t, n.cluster, n.Node)
+		if restored.Token != token {
 			t.Error("the restored cluster has another API token; keep reading the keys in the snapshot's header")
 		}
-		for i, lost := range verifyAll(ctx, restored, projects) {
+		for i, lost := range verifyAll(ctx, t, restored, projects) {
 			p := projects[i]
-			for _, kind := range p.kindsInFiles() {
+			for _, kind := range p.kindsNotRestored() {
 				if _, ok := lost[kind]; !ok {
-					t.Errorf("%s: %s reported as present, but a snapshot has none; fix verify", p.repo.Name, kind)
+					t.Errorf("%s: %s reported as present, but a restore keeps none; fix verifyAll", p.repo.Name, kind)
 				}
 				delete(lost, kind)
 			}
@@ -86,17 +89,20 @@ func writeProjects(ctx context.Context, t *testing.T, released *version, n *node
 	compactRaftLog(ctx, t, n)
 	projects := []*project{compacted, createProject(ctx, t, released, n, "logged")}
 	for _, p := range projects {
-		p.record(ctx, t, n)
+		p.record(ctx, t, released, n)
 	}
 	return projects
 }
 
-// verifyAll verifies the projects concurrently, because a job waits 20 s for a missing cache.
-func verifyAll(ctx context.Context, n *node, projects []*project) []map[string]string {
-	lost := make([]map[string]string, len(projects))
+// verifyAll reads the projects, and then uses them concurrently, because a job waits 20 s for a missing cache.
+func verifyAll(ctx context.Context, t *testing.T, n *node, projects []*project) (lost []losses) {
+	for _, p := range projects {
+		lost = append(lost, p.read(ctx, n))
+	}
+
 	var verifying sync.WaitGroup
 	for i, p := range projects {
-		verifying.Go(func() { lost[i] = p.verify(ctx, n) })
+		verifying.Go(func() { p.use(ctx, t, n, lost[i]) })
 	}
 	verifying.Wait()
 	return lost
@@ -117,22 +123,25 @@ func TestStoredDataDetectsBreaks(t *testing.T) {
 	}
 	n := newNode()
 	p := createProject(ctx, t, released, n, "lost")
-	p.record(ctx, t, n)
+	p.record(ctx, t, released, n)
 	var kinds []string
-	for kind := range p.verify(ctx, newNode()) {
+	for kind := range verifyAll(ctx, t, newNode(), []*project{p})[0] {
 		kinds = append(kinds, kind)
 	}
 	wantBreaks(t, kinds, "builds", "logs", "artifact", "cache", "secret", "token", "schedules",
 		"repository", "settings", "environments", "deployments", "secret list", "webhooks", "sign-in providers",
 		"audit log", "build list", "outputs and generated jobs", "timeline", "test report", "named artifact",
-		"held build", "trend", "approval", "reusable result", "checkpoint")
+		"held build", "approval", "reusable result", "checkpoint", "forges", "forge connection", "session", "session list",
+		"workers", "pool", "machine token", "held workflow", "workflow schedule", "stored job on the worker",
+		"new jobs on the worker")
 }
 
-// compactRaftLog makes the node write a Raft snapshot, then restarts it with the default settings.
+// compactRaftLog makes the node write a Raft snapshot, then restarts it with its former flags.
 func compactRaftLog(ctx context.Context, t *testing.T, n *node) {
 	t.Helper()
 	must(t, n.Stop())
-	n.Args = []string{"--snapshot-entries", "1", "--snapshot-interval", "1s"}
+	args := n.Args
+	n.Args = append([]string{"--snapshot-entries", "1", "--snapshot-interval", "1s"}, args...)
 	must(t, start(ctx, n.Node))
 	must(t, testcluster.Await(ctx, "a Raft snapshot", func(context.Context) (bool, error) {
 		// The name of an unfinished snapshot ends in ".tmp".
@@ -140,7 +149,7 @@ func compactRaftLog(ctx context.Context, t *testing.T, n *node) {
 		return len(found) > 0, err
 	}))
 	must(t, n.Stop())
-	n.Args = nil
+	n.Args = args
 	must(t, start(ctx, n.Node))
 }
 
@@ -183,7 +192,7 @@ func runCommand(ctx context.Context, t *testing.T, binary string, args ...string
 	must(t, err)
 }
 
-func describe(p *project, lost map[string]string) (breaks []string) {
+func describe(p *project, lost losses) (breaks []string) {
 	for kind, detail := range lost {
 		breaks = append(breaks, fmt.Sprintf("%s of %s: %s", kind, p.repo.Name, detail))
 	}

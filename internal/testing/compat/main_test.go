@@ -71,6 +71,11 @@ func newVersion(ctx context.Context, c release.Commit, tree, binary func(context
 // isFirst reports whether v is the first release, which lacks the features that the second added.
 func (v *version) isFirst() bool { return v.commit == release.First }
 
+// has reports whether v has the features of a release.
+func (v *version) has(c release.Commit) bool {
+	return v == current || v.commit.StateVersion() >= c.StateVersion()
+}
+
 // forEachRelease runs a guard as a parallel subtest for each release.
 func forEachRelease(t *testing.T, guard func(t *testing.T, released *version)) {
 	t.Helper()
@@ -85,7 +90,12 @@ func forEachRelease(t *testing.T, guard func(t *testing.T, released *version)) {
 
 func workingTree(context.Context) (string, error) { return filepath.Abs("../../..") }
 
+// buildWorkingTree builds narwhal, unless $NARWHAL_TEST_BINARY names one.
 func buildWorkingTree(ctx context.Context) (string, error) {
+	if binary := os.Getenv("NARWHAL_TEST_BINARY"); binary != "" {
+		return binary, nil
+	}
+
 	tree, err := current.tree()
 	if err != nil {
 		return "", err
@@ -122,15 +132,15 @@ func must(t *testing.T, err error) {
 
 // itemCounts has the number of items of each kind in each release.
 var itemCounts = map[string]map[release.Commit]int{
-	"importable packages":                {release.First: 38, release.Second: 38},
-	"operations":                         {release.First: 68, release.Second: 112},
-	"schemas":                            {release.First: 73, release.Second: 134},
-	"commands":                           {release.First: 71, release.Second: 119},
-	"flags":                              {release.First: 525, release.Second: 1120},
-	"flags with an environment variable": {release.First: 259, release.Second: 578},
-	"job variables":                      {release.First: 20, release.Second: 59},
-	"narwhal_ metrics":                   {release.First: 39, release.Second: 39}, // all that package meter defines
-	"valid narwhal.yml examples":         {release.First: 147, release.Second: 231},
+	"importable packages":                {release.First: 38, release.Second: 38, release.Third: 38},
+	"operations":                         {release.First: 68, release.Second: 112, release.Third: 131},
+	"schemas":                            {release.First: 73, release.Second: 134, release.Third: 176},
+	"commands":                           {release.First: 71, release.Second: 119, release.Third: 139},
+	"flags":                              {release.First: 525, release.Second: 1120, release.Third: 1355},
+	"flags with an environment variable": {release.First: 259, release.Second: 578, release.Third: 672},
+	"job variables":                      {release.First: 20, release.Second: 59, release.Third: 61},
+	"narwhal_ metrics":                   {release.First: 39, release.Second: 39, release.Third: 49}, // all of package meter
+	"valid narwhal.yml examples":         {release.First: 147, release.Second: 231, release.Third: 261},
 }
 
 // requireCount fails if a guard found another number of items in a release than the release has.

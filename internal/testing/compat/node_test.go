@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/release"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -27,16 +28,17 @@ type node struct {
 	*testcluster.Node
 	cluster *testcluster.Cluster
 	client  *client.Client
+	pools   string // the entries of its pools file
 }
 
 // startNode starts a node on a new data directory. The caller closes its cluster.
-func startNode(ctx context.Context, binary string) (*node, error) {
+func startNode(ctx context.Context, binary string, flags ...string) (*node, error) {
 	dir, err := os.MkdirTemp(scratchDir, "cluster")
 	if err != nil {
 		return nil, err
 	}
 	// archiveBuilds sends thousands of requests as fast as the node responds.
-	args := []string{"--rate-limit", "1000000"}
+	args := append([]string{"--rate-limit", "1000000"}, flags...)
 	cluster, err := testcluster.Start(ctx, testcluster.Options{Binary: binary, Dir: dir, Nodes: 1, Args: args})
 	if err != nil {
 		return nil, err
@@ -104,6 +106,16 @@ func (n *node) artifact(ctx context.Context, job fsm.JobID, path string) ([]byte
 	return io.ReadAll(file)
 }
 
+// state returns the node's replicated state.
+func (n *node) state(ctx context.Context) (*fsm.State, error) {
+	_, body, err := n.client.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return fsm.Restore(body)
+}
+
 // fetch returns the body of a successful GET request.
 func (n *node) fetch(ctx context.Context, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+path, nil)
@@ -136,7 +148,12 @@ func sampleNode(ctx context.Context, v *version) (s nodeSample, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	n, err := startNode(ctx, binary)
+
+	var flags []string
+	if v.has(release.Third) {
+		flags = []string{"--pools-file", "testdata/pools.yml"}
+	}
+	n, err := startNode(ctx, binary, flags...)
 	if err != nil {
 		return s, err
 	}

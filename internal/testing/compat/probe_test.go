@@ -24,7 +24,7 @@ func runProbe(ctx context.Context, v *version) (report probeReport, err error) {
 	if err != nil {
 		return report, err
 	}
-	overlay, err := writeOverlay(v, tree)
+	overlay, err := probeOverlay(v, tree)
 	if err != nil {
 		return report, err
 	}
@@ -47,8 +47,8 @@ func runProbe(ctx context.Context, v *version) (report probeReport, err error) {
 	return report, err
 }
 
-// writeOverlay writes a file for "go run -overlay" and returns its path.
-func writeOverlay(v *version, tree string) (string, error) {
+// probeOverlay returns an overlay that adds the probe to a tree.
+func probeOverlay(v *version, tree string) (string, error) {
 	dir, err := filepath.Abs("testdata/probe")
 	if err != nil {
 		return "", err
@@ -57,7 +57,7 @@ func writeOverlay(v *version, tree string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	overlay := struct{ Replace map[string]string }{map[string]string{}}
+	replaced := map[string]string{}
 	omitted := "trees_first.go"
 	if v.isFirst() {
 		omitted = "trees.go"
@@ -66,12 +66,17 @@ func writeOverlay(v *version, tree string) (string, error) {
 		if f.Name() == omitted {
 			continue
 		}
-		overlay.Replace[filepath.Join(tree, "cmd/narwhal", "probe_"+f.Name())] = filepath.Join(dir, f.Name())
+		replaced[filepath.Join(tree, "cmd/narwhal", "probe_"+f.Name())] = filepath.Join(dir, f.Name())
 	}
+	return writeOverlay(replaced)
+}
+
+// writeOverlay writes a file for the go command's flag -overlay, and returns its path.
+func writeOverlay(replaced map[string]string) (string, error) {
 	out, err := os.CreateTemp(scratchDir, "overlay")
 	if err != nil {
 		return "", err
 	}
 	defer out.Close()
-	return out.Name(), json.NewEncoder(out).Encode(overlay)
+	return out.Name(), json.NewEncoder(out).Encode(struct{ Replace map[string]string }{replaced})
 }

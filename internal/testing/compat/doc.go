@@ -11,6 +11,8 @@
 //	metrics_test.go      metric names, types and label names
 //	pipelines_test.go    narwhal.yml examples and golden files
 //	data_test.go         data directory and snapshot file
+//	scripts_test.go      outcomes of pipelines; exit statuses and JSON of commands
+//	replay_test.go       the state that fsm.Apply computes from a Raft log
 //
 // Every guard fails if it finds nothing to compare, and has a test that gives it a broken input.
 //

@@ -48,6 +48,23 @@ var rareLogs = map[string]func(*logWriter){
 		w.write(fsm.Command{SettleNotice: &fsm.RecordDelivery{To: forge, Seq: 1, Answer: limited}})
 		w.write(fsm.Command{RenameRepo: &fsm.RenameRepo{From: rareRepo, To: "acme/b", CloneURL: "https://git.example/acme/b"}})
 	},
+	"a rejected job beside a held one": func(w *logWriter) {
+		w.addTarget(fsm.NotificationTarget{Name: fsm.ForgeTargetName("git.example"), Kind: fsm.KindGitHub, JobStatuses: true})
+		manual := pipeline.When{Manual: true}
+		job := w.plan(rareCommit(), pipeline.Job{Name: "held", When: manual}, pipeline.Job{Name: "rejected", When: manual})
+
+		w.write(fsm.Command{DecideJob: &fsm.DecideJob{Job: job, By: "admin"}})
+		w.run(fsm.JobID{Build: job.Build, Seq: 1}, fsm.Outcome{Status: fsm.Passed})
+	},
+	"pushes from two hosts in one group": func(w *logWriter) {
+		job := pipeline.Job{Name: "grouped", Concurrency: &pipeline.Concurrency{Group: "g", Limit: 1, CancelInProgress: true}}
+		w.plan(rareCommit(), job)
+
+		mirrored := rareCommit()
+		mirrored.CloneURL = "https://mirror.example/" + rareRepo
+		mirrored.SHA = "b"
+		w.plan(mirrored, job)
+	},
 	"approvers in a repository that was not added": func(w *logWriter) {
 		w.plan(rareCommit())
 		w.write(fsm.Command{SetEnvironment: &fsm.SetEnvironment{
@@ -145,14 +162,14 @@ func (w *logWriter) addTarget(target fsm.NotificationTarget) {
 	w.write(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
 }
 
-// plan adds the log's first build, and returns its only job.
-func (w *logWriter) plan(c fsm.Commit) fsm.JobID {
+// plan adds a build with the job "test" and any others, and returns the ID of the last.
+func (w *logWriter) plan(c fsm.Commit, others ...pipeline.Job) fsm.JobID {
 	w.write(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
-	w.run(fsm.JobID{Build: 1}, fsm.Outcome{
-		Status: fsm.Passed, Text: &fsm.CommitText{Message: "Change"},
-		Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test"}}},
-	})
-	return fsm.JobID{Build: 1, Seq: 1}
+	build := fsm.BuildID(w.state.BuildCount())
+
+	plan := &pipeline.Pipeline{Jobs: append([]pipeline.Job{{Name: "test"}}, others...)}
+	w.run(fsm.JobID{Build: build}, fsm.Outcome{Status: fsm.Passed, Plan: plan, Text: &fsm.CommitText{Message: "Change"}})
+	return fsm.JobID{Build: build, Seq: uint32(len(plan.Jobs))}
 }
 
 // run adds an attempt to a job.

@@ -60,6 +60,9 @@ func (tx *txn) storeLink(r *Repo, link *ForgeLink) {
 	if r.Link == nil || r.hasWebhook() && r.Link.WebhookURL != link.WebhookURL {
 		r.AwaitsWebhook = true
 	}
+	if link.ForgeID != "" {
+		r.Replaced = false
+	}
 	stored := *link
 	stored.ForgeID = ""
 	r.Link, r.ForgeID = &stored, cmp.Or(link.ForgeID, r.ForgeID)

@@ -38,6 +38,8 @@ type Repo struct {
 	Link *ForgeLink `json:"link,omitempty"`
 	// AwaitsWebhook is true if no verified webhook has arrived since Link was created or its WebhookURL was replaced.
 	AwaitsWebhook bool `json:"awaits_webhook,omitempty"`
+	// Replaced is true if the forge's API last reported another ID than ForgeID for CloneURL.
+	Replaced bool `json:"replaced,omitempty"`
 
 	// Durations holds the test durations of its parallel jobs, the most recently updated first.
 	Durations []*DurationRecord `json:"durations,omitempty"`
@@ -254,6 +256,8 @@ type ObserveRepo struct {
 	PollError     string `json:"poll_error,omitempty"`     // empty after a success
 	// Delivered makes the command report a verified webhook instead of a listing. It only clears Repo.AwaitsWebhook.
 	Delivered bool `json:"delivered,omitempty" since:"11"`
+	// Replaced makes the command report a comparison of IDs instead of a listing. It only sets Repo.Replaced.
+	Replaced *bool `json:"replaced,omitempty" since:"12"`
 }
 
 // RenameRepo renames a repository, and moves its builds, secrets, settings, schedules, caches, heads and token scopes

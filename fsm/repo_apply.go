@@ -138,6 +138,7 @@ func (tx *txn) setCloneURL(r *Repo, cloneURL string, set []SettingValue) {
 	}
 	if r.CloneURL != cloneURL { // a new link or the next webhook supplies the ID
 		r.CloneURL, r.ForgeID, r.PollError, r.PollFailedAt, r.Link = cloneURL, "", "", time.Time{}, nil
+		r.Replaced = false
 	}
 	if old, ok := tx.remotes.Get(nameKey(r.Name)); ok {
 		remote := *old
@@ -177,6 +178,11 @@ func (tx *txn) observeRepo(c *ObserveRepo) {
 		return
 	}
 	r := *old
+	if c.Replaced != nil && tx.version >= stateversion.SafeDefaults {
+		r.Replaced = *c.Replaced
+		tx.putRepo(&r)
+		return
+	}
 	if c.Delivered {
 		r.AwaitsWebhook = false
 		tx.putRepo(&r)

@@ -16,7 +16,15 @@ func (n *node) newCatchUp(trigger <-chan struct{}) *heads.Watcher {
 }
 
 // runPoller polls the repositories that have the setting "poll". It runs on the leader until ctx is done.
-func (n *node) runPoller(ctx context.Context) error { return heads.NewPoller(n.headsConfig()).Run(ctx) }
+func (n *node) runPoller(ctx context.Context) error {
+	// Catch-up waits for the forge's API, but a polled repository may have no other source of builds.
+	config := n.headsConfig()
+	config.CheckIdentity = func(ctx context.Context, repo string) error {
+		return n.tolerateOutage(repo, n.checkIdentity(ctx, repo))
+	}
+
+	return heads.NewPoller(config).Run(ctx)
+}
 
 func (n *node) headsConfig() heads.Config {
 	return heads.Config{

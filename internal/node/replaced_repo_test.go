@@ -54,7 +54,7 @@ func TestReplacedRepository(t *testing.T) {
 	}
 }
 
-// The forge confirms each commit of an included tag once, so an outage of its API fails no later build.
+// The forge confirms each commit of an included tag once, so a refusal fails no later build.
 func TestIncludedTagIsConfirmedOnce(t *testing.T) {
 	c := testnode.Start(t, 1, nil)
 	fake := (&forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib", "other/lib"}}).Start(t)
@@ -75,7 +75,7 @@ func TestIncludedTagIsConfirmedOnce(t *testing.T) {
 		return fx.pullRequest(t, number, fmt.Sprintf("include: [{repo: acme/lib, ref: v1, path: go.yml}] # %d", number))
 	}
 	wantStatus(t, build(1), fsm.Passed)
-	fx.Override(func(w http.ResponseWriter) { w.WriteHeader(http.StatusBadGateway) })
+	fx.Override(func(w http.ResponseWriter) { w.WriteHeader(http.StatusUnauthorized) })
 	wantStatus(t, build(2), fsm.Passed)
 	fx.Override(nil)
 	fx.Rename(t, fx.lib, "acme/moved")
@@ -83,4 +83,35 @@ func TestIncludedTagIsConfirmedOnce(t *testing.T) {
 	if b := build(3); b.Status != fsm.Errored || !strings.Contains(b.Reason, "is now another repository") {
 		t.Errorf("with another repository's tag: %s", describe(b))
 	}
+}
+
+func TestLastIdentityCountsDuringOutage(t *testing.T) {
+	c := testnode.Start(t, 1, nil)
+	fake := (&forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib"}}).Start(t)
+	fx := &connectFixture{Forge: fake, c: c.Client(t), api: "acme/api", lib: "acme/lib"}
+	for _, project := range []string{fx.api, fx.lib} {
+		fx.Commit(t, project, "main", map[string]string{"narwhal.yml": smallJobs + passes})
+	}
+	fx.connect(t, api.NewConnection{Token: forgeToken})
+	fx.add(t)
+
+	outage := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
+	start := func(respond func(http.ResponseWriter), want fsm.Status) {
+		t.Helper()
+		fx.Override(respond)
+		b, err := fx.c.CreateBuild(testnode.Context(t), api.NewBuild{Repo: fx.api}, client.NewKey())
+		must(t, err)
+		wantStatus(t, waitBuild(t, fx.c, b.ID), want)
+	}
+	start(outage, fsm.Passed)
+
+	fx.Rename(t, fx.api, "acme/moved")
+	fx.Rename(t, fx.lib, fx.api)
+	start(nil, fsm.Errored)
+	start(outage, fsm.Errored)
+
+	fx.Rename(t, fx.api, fx.lib)
+	fx.Rename(t, "acme/moved", fx.api)
+	start(nil, fsm.Passed)
+	start(outage, fsm.Passed)
 }

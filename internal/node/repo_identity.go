@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -11,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 const (
@@ -47,16 +49,44 @@ func (n *node) checkIdentity(ctx context.Context, repo string) error {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+
+	s := n.replica.State()
+	requestCtx, cancel := context.WithTimeout(ctx, identityTimeout)
 	defer cancel()
-	return connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(ctx, n.replica.State(), r)
+	err := connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(requestCtx, s, r)
+
+	replaced := errors.Is(err, origin.ErrReplaced)
+	compared := err == nil || replaced
+	if compared && replaced != r.Replaced && s.Version() >= stateversion.SafeDefaults {
+		observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, Replaced: &replaced}
+		if _, err := n.proposer.Propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
+			n.log.Warn("cannot record the comparison of the repository's ID", "repo", r.Name, "error", err)
+		}
+	}
+
+	return err
+}
+
+// tolerateOutage returns the error of checkIdentity, except that during an outage the forge's last response counts.
+// That response is recorded only from stateversion.SafeDefaults.
+func (n *node) tolerateOutage(repo string, err error) error {
+	r, ok := n.repoOrRenamed(repo)
+	if !ok || !errors.Is(err, connector.ErrOutage) || n.replica.State().Version() < stateversion.SafeDefaults {
+		return err
+	}
+	if r.Replaced {
+		return fmt.Errorf("%s %w, according to its last response; %w", r.Name, origin.ErrReplaced, err)
+	}
+
+	n.log.Warn("using the repository's last confirmed ID", "repo", r.Name, "error", err)
+	return nil
 }
 
 // identityServer serves identityCall.
 type identityServer struct {
 	n *node
 	// confirmed holds the tags that had their commit while the forge confirmed the repository. They need no further
-	// request, so builds that include them do not depend on the forge's API.
+	// request.
 	confirmed *lru.Cache[identityRequest, struct{}]
 }
 
@@ -72,10 +102,14 @@ func (s identityServer) serve(ctx context.Context, request identityRequest) (fou
 	if _, ok := s.confirmed.Get(request); ok {
 		return found, nil
 	}
-	if err := s.n.checkIdentity(ctx, request.Repo); err != nil {
-		found = &identityError{Message: err.Error(), Replaced: errors.Is(err, origin.ErrReplaced)}
-	} else if request.SHA != "" {
+
+	err := s.n.checkIdentity(ctx, request.Repo)
+	if err == nil && request.SHA != "" {
 		s.confirmed.Add(request, struct{}{})
+	}
+
+	if err := s.n.tolerateOutage(request.Repo, err); err != nil {
+		found = &identityError{Message: err.Error(), Replaced: errors.Is(err, origin.ErrReplaced)}
 	}
 	return found, nil
 }

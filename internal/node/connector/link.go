@@ -2,6 +2,8 @@ package connector
 
 import (
 	"context"
+	"errors"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"strconv"
@@ -10,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/forge/repos"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -31,20 +34,38 @@ func (c *Connector) Identify(ctx context.Context, creds *fsm.ForgeCredentials, p
 	return id, rootURL, err
 }
 
-// CheckIdentity asks the forge for the ID of a linked repository. It returns origin.ErrReplaced, or another error if
-// the forge cannot be asked.
+// ErrOutage is returned if the forge's API does not respond, fails, or has reached a rate limit.
+var ErrOutage = errors.New("the forge's API is unavailable")
+
+func isOutage(err error) bool {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return false
+	}
+
+	code := forge.StatusCode(err)
+	return code == 0 || code/100 == 5 || code == http.StatusRequestTimeout || code == http.StatusTooManyRequests
+}
+
+// CheckIdentity asks the forge for the ID of a linked repository. It returns origin.ErrReplaced, ErrOutage, or another
+// error if the forge refuses the request.
 func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo) error {
 	connected, path, ok := s.ConnectedForge(r.CloneURL)
 	if !ok || r.Link == nil || r.ForgeID == "" {
 		return nil
 	}
+
 	var id string
+	var outage bool
 	const fix = "give the connected account or App access to the repository"
 	err := c.call(s.ForgeCredentials(connected), "confirm the ID of "+path+" at the forge", fix, func(client forge.Client) error {
 		found, err := forge.Locate(ctx, client, path)
 		id = strconv.FormatInt(found.ID, 10)
+		outage = isOutage(err)
 		return err
 	})
+	if outage {
+		return errmark.With(err, ErrOutage)
+	}
 	if err != nil {
 		return err
 	}

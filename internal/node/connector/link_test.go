@@ -55,6 +55,9 @@ func TestCheckIdentity(t *testing.T) {
 			if (err == nil) != (problem == "") || err != nil && !strings.Contains(err.Error(), problem) {
 				t.Errorf("%s, %s: error = %v, want %q", kind, step, err, problem)
 			}
+			if errors.Is(err, ErrOutage) != (step == "outage") {
+				t.Errorf("%s, %s: error = %v; only an outage must match ErrOutage", kind, step, err)
+			}
 		}
 		want("unchanged", "acme/api", "")
 		want("not visible", "acme/hidden", "cannot confirm")
@@ -70,6 +73,17 @@ func TestCheckIdentity(t *testing.T) {
 				w.WriteHeader(code)
 			})
 			want("a proxy responds", "acme/api", "cannot confirm")
+		}
+
+		for _, respond := range []func(http.ResponseWriter){
+			func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) },
+			func(w http.ResponseWriter) { w.WriteHeader(http.StatusTooManyRequests) },
+			func(w http.ResponseWriter) { http.Error(w, "API rate limit exceeded", http.StatusForbidden) },
+			func(w http.ResponseWriter) { http.Error(w, "<h1>Maintenance</h1>", http.StatusOK) },
+			func(http.ResponseWriter) { panic(http.ErrAbortHandler) },
+		} {
+			fake.Override(respond)
+			want("outage", "acme/api", "cannot confirm")
 		}
 	}
 }

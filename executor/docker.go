@@ -73,6 +73,8 @@ type DockerConfig struct {
 	Warm    int
 	WarmDir string
 	Offer   pipeline.Resources
+	// NewNamespaces turns off the reuse of network namespaces, so each job has a host name of its own.
+	NewNamespaces bool
 
 	Answer   time.Duration // timeout for the engine's response headers, except for pulls; default 5 min
 	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s

@@ -29,7 +29,7 @@ func (d *Docker) newNamespacePool() *netns.Pool {
 
 // reusesNamespace reports whether the attempt may join the namespace of a holder.
 func (d *Docker) reusesNamespace(s *attemptSetup) bool {
-	if d.cfg.WarmDir == "" || d.cfg.Standalone { // the executor keeps no idle containers
+	if d.cfg.WarmDir == "" || d.cfg.Standalone || d.cfg.NewNamespaces { // the executor keeps no holders
 		return false
 	}
 	// Containers in one network namespace also share their user namespace. The holder has no SELinux label for narwhal's

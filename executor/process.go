@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,10 @@ type ProcessConfig struct {
 	// an earlier narwhal started.
 	Attempts string
 	// Env is the only part of the host's environment that steps see, as KEY=VALUE entries. It defaults to a standard
-	// PATH. Unless it has HOME, each attempt gets an empty home directory.
+	// PATH.
 	Env []string
+	// Home is the HOME of all attempts, unless Env has one. By default, each attempt gets an empty directory.
+	Home string
 	// Nice is added to narwhal's own nice value for the steps. It defaults to 5.
 	Nice int
 	// OOMScore is the steps' usual oom_score_adj, from 1 to 1000. It defaults to 500.
@@ -175,7 +178,7 @@ const homeDir = "home"
 
 // baseEnv returns the variables that the job's environment overrides.
 func (p *Process) baseEnv(t Task) []string {
-	return append([]string{"HOME=" + filepath.Join(t.Dir, homeDir)}, p.cfg.Env...)
+	return append([]string{"HOME=" + cmp.Or(p.cfg.Home, filepath.Join(t.Dir, homeDir))}, p.cfg.Env...)
 }
 
 // supervise runs the attempt's steps, in their own cgroup if possible.

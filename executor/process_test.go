@@ -178,6 +178,14 @@ func TestProcessHasNoContainers(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "step s1: this node runs jobs as plain processes and cannot use image another")
 }
 
+func TestProcessJobsShareConfiguredHome(t *testing.T) {
+	t.Parallel()
+	h := newProcess(t, func(c *executor.ProcessConfig) { c.Home = t.TempDir() })
+	for _, want := range []string{"a\n", "a\na\n"} {
+		wantOutput(t, h, h.task(t, "echo a >>~/.note; cat ~/.note"), want)
+	}
+}
+
 func TestEachProcessJobHasItsOwnHome(t *testing.T) {
 	t.Parallel()
 	h := newProcess(t)

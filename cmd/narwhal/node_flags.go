@@ -124,6 +124,7 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 	f.BoolVar(&c.Worker.PlanOnly, "plan-only", false,
 		"run only plan jobs, which read pipeline files, and leave all steps to other nodes and to workers")
 	c.allow.Register(f)
+	addJobHomeFlag(f, &c.Worker.Executor.Home)
 	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
 	f.StringVar(&c.sizes.memory, "memory", "",
 		"memory `size` to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")
@@ -155,6 +156,8 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 	f.StringVar(&c.jobNetworks, "job-networks", executor.DefaultPool.String(),
 		"IPv4 `CIDR` range for job networks, with a prefix length of 8 to 21; each job with services takes 16 "+
 			"addresses; must not overlap your LAN")
+	f.BoolVar(&c.Worker.Executor.NewNamespaces, "new-namespaces", false,
+		"give each job a new network namespace and host name; jobs then start more slowly")
 	f.Int64Var(&c.Worker.Executor.MaxProcesses, "job-processes", executor.DefaultPids,
 		"maximum number of processes and threads of a job, at least 64")
 	f.BoolVar(&c.Worker.Executor.Firewall, "job-firewall", true,

@@ -220,7 +220,9 @@ func (c *nodeFlags) checkExecutor() error {
 		return fmt.Errorf("--job-processes %d: want %d or more, because the job supervisor needs several threads",
 			c.Worker.Executor.MaxProcesses, minProcesses)
 	}
-	return nil
+
+	c.Worker.Executor.Home, err = createJobHome(c.Worker.Executor.Home, c.Worker.Executor.Kind)
+	return err
 }
 
 const (

@@ -90,6 +90,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	f.StringArrayVar(&o.Approve, "approve", nil, "approve the manual job or step with this `name`; repeatable")
 	o.allow.Register(f)
 	f.StringVar(&o.Executor, "executor", "docker", "how steps run: docker, or process (no isolation)")
+	addJobHomeFlag(f, &o.JobHome)
 	f.StringVar(&o.DockerSocket, "docker-socket", "",
 		"`path` of the Docker socket; the engine must be local, so ssh:// and TLS are rejected (default: "+
 			"DOCKER_HOST, then DOCKER_CONTEXT, then the current Docker context)")
@@ -170,6 +171,9 @@ func (o *runOptions) complete() (err error) {
 	}
 	if o.Executor != worker.Docker && o.Executor != worker.Process {
 		return exit.Misuse("--executor %q: want docker or process", o.Executor)
+	}
+	if o.JobHome, err = createJobHome(o.JobHome, o.Executor); err != nil {
+		return exit.Misuse("%w", err)
 	}
 	if o.Allow, err = o.allow.Parse(o.Executor); err != nil {
 		return exit.Misuse("%w", err)

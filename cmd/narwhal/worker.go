@@ -36,9 +36,9 @@ type workerFlags struct {
 
 // sharedWorkerFlags lists the flags of a node that a worker also has, by section.
 var sharedWorkerFlags = []struct{ title, names string }{
-	{"Job flags", "executor allow cpu memory disk stop-grace log-limit"},
+	{"Job flags", "executor allow job-home cpu memory disk stop-grace log-limit"},
 	{"Docker flags", `docker-socket copy-binary pull package-cache builder-image builder-apparmor insecure-registry
-		registry-mirror warm job-networks job-processes keep-failed`},
+		registry-mirror warm job-networks new-namespaces job-processes keep-failed`},
 	{"Git flags", "submodule-host git-credentials-file"},
 	{"Storage flags", "keep-files disk-high disk-low"},
 }

@@ -40,6 +40,7 @@ type ExecutorConfig struct {
 	Kind         string // Docker or Process
 	Binary       string // path of the narwhal executable, which runs as each job's supervisor
 	MaxProcesses int64  // per job
+	Home         string // see executor.ProcessConfig
 
 	// The remaining fields apply to Docker only.
 
@@ -49,6 +50,7 @@ type ExecutorConfig struct {
 	LoginCommand    string       // suggested when a registry rejects a pull; "narwhal registry set" if empty
 	WarmContainers  int          // pre-warmed containers per image
 	Networks        netip.Prefix // the address pool for job networks
+	NewNamespaces   bool         // see executor.DockerConfig
 	Firewall        bool         // block traffic from jobs to the ports of all nodes
 	RequireFirewall bool         // refuse to start if the firewall cannot be installed
 	CopyBinary      bool         // mount a copy of Binary from the data directory

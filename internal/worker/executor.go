@@ -78,7 +78,7 @@ func newExecutor(
 		return executor.NewProcess(executor.ProcessConfig{
 			Node: id, Binary: e.Binary, Grace: cfg.StopGrace, LogLimit: node.LogLimit, Pids: e.MaxProcesses,
 			Attempts: filepath.Join(node.DataDir, "attempts"), Lease: filepath.Join(node.DataDir, supervise.LeaseFile),
-			CPU: capacity.CPU,
+			CPU: capacity.CPU, Home: e.Home,
 		}, log), nil
 	}
 	if !e.ShareImages {
@@ -90,6 +90,6 @@ func newExecutor(
 		Builder: &e.Builder, Allow: &cfg.Allow,
 		PullPolicy: e.Pull, SignIn: cmp.Or(e.LoginCommand, "narwhal registry set"), ServicePool: e.Networks,
 		Warm: e.WarmContainers, WarmDir: filepath.Join(node.DataDir, "warm"), Offer: capacity, Tracer: deps.DockerTracer,
-		Peers: deps.ImagePeers, PackageExpiry: e.PackageExpiry,
+		Peers: deps.ImagePeers, PackageExpiry: e.PackageExpiry, NewNamespaces: e.NewNamespaces,
 	}, log)
 }

@@ -48,6 +48,7 @@ type Config struct {
 	Clones       localsource.Clones // of the repositories that the pipeline includes
 
 	Executor     string // worker.Docker or worker.Process
+	JobHome      string // see executor.ProcessConfig.Home
 	DockerSocket string // empty to find the engine as the docker command does
 	DefaultImage string
 	Variables    map[string]string // as in the settings of a cluster
@@ -206,7 +207,7 @@ func (r *localRun) openWorker(ctx context.Context) error {
 		DefaultImage: r.cfg.DefaultImage, StopGrace: 10 * time.Second, Allow: r.cfg.Allow,
 		Executor: worker.ExecutorConfig{
 			Kind: r.cfg.Executor, Binary: r.cfg.Binary, Host: r.dockerHost, Pull: r.cfg.Pull,
-			LoginCommand: "docker login", Standalone: true, Builder: r.cfg.Builder,
+			LoginCommand: "docker login", Standalone: true, Builder: r.cfg.Builder, Home: r.cfg.JobHome,
 		},
 		Git: worker.GitConfig{Protocols: []string{"https", "ssh"}, Env: r.cfg.GitEnv, Home: r.commit.Root},
 	}

@@ -1,10 +1,11 @@
 package supervise
 
-// This file fails a step in which `narwhal split` has failed or was not found, even if the shell ignores that.
+// This file fails a step in which `narwhal split` has failed or was not found, unless its script handles that.
 
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -43,27 +44,33 @@ func (f valueFiles) splitReport() ([]string, error) {
 // For the scripts that they start, only the output shows it.
 type splitWatcher struct {
 	commands string
+	shell    []string // the command line of the step's shell, with the commands
 	parallel bool
 	workdir  string
 
-	tail      []byte // the incomplete last line of the output
-	mentioned bool   // the output has shown the call, as make does
-	caller    string // the shell or script that did not find narwhal
+	tail      []byte   // the incomplete last line of the output
+	mentioned bool     // the output has shown the call, as make does
+	callers   []string // the shells or scripts that did not find narwhal
 }
 
 // maxWatchedLine is the length in bytes up to which a line is recognized if it arrives in parts.
 const maxWatchedLine = 512
 
+// maxCallers limits the scripts that are read for one step.
+const maxCallers = 16
+
 func (h *execHost) watchSplit(step *Step, env []string) *splitWatcher {
+	commands := strings.Join(step.Command, "\n")
 	return &splitWatcher{
-		commands: strings.Join(step.Command, "\n"), workdir: h.workdir(step),
+		commands: commands, shell: append(h.shell(step), commands), workdir: h.workdir(step),
 		parallel: lookupEnv(env, pipeline.ParallelTotalVariable) != "",
 	}
 }
 
 // guard returns the shell code to run before the step's commands.
 func (w *splitWatcher) guard() string {
-	if splitCall.MatchString(w.commands) && !narwhalLookup.MatchString(w.commands) {
+	callsSplit := splitCall.MatchString(w.commands) && !narwhalLookup.MatchString(w.commands)
+	if callsSplit && !testlist.HandlesMissing(w.read, w.shell) {
 		return testlist.Guard
 	}
 	return ""
@@ -86,23 +93,42 @@ func (w *splitWatcher) tee(output func(p []byte)) func(p []byte) {
 
 func (w *splitWatcher) scan(lines []byte) {
 	w.mentioned = w.mentioned || bytes.Contains(lines, []byte("narwhal split"))
-	if w.caller != "" || !bytes.Contains(lines, []byte(": narwhal: ")) {
+	if !bytes.Contains(lines, []byte(": narwhal: ")) {
 		return
 	}
-	if match := notFound.FindSubmatch(lines); match != nil {
-		w.caller = string(match[1])
+
+	for line := range bytes.Lines(lines) {
+		match := notFound.FindSubmatch(line)
+		if match != nil && len(w.callers) < maxCallers && !slices.Contains(w.callers, string(match[1])) {
+			w.callers = append(w.callers, string(match[1]))
+		}
 	}
+}
+
+// read returns the text of a script, or "" if it is not in the step's directory.
+func (w *splitWatcher) read(name string) string {
+	script, _ := readInWorkspace(w.workdir, strings.TrimPrefix(name, w.workdir+"/"), maxValueFile)
+	return string(script)
 }
 
 // result returns the step's result. The shell's message does not name the subcommand, and a step may tolerate the
 // absence of another one, so there must be a further sign of `narwhal split`.
 func (w *splitWatcher) result(res exitResult) exitResult {
-	if w.caller == "" || !passed(res) {
+	if !passed(res) {
 		return res
 	}
-	script, _ := readInWorkspace(w.workdir, strings.TrimPrefix(w.caller, w.workdir+"/"), maxValueFile) // may be a shell
-	if w.parallel || w.mentioned || splitCall.MatchString(w.commands) || splitCall.Match(script) {
-		return splitFailure(res, testlist.ErrMissing)
+
+	for _, caller := range w.callers {
+		script := w.read(caller)
+		shells := [][]string{w.shell}
+		if script != "" {
+			shells = [][]string{{"sh", caller}, w.shell}
+		}
+
+		isSplit := w.parallel || w.mentioned || splitCall.MatchString(w.commands) || splitCall.MatchString(script)
+		if isSplit && !testlist.HandlesMissing(w.read, shells...) {
+			return splitFailure(res, testlist.ErrMissing)
+		}
 	}
 	return res
 }

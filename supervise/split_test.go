@@ -19,6 +19,9 @@ func TestIgnoredSplitFailsItsStep(t *testing.T) {
 		"pipe":            {`PATH=/none; narwhal split a 2>/dev/null | :`, missing},
 		"substitution":    {`PATH=/none; echo $(narwhal split a)`, missing},
 		"script":          {`printf 'PATH=/none; narwhal %s a | :' split >t.sh; sh t.sh`, missing},
+		"handled":         {`printf 'started\nhandled\n' >>"$NARWHAL_SPLIT"`, ""},
+		"fallback":        {`PATH=/none; tests=$(narwhal split a) || tests=a`, ""},
+		"script fallback": {`echo 'PATH=/none; narwhal split a || echo a' >t.sh; sh t.sh`, ""},
 		"other command":   {`PATH=/none; narwhal version || :`, ""},
 		"checked by step": {`PATH=/none; if command -v narwhal; then narwhal split a; fi`, ""},
 	} {

@@ -36,27 +36,34 @@ order, each name is printed by exactly one job.
 
 A parallel job has this command on its PATH, and needs no token. Outside such a
 job, all names are printed, unless you set NARWHAL_PARALLEL_INDEX and
-NARWHAL_PARALLEL_TOTAL. If this command fails, so does its step, even in a pipe.`,
+NARWHAL_PARALLEL_TOTAL. If this command fails, so does its step, even in a pipe,
+unless a shell script handles that with ||, if or set +e.`,
 		Example: `# Go packages; xargs -r runs nothing if the share is empty
 go list ./... >packages
 narwhal split <packages | xargs -r gotestsum --junitfile report.xml --
 
 # Files
 narwhal split tests/test_*.py | xargs -r pytest --junitxml report.xml`,
-		RunE: func(cmd *cobra.Command, names []string) error { return reportSplitFailure(runSplit(cmd, names)) },
+		RunE: func(cmd *cobra.Command, names []string) error { return reportSplitFailure(runSplit(cmd, names), names) },
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return reportSplitFailure(cmd.Root().FlagErrorFunc()(cmd, err))
+		_ = splitReport().Started() // err is more useful
+		return reportSplitFailure(cmd.Root().FlagErrorFunc()(cmd, err), os.Args)
 	})
 	return cmd
 }
 
 func splitReport() testlist.Report { return testlist.Report(os.Getenv(testlist.Variable)) }
 
-// reportSplitFailure makes the job's step fail if err is not nil, and returns err.
-func reportSplitFailure(err error) error {
-	if err != nil {
-		_ = splitReport().Failed(err) // err is more useful, and a call without a result also fails the step
+// reportSplitFailure makes the job's step fail if err is not nil and the calling script does not handle it. It returns
+// err. A call without a result also fails the step, so an error of the report can be ignored.
+func reportSplitFailure(err error, args []string) error {
+	switch report := splitReport(); {
+	case err == nil || report == "":
+	case report.CallerHandlesFailure(len(args) > 0):
+		_ = report.Handled()
+	default:
+		_ = report.Failed(err)
 	}
 	return err
 }

@@ -1,9 +1,10 @@
 // Package testlist lets `narwhal split` report to the supervisor of its step, because a shell ignores the exit status
 // of a command in a pipe or in a command substitution.
 //
-// Invariant: Read returns an error unless every call that has started has also divided its list.
+// Invariant: Read returns an error unless every call that has started has also divided its list, or has failed in a
+// script that handles the failure. If that is in doubt, the failure counts as not handled.
 //
-// Start reading at Read.
+// Start reading at Read, and then at handles.
 package testlist
 
 import (
@@ -23,6 +24,7 @@ const (
 	started = "started"
 	divided = "divided" // followed by the digest of the list
 	failed  = "failed"  // followed by the message
+	handled = "handled"
 )
 
 // Report is the path in Variable.
@@ -38,6 +40,9 @@ func (r Report) Divided(names []string) error { return r.add(divided + " " + Dig
 func (r Report) Failed(cause error) error {
 	return r.add(fmt.Sprintf("%s %.300s", failed, strings.Join(strings.Fields(cause.Error()), " ")))
 }
+
+// Handled reports that a call has failed, and that its caller handles that.
+func (r Report) Handled() error { return r.add(handled) }
 
 // add appends a line. It does nothing if there is no report, as in a container that the step has started.
 func (r Report) add(line string) error {
@@ -84,6 +89,8 @@ func Read(report string) (digests []string, err error) {
 			calls++
 		case divided:
 			digests = append(digests, rest)
+		case handled:
+			calls--
 		case failed:
 			return nil, errors.New(rest)
 		case missing:

@@ -1,0 +1,128 @@
+//go:build linux
+
+package testlist
+
+import (
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/job/script"
+)
+
+// TestMain acts as `narwhal split` if the test binary has that name. It fails if it gets no tests.
+func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) != "narwhal" {
+		os.Exit(m.Run())
+	}
+	if input, _ := io.ReadAll(os.Stdin); len(input) > 0 || len(os.Args) > 2 {
+		return
+	}
+
+	if r := Report(os.Getenv(Variable)); r.CallerHandlesFailure(false) {
+		_ = r.Handled()
+	} else {
+		_ = r.Failed(errors.New("no tests"))
+	}
+	os.Exit(2)
+}
+
+// expectReport runs each line as a step, which must pass in the shell. " ¶ " separates its entries, and the text after
+// " § " is the file t.sh.
+func expectReport(t *testing.T, want string, shells []string, lines string) {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for line := range strings.SplitSeq(strings.TrimSpace(lines), "\n") {
+		commands, file, _ := strings.Cut(strings.TrimSpace(line), " § ")
+		for _, shell := range shells {
+			dir := t.TempDir()
+			if err := errors.Join(
+				os.Symlink(self, dir+"/narwhal"), os.WriteFile(dir+"/report", nil, 0o600),
+				os.WriteFile(dir+"/none", nil, 0o600), os.WriteFile(dir+"/t.sh", []byte("#!/bin/sh\n"+file), 0o700),
+			); err != nil {
+				t.Fatal(err)
+			}
+
+			cmd := exec.CommandContext(t.Context(), shell, "-ec", Guard+script.New(strings.Split(commands, " ¶ ")).Args(shell)[0])
+			cmd.Dir = dir
+			cmd.Env = []string{"PATH=" + dir + ":/usr/bin:/bin", Variable + "=" + dir + "/report", "GORACE=atexit_sleep_ms=0"}
+			out, err := cmd.CombinedOutput()
+			if got := readRegular(dir + "/report"); err != nil || !strings.HasPrefix(got, want) {
+				t.Errorf("%s: %s\nreport %q, error %v, output %q", shell, line, got, err, out)
+			}
+		}
+	}
+}
+
+func TestHandledFailures(t *testing.T) {
+	expectReport(t, handled, []string{"sh", "bash"}, `
+		t=$(narwhal split <none) || t=; echo $t
+		t="$(cat none | narwhal split)" || exit 0
+		narwhal split >mine || echo "narwhal split failed" ¶ cat mine
+		narwhal split && echo run || touch skipped
+		narwhal split || [ $? = 2 ] || exit 1
+		if narwhal split >mine; then cat mine; fi
+		if ! t=$(narwhal split); then ¶ t=all ¶ fi ¶ echo $t
+		! narwhal split
+		while narwhal split; do :; done
+		set +e; narwhal split; echo next
+		set +e ¶ t=$(narwhal split) ¶ status=$? ¶ set -e ¶ test $status = 2
+		(narwhal split || true) | xargs -r echo
+		echo $(narwhal split || cat none)
+		narwhal split | xargs -r echo || true
+		f() { narwhal split; }; t=$(f) || t=all
+		f() { narwhal split || return 1; echo run; }; if f; then :; fi
+		for i in 1; do case $i in 1) timeout 60 narwhal split || continue;; esac; done
+		N=narwhal; "$N" split || exit 0
+		sh -c 'narwhal split || exit 0'
+		if narwhal split <none >mine; then narwhal split <none | cat; fi
+		t=$(narwhal split <none) || t=; echo a >one; narwhal split <one | cat
+		t=$(narwhal split <none) || t=; echo a | narwhal split | cat; echo $(narwhal split a)
+		./t.sh | cat § cd /; t=$(narwhal split) || t=all
+		sh t.sh § narwhal split; if [ $? != 2 ]; then exit 1; fi
+		./t.sh || touch skipped § set -eu; narwhal split; echo run
+		. ./t.sh; f § f() { narwhal split || touch skipped; }`)
+
+	expectReport(t, handled, []string{"bash"}, `
+		set -o pipefail; if narwhal split | cat; then :; fi
+		narwhal split | cat | cat ¶ test "${PIPESTATUS[0]}" = 2`)
+}
+
+func TestUnhandledFailures(t *testing.T) {
+	expectReport(t, failed, []string{"sh", "bash"}, `
+		narwhal split | xargs -r echo ¶ echo next
+		narwhal split | cat || exit 1
+		narwhal split | cat || status=$?
+		if narwhal split | cat; then :; else exit 1; fi
+		set +e; narwhal split | cat; exit $?
+		set +e; echo $(narwhal split); exit $?
+		echo $(narwhal split) || exit 1
+		echo $(narwhal split || exit 1)
+		die() { exit 1; }; (narwhal split || die) | cat
+		export t=$(narwhal split) || exit 1
+		for t in $(narwhal split); do echo $t || true; done
+		narwhal split && echo run; echo next
+		narwhal split & wait
+		f() { narwhal split; }; f | cat
+		f() { narwhal split; echo run; }; f || exit 1
+		narwhal split a || true; narwhal split | cat
+		echo a | narwhal split || true; cat none | narwhal split | cat
+		narwhal split <t.sh || true; eval 'narwhal split <none | cat'
+		find none -exec narwhal split ';' || exit 1
+		./t.sh || exit 1 § t=$(narwhal split); echo $t
+		./t.sh § narwhal split; echo run || exit $?
+		./t.sh | cat § set -e; narwhal split; echo run
+		./t.sh | cat § narwhal split || exit 1`)
+
+	expectReport(t, failed, []string{"bash"}, `
+		mapfile -t tests < <(narwhal split) || exit 1
+		(set -o pipefail); narwhal split | cat || exit 1`)
+}

@@ -1,0 +1,122 @@
+package testlist
+
+// This file reads the options and the words of a shell script.
+
+import (
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// options are the options of a shell.
+type options struct {
+	errexit  bool // -e
+	tolerant bool // +e, which unlike the absence of -e is a decision to continue
+	pipefail bool
+	inline   bool // -c
+}
+
+// set applies the arguments of a shell or of its command "set", and returns those after the options.
+func (o *options) set(args []string) []string {
+	for len(args) > 0 && strings.IndexAny(args[0], "-+") == 0 {
+		letters := args[0]
+		args = args[1:]
+		if letters == "--" {
+			break
+		}
+		if strings.HasPrefix(letters, "--") {
+			continue
+		}
+
+		var name string
+		if strings.Contains(letters, "o") && len(args) > 0 {
+			name = args[0]
+			args = args[1:]
+		}
+
+		on := letters[0] == '-'
+		if strings.Contains(letters, "e") || name == "errexit" {
+			o.errexit = on
+			o.tolerant = !on
+		}
+		if name == "pipefail" {
+			o.pipefail = on
+		}
+		o.inline = o.inline || strings.Contains(letters, "c")
+	}
+	return args
+}
+
+// parse returns the statements of a script, or none if it is invalid.
+func parse(script string) []*syntax.Stmt {
+	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
+	if err != nil {
+		return nil
+	}
+	return file.Stmts
+}
+
+// expansion stands for a part of a word that is not known until the script runs.
+const expansion = "$"
+
+// text returns a word without its quotes.
+func text(word *syntax.Word) string {
+	var b strings.Builder
+	for _, part := range word.Parts {
+		switch part := part.(type) {
+		case *syntax.Lit:
+			b.WriteString(part.Value)
+		case *syntax.SglQuoted:
+			b.WriteString(part.Value)
+		case *syntax.DblQuoted:
+			b.WriteString(text(&syntax.Word{Parts: part.Parts}))
+		default:
+			b.WriteString(expansion)
+		}
+	}
+	return b.String()
+}
+
+func wordsOf(c *syntax.CallExpr) (words []string) {
+	for _, word := range c.Args {
+		words = append(words, text(word))
+	}
+	return words
+}
+
+// readsParameter reports whether the first command of a statement expands the named parameter.
+func readsParameter(stmt *syntax.Stmt, name string) (found bool) {
+	switch cmd := stmt.Cmd.(type) {
+	case *syntax.BinaryCmd:
+		return readsParameter(cmd.X, name)
+	case *syntax.IfClause:
+		return len(cmd.Cond) > 0 && readsParameter(cmd.Cond[0], name)
+	}
+
+	syntax.Walk(stmt, func(node syntax.Node) bool {
+		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && p.Param.Value == name {
+			found = true
+		}
+		inner, isStmt := node.(*syntax.Stmt)
+		return !isStmt || inner == stmt
+	})
+	return found
+}
+
+// noOps are the commands that at most print their arguments.
+var noOps = []string{":", "true", "echo", "printf"}
+
+// ignoresFailure reports whether a statement after "||" neither ends the script nor records the failure.
+func ignoresFailure(stmt *syntax.Stmt) bool {
+	c, ok := stmt.Cmd.(*syntax.CallExpr)
+	writesFile := slices.ContainsFunc(stmt.Redirs, func(r *syntax.Redirect) bool { return r.Op != syntax.DplOut })
+	if !ok || writesFile {
+		return false
+	}
+
+	if len(c.Args) > 0 {
+		return slices.Contains(noOps, text(c.Args[0]))
+	}
+	return !slices.ContainsFunc(c.Assigns, func(a *syntax.Assign) bool { return a.Value != nil && text(a.Value) != "" })
+}

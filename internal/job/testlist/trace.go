@@ -1,0 +1,255 @@
+package testlist
+
+// This file finds what one script does with the exit status of a failed call.
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// effect is the set of what can happen to the status of a failed command.
+type effect uint8
+
+const (
+	checked   effect = 1 << iota // the script tests it, or says to ignore it
+	exits                        // the shell fails, so its caller decides
+	discarded                    // the script continues as after a success
+)
+
+// position describes the surroundings of a statement.
+type position struct {
+	status effect // of a failure of the statement
+	exit   effect // of a failure of the enclosing shell or subshell
+	result effect // of a failure of the enclosing function
+
+	noErrexit  bool // -e has no effect, as in a condition
+	ignored    bool // the statement is part of one before "|| true"
+	pipeStatus bool // the next statement reads PIPESTATUS
+
+	pipeWriter, pipeReader *syntax.Stmt // the two sides of the nearest pipe
+}
+
+func (p position) withStatus(e effect) position {
+	p.status = e
+	return p
+}
+
+func (p position) condition(e effect) position {
+	p.noErrexit = true
+	return p.withStatus(e)
+}
+
+// maxExpansions limits how often the functions and files of a script are followed.
+const maxExpansions = 10_000
+
+// tracer visits the commands of a script in order. It follows functions and sourced files.
+type tracer struct {
+	matches func(call) bool
+	read    func(name string) string
+
+	options    options
+	functions  map[string]*syntax.Stmt
+	active     []string // the functions and files that are being followed
+	expansions int
+	found      effect // of all calls that match
+}
+
+func (t *tracer) list(stmts []*syntax.Stmt, p position) {
+	for i, stmt := range stmts {
+		at, rest := p, stmts[i+1:]
+		at.pipeStatus = len(rest) > 0 && readsParameter(rest[0], "PIPESTATUS")
+		binary, ok := stmt.Cmd.(*syntax.BinaryCmd)
+		isAndList := ok && binary.Op == syntax.AndStmt
+
+		switch {
+		case t.options.errexit && !p.noErrexit && !isAndList && !at.pipeStatus:
+			at.status = p.exit
+		case len(rest) == 0:
+		case at.pipeStatus || readsParameter(rest[0], "?"):
+			at.status = t.handler(&syntax.Block{Stmts: rest}, p)
+		default:
+			at.status = t.unchecked()
+		}
+		t.stmt(stmt, at)
+	}
+}
+
+// unchecked returns the effect of a status that the script could test, but does not.
+func (t *tracer) unchecked() effect {
+	if t.options.tolerant {
+		return checked
+	}
+	return discarded
+}
+
+func (t *tracer) subshell(p position, stmts ...*syntax.Stmt) {
+	outer := t.options
+	p.exit = p.status
+	p.result = p.status
+	t.list(stmts, p)
+	t.options = outer
+}
+
+func (t *tracer) stmt(stmt *syntax.Stmt, p position) {
+	if stmt.Background {
+		t.nested(&syntax.Stmt{Cmd: stmt.Cmd, Redirs: stmt.Redirs}, p.withStatus(discarded))
+		return
+	}
+	if stmt.Negated {
+		p = p.condition(p.status | checked)
+	}
+	for _, redirect := range stmt.Redirs {
+		t.nested(redirect, p.withStatus(discarded))
+	}
+
+	switch cmd := stmt.Cmd.(type) {
+	case nil:
+	case *syntax.CallExpr:
+		if len(cmd.Args) == 0 { // an assignment has the status of its substitution
+			t.nested(cmd, p)
+			return
+		}
+		t.nested(cmd, p.withStatus(discarded))
+		t.call(call{p, stmt, wordsOf(cmd)})
+	case *syntax.BinaryCmd:
+		t.binary(cmd, p)
+	case *syntax.Block:
+		t.list(cmd.Stmts, p)
+	case *syntax.Subshell:
+		t.subshell(p, cmd.Stmts...)
+	case *syntax.TimeClause:
+		t.nested(cmd, p)
+	case *syntax.IfClause:
+		t.ifClause(cmd, p)
+	case *syntax.WhileClause:
+		t.list(cmd.Cond, p.condition(checked))
+		t.list(cmd.Do, p.withStatus(t.unchecked()))
+	case *syntax.ForClause:
+		t.nested(cmd.Loop, p.withStatus(discarded))
+		t.list(cmd.Do, p.withStatus(t.unchecked()))
+	case *syntax.CaseClause:
+		t.nested(cmd.Word, p.withStatus(discarded))
+		for _, item := range cmd.Items {
+			t.list(item.Stmts, p)
+		}
+	case *syntax.FuncDecl:
+		t.functions[cmd.Name.Value] = cmd.Body
+	default: // such as export, local and [[ ]]
+		t.nested(cmd, p.withStatus(discarded))
+	}
+}
+
+// nested visits the substitutions and other statements within a node.
+func (t *tracer) nested(node syntax.Node, p position) {
+	syntax.Walk(node, func(node syntax.Node) bool {
+		switch node := node.(type) {
+		case *syntax.CmdSubst:
+			t.subshell(p.condition(p.status), node.Stmts...) // bash turns -e off here
+		case *syntax.ProcSubst:
+			t.subshell(p.withStatus(discarded), node.Stmts...)
+		case *syntax.Stmt:
+			t.subshell(p, node)
+		default:
+			return true
+		}
+		return false
+	})
+}
+
+func (t *tracer) ifClause(clause *syntax.IfClause, p position) {
+	for ; clause != nil; clause = clause.Else {
+		t.list(clause.Cond, p.condition(t.handler(clause, p)))
+		t.list(clause.Then, p)
+	}
+}
+
+func (t *tracer) binary(cmd *syntax.BinaryCmd, p position) {
+	switch cmd.Op {
+	case syntax.OrStmt:
+		left := p.condition(t.handler(cmd.Y, p))
+		left.ignored = p.ignored || ignoresFailure(cmd.Y)
+		t.stmt(cmd.X, left)
+		t.stmt(cmd.Y, p)
+	case syntax.AndStmt:
+		t.stmt(cmd.X, p.condition(p.status))
+		t.list([]*syntax.Stmt{cmd.Y}, p)
+	default:
+		outer := t.options
+		t.options.pipefail = outer.pipefail || p.pipeStatus
+
+		left := p
+		left.pipeWriter = cmd.X
+		if !t.options.pipefail {
+			left.status = discarded
+		}
+		t.subshell(left, cmd.X)
+
+		t.options = outer
+		p.pipeReader = cmd.Y
+		t.subshell(p, cmd.Y)
+	}
+}
+
+func (t *tracer) call(c call) {
+	name, args := c.words[0], c.words[1:]
+	c.result = c.status
+
+	switch {
+	case slices.Contains(noOps, name):
+	case name == "set":
+		t.options.set(args)
+	case name == "eval":
+		t.expand(name, func() { t.list(parse(strings.Join(args, " ")), c.position) })
+	case (name == "." || name == "source") && len(args) > 0:
+		t.expand(args[0], func() { t.list(parse(t.read(args[0])), c.position) })
+	case t.matches(c):
+		if c.ignored {
+			c.status = checked
+		}
+		t.found |= c.status
+	case t.functions[name] != nil:
+		t.expand(name, func() { t.stmt(t.functions[name], c.position) })
+	}
+}
+
+// expand calls visit for the code of a function or file, unless that is a recursion.
+func (t *tracer) expand(name string, visit func()) {
+	t.expansions++
+	switch {
+	case t.expansions > maxExpansions:
+		t.found |= discarded
+	case !slices.Contains(t.active, name):
+		t.active = append(t.active, name)
+		visit()
+		t.active = t.active[:len(t.active)-1]
+	}
+}
+
+// handler returns the effect of a status on which the given code depends. Code such as "exit 1" passes the failure on.
+func (t *tracer) handler(code syntax.Node, p position) effect {
+	found := checked
+	syntax.Walk(code, func(node syntax.Node) bool {
+		c, ok := node.(*syntax.CallExpr)
+		if !ok || len(c.Args) == 0 {
+			return true
+		}
+
+		words := wordsOf(c)
+		name, succeeds := words[0], slices.Equal(words[1:], []string{"0"})
+		switch {
+		case name == "exit" && !succeeds:
+			found |= p.exit
+		case name == "return" && !succeeds:
+			found |= cmp.Or(p.result, p.status)
+		case name == "false":
+			found |= p.status
+		case t.functions[name] != nil:
+			t.expand(name, func() { found |= t.handler(t.functions[name], position{status: p.status, exit: p.exit}) })
+		}
+		return true
+	})
+	return found
+}

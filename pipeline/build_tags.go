@@ -8,14 +8,19 @@ import (
 
 	docker "github.com/distribution/reference"
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 const maxTagLen = 128 // a limit of the OCI distribution specification
 
 // imageTags reads the names of a built image. A name whose tag has a reference with an empty value is omitted, so that
 // one list suits builds with and without a git tag. See ImageBuild.OmittedTags for partlyEmpty.
+//
+// If that leaves no name, those with a complete tag are kept, such as 1.0${SUFFIX}.
 func (r *reader) imageTags(n *yaml.Node, push bool) (names, partlyEmpty []string) {
 	items, omitted := r.oneOrMore(n, "build.tags", maxImageLen, maxTags), 0
+	var complete, incomplete []string
 	for _, item := range items {
 		name, err := taggedName(item.text, hasRefs(resolve(item.at).Value))
 		switch {
@@ -24,12 +29,22 @@ func (r *reader) imageTags(n *yaml.Node, push bool) (names, partlyEmpty []string
 		case r.tagHasEmptyRef(item):
 			omitted++
 			partlyEmpty = append(partlyEmpty, resolve(item.at).Value)
+			if err != nil || !hasCompleteTag(item.text) {
+				incomplete = append(incomplete, resolve(item.at).Value)
+			} else if !slices.Contains(complete, name) {
+				complete = append(complete, name)
+			}
 		case err != nil:
 			r.errorf(item.at, "build.tags: %v", err)
 		case !slices.Contains(names, name):
 			names = append(names, name)
 		}
 	}
+
+	if len(names) == 0 && len(complete) > 0 {
+		return complete, incomplete
+	}
+
 	// During Read, the entries whose references have no value yet are not among the items.
 	if push && omitted > 0 && omitted == max(len(n.Content), 1) {
 		r.errorf(n, "build.tags: nothing to push, because the tag of %s has an empty value in this build; "+
@@ -55,6 +70,14 @@ func (r *reader) tagHasEmptyRef(name posString) bool {
 		offset += len(text)
 	}
 	return false
+}
+
+// missingPart matches a tag with a separator that separates nothing, or with a "v" that no version follows.
+var missingPart = lazyregexp.New(`(^v?|[-_.])([-_.]|$)`)
+
+func hasCompleteTag(name string) bool {
+	_, tag, _ := splitTag(name)
+	return !missingPart.MatchString(tag)
 }
 
 var errEmptyTag = errors.New("the tag is empty")

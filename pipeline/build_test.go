@@ -111,6 +111,17 @@ jobs:
 	}
 }
 
+func TestOnlyBuildTagsMayHaveEmptySuffix(t *testing.T) {
+	const file = `
+env: {S: ""}
+steps: [{build: {push: true, tags: ["api:1.0${S}", "api:v${S}", "api:1-${S}", "api:a-${S}-b", "api:${S}latest"]}}]
+`
+	build := mustPlan(t, file, sampleFacts).Jobs[0].Steps[0].Build
+	if !slices.Equal(build.Tags, []string{"api:1.0", "api:latest"}) || len(build.OmittedTags) != 3 {
+		t.Errorf("got %q, omitted %q", build.Tags, build.OmittedTags)
+	}
+}
+
 // checkBranchAsTag checks that any branch gives a valid name, and cannot change the repository.
 func checkBranchAsTag(t *testing.T, branch string) {
 	t.Helper()

@@ -57,7 +57,7 @@ func checkApprover(ctx context.Context, s *fsm.State, j *fsm.Job) error {
 	}
 	caller := callerOf(ctx)
 	for _, approver := range env.Approvers {
-		if caller.Matches(signin.NormalizeApprover(s, approver)) {
+		if signin.IsApprover(s, caller, approver) {
 			return nil
 		}
 	}

@@ -3,12 +3,28 @@ package signin
 import (
 	"strings"
 
+	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
 )
 
-// NormalizeApprover returns an approver in the form that access.Caller.Matches expects. A forge's groups are in lower
+// IsApprover reports whether an entry of an environment's approvers names the caller. A name from unverifiedLogin still
+// matches after the person is named by a verified address.
+func IsApprover(s *fsm.State, caller access.Caller, approver string) bool {
+	if caller.Matches(normalizeApprover(s, approver)) {
+		return true
+	}
+
+	name, subject, _ := strings.Cut(caller.PersonID, ":")
+	provider, ok := s.SignInProvider(name)
+	if !ok || provider.Kind != fsm.SignInOIDC {
+		return false
+	}
+	return strings.HasPrefix(approver, name+":") && strings.HasSuffix(approver, unverifiedLogin("", subject))
+}
+
+// normalizeApprover returns an approver in the form that access.Caller.Matches expects. A forge's groups are in lower
 // case, as profiles store them, and its teams are groups. OIDC groups are case-sensitive.
-func NormalizeApprover(s *fsm.State, approver string) string {
+func normalizeApprover(s *fsm.State, approver string) string {
 	kind, rest, _ := strings.Cut(approver, ":")
 	name, group, _ := strings.Cut(rest, ":")
 	provider, ok := s.SignInProvider(name)
@@ -31,7 +47,7 @@ func namedGroups(s *fsm.State, provider *fsm.SignInProvider) map[string]bool {
 	for repo := range s.Repos() {
 		for _, env := range repo.Environments {
 			for _, approver := range env.Approvers {
-				if group, ok := strings.CutPrefix(NormalizeApprover(s, approver), "group:"+provider.Name+":"); ok {
+				if group, ok := strings.CutPrefix(normalizeApprover(s, approver), "group:"+provider.Name+":"); ok {
 					named[group] = true
 				}
 			}

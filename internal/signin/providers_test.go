@@ -50,6 +50,18 @@ func TestGroupRulesDoNotDependOnUserInfo(t *testing.T) {
 	}
 }
 
+func TestApproverKeepsNameWithoutAddress(t *testing.T) {
+	c := newCluster(t)
+	c.addIssuer()
+	c.allow("email:*@acme.test", fsm.RoleDeveloper)
+	c.addBuild("https://git.test", "acme/api")
+
+	b := c.signIn()
+	b.wantApproval("sso:alice#0000000000", 403)
+	b.wantApproval("other:alice#4523540f15", 403)
+	b.wantApproval("sso:alice#4523540f15", 200)
+}
+
 func TestEntraID(t *testing.T) {
 	c := newCluster(t)
 	p := c.addIssuer()

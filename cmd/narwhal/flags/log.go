@@ -1,6 +1,7 @@
 package flags
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -33,7 +34,7 @@ func (c *Log) New(to *os.File) *slog.Logger {
 	}
 	opts := &slog.HandlerOptions{Level: level}
 	if c.Format == "json" {
-		return slog.New(slog.NewJSONHandler(to, opts))
+		return slog.New(errAliasHandler{slog.NewJSONHandler(to, opts)})
 	}
 	return slog.New(slog.NewTextHandler(to, opts))
 }
@@ -48,4 +49,27 @@ func (c *Log) Complete() error {
 		return fmt.Errorf("--log-format %q: want text or json", c.Format)
 	}
 	return nil
+}
+
+// errAliasHandler repeats a record's attribute "error" as "err". Releases up to b1312b20 had that key in some records,
+// and programs that read the log may select it.
+type errAliasHandler struct{ slog.Handler }
+
+func (h errAliasHandler) Handle(ctx context.Context, r slog.Record) error {
+	withAlias := r.Clone()
+	for attr := range r.Attrs {
+		if attr.Key == "error" {
+			withAlias.AddAttrs(slog.Attr{Key: "err", Value: attr.Value})
+		}
+	}
+
+	return h.Handler.Handle(ctx, withAlias)
+}
+
+func (h errAliasHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return errAliasHandler{h.Handler.WithAttrs(attrs)}
+}
+
+func (h errAliasHandler) WithGroup(name string) slog.Handler {
+	return errAliasHandler{h.Handler.WithGroup(name)}
 }

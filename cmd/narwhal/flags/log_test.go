@@ -16,14 +16,14 @@ func TestLogAsJSON(t *testing.T) {
 	defer func() { _ = file.Close() }()
 	log := (&Log{Level: "warn", Format: "json"}).New(file)
 	log.Info("below the level")
-	log.Warn("a disk is full", "node", "n1")
+	log.With("node", "n1").Warn("a disk is full", "error", os.ErrClosed)
 	data, err := os.ReadFile(file.Name())
 	if err != nil {
 		t.Fatal(err)
 	}
-	var line struct{ Level, Msg, Node string }
+	var line struct{ Level, Msg, Node, Error, Err string }
 	if err := json.Unmarshal(data, &line); err != nil || line.Level != "WARN" || line.Msg != "a disk is full" ||
-		line.Node != "n1" {
+		line.Node != "n1" || line.Error != os.ErrClosed.Error() || line.Err != line.Error {
 		t.Errorf("%v: %s", err, data)
 	}
 }

@@ -67,7 +67,7 @@ var (
 
 	// measuredFields depend on timing or on the host. They can be absent if they are zero, or not known yet.
 	measuredFields = regexp.MustCompile(
-		`\.(took|usual|approval_wait|cpu_time|peak_memory|throttled|log_bytes|archive\.size)$`)
+		`\.(took|duration|usual|approval_wait|cpu_time|peak_memory|throttled|log_bytes|archive\.size)$`)
 
 	listIndex = regexp.MustCompile(`\[\d+\]`)
 )

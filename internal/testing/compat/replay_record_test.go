@@ -22,6 +22,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/release"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // logSource is a set of tests whose calls of fsm.Apply are recorded.
@@ -173,7 +174,27 @@ func limitEntry(data []byte, version uint) ([]byte, error) {
 			c.RaiseVersion.Version = min(c.RaiseVersion.Version, version)
 		}
 	}
+
+	if version == release.First.StateVersion() {
+		commands = slices.DeleteFunc(commands, hasSeveralBuildGroups)
+	}
 	return encodeEntry(slices.DeleteFunc(commands, func(c fsm.Command) bool { return !canOccur(c, version) })...)
+}
+
+// hasSeveralBuildGroups reports whether a command has a plan on which the releases conflict at state version 5.
+// 9c40280 applies cancel_in_progress only to the first build-level group, and the later releases to each.
+func hasSeveralBuildGroups(c fsm.Command) bool {
+	if c.FinishAttempt == nil || c.FinishAttempt.Outcome.Plan == nil {
+		return false
+	}
+
+	groups := map[pipeline.Concurrency]bool{}
+	for _, j := range c.FinishAttempt.Outcome.Plan.Jobs {
+		if j.Concurrency != nil && j.Concurrency.PerBuild {
+			groups[*j.Concurrency] = true
+		}
+	}
+	return len(groups) > 1
 }
 
 // canOccur reports whether a leader can propose a command, whose newer fields are cleared, at a state version. Some

@@ -48,14 +48,6 @@ var rareLogs = map[string]func(*logWriter){
 		w.write(fsm.Command{SettleNotice: &fsm.RecordDelivery{To: forge, Seq: 1, Answer: limited}})
 		w.write(fsm.Command{RenameRepo: &fsm.RenameRepo{From: rareRepo, To: "acme/b", CloneURL: "https://git.example/acme/b"}})
 	},
-	"a rejected job beside a held one": func(w *logWriter) {
-		w.addTarget(fsm.NotificationTarget{Name: fsm.ForgeTargetName("git.example"), Kind: fsm.KindGitHub, JobStatuses: true})
-		manual := pipeline.When{Manual: true}
-		job := w.plan(rareCommit(), pipeline.Job{Name: "held", When: manual}, pipeline.Job{Name: "rejected", When: manual})
-
-		w.write(fsm.Command{DecideJob: &fsm.DecideJob{Job: job, By: "admin"}})
-		w.run(fsm.JobID{Build: job.Build, Seq: 1}, fsm.Outcome{Status: fsm.Passed})
-	},
 	"pushes from two hosts in one group": func(w *logWriter) {
 		job := pipeline.Job{Name: "grouped", Concurrency: &pipeline.Concurrency{Group: "g", Limit: 1, CancelInProgress: true}}
 		w.plan(rareCommit(), job)

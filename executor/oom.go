@@ -71,7 +71,7 @@ func (c cgroups) checkShortage(t Task, o fsm.Outcome, group string) fsm.Outcome 
 	o.Steps = slices.Clone(o.Steps)
 	for i := range o.Steps {
 		if s := &o.Steps[i]; s.Cause == fsm.CauseOOM {
-			s.Status, s.Cause = fsm.Errored, fsm.CauseNodeLost
+			s.Status = fsm.Errored
 		}
 	}
 	return nodeLost(o, "the node ran out of memory: the kernel killed a process while the job was below its limit of "+

@@ -164,7 +164,8 @@ func showJobs(w io.Writer, b api.Build) {
 				node = string(a.Node)
 			}
 			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N),
-				terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt),
+				terminal.Marked(a.Status, terminal.Plain(statustext.Of(a.Status, a.Cause, a.Reason))), node,
+				terminal.Took(a.StartedAt, a.EndedAt),
 				formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), peakMemoryCell(a.PeakMemory))
 			for _, step := range a.Steps {
 				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "",

@@ -70,7 +70,9 @@ func poolView(state *fsm.State, p *fsm.Pool, now time.Time) Pool {
 			v.Errors = append(v.Errors, message)
 		}
 	}
-	if p.Removed {
+	if paused := state.UnconfirmedRestore(); paused != "" && !spec.External {
+		v.Errors = append(v.Errors, paused)
+	} else if p.Removed {
 		v.Errors = append(v.Errors, "the leader's --pools-file lacks this pool, so nothing destroys its machines; "+
 			"add the pool again, with max: 0 to empty it")
 	}

@@ -176,6 +176,7 @@ func (s *Server) addClusterRoutes() {
 	}
 	cluster.register(s.reg)
 	cluster.registerSnapshot(s.reg)
+	registerConfirmRestore(s.reg, s.proposals)
 	cluster.registerDoctor(s.reg)
 }
 

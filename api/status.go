@@ -121,6 +121,8 @@ type Status struct {
 	// OneCopyLogs is empty if the log of every finished job has had a second copy, or needs none.
 	OneCopyLogs string `json:"one_copy_logs,omitempty" doc:"Which finished jobs have a log with one copy, if any"`
 
+	UnconfirmedRestore string `json:"unconfirmed_restore,omitempty" doc:"What is paused until an admin confirms a restore or recovery; absent if none is pending"`
+
 	Workers *WorkerTotals `json:"workers,omitempty" doc:"Absent if the cluster has no workers, which are not among the members"`
 
 	Backup *BackupStatus `json:"backup,omitempty" doc:"Scheduled backups; absent if the setting backup-every is not set"`
@@ -162,6 +164,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		view := h.leaderView(leader)
 		v.Leader = &view
 	}
+	v.UnconfirmedRestore = state.UnconfirmedRestore()
 	v.OneCopyLogs = oneCopyWarning(state)
 	v.StateVersion, v.Disagreement = state.Version(), bucketMismatch(v.Members)
 	v.Mixed = cmp.Or(outdatedNodes(v.Members, state.Version()), versionMismatch(v.Members))

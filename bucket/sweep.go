@@ -57,6 +57,10 @@ func (s *Sweeper) Run(ctx context.Context) error {
 }
 
 func (s *Sweeper) sweep(ctx context.Context) error {
+	if s.cfg.State().UnconfirmedRestore() != "" {
+		return nil
+	}
+
 	if drop := EvictCaches(s.cfg.State(), s.cfg.Bucket.Holder(), s.cfg.Caches); len(drop) > 0 {
 		if err := s.cfg.Propose(ctx, drop); err != nil {
 			return err

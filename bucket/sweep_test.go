@@ -89,12 +89,7 @@ func TestSweepKeepsTheFilesOfArchivedBuilds(t *testing.T) {
 	b := openAndClaim(t, Config{URL: store.URL}, "c1")
 	put(t, b, fsm.BlobArchive, []byte("archived"))
 	put(t, b, fsm.BlobArchive, []byte("unreferenced"))
-	store.Set(func(s *s3test.State) {
-		for k, o := range s.Objects {
-			o.ModTime = time.Now().Add(-48 * time.Hour)
-			s.Objects[k] = o
-		}
-	})
+	ageObjects(store)
 	archived := ObjectOf(fsm.BlobArchive, digestOf([]byte("archived")))
 	historyErr := context.DeadlineExceeded
 	sweeper := NewSweeper(SweepConfig{
@@ -160,4 +155,35 @@ func TestSweepKeepsBackups(t *testing.T) {
 	if err := errors.Join(sweepErr, listErr, backups.Close()); err != nil || len(files) != 1 {
 		t.Errorf("backups after a sweep: %v, %v", files, err)
 	}
+}
+
+func TestSweepAwaitsTheConfirmationOfARestore(t *testing.T) {
+	store := newS3(t, "builds")
+	b := openAndClaim(t, Config{URL: store.URL}, "c1")
+	put(t, b, fsm.BlobArchive, []byte("uploaded after the backup"))
+	ageObjects(store)
+
+	state := apply(t, fsm.New(), time.Now(), fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
+		fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: 2}})
+	sweeper := NewSweeper(SweepConfig{
+		Bucket: b, State: func() *fsm.State { return state }, Log: slog.New(slog.DiscardHandler),
+	})
+	if err := sweeper.sweep(t.Context()); err != nil || len(keys(t, b)) != 1 {
+		t.Fatalf("before the confirmation, the sweep returned %v and left %v", err, keys(t, b))
+	}
+
+	state = apply(t, state, time.Now(), fsm.Command{ConfirmRestore: &fsm.ConfirmRestore{}})
+	if err := sweeper.sweep(t.Context()); err != nil || len(keys(t, b)) != 0 {
+		t.Errorf("after the confirmation, the sweep returned %v and left %v", err, keys(t, b))
+	}
+}
+
+// ageObjects makes all objects old enough for a sweep.
+func ageObjects(store *s3test.Server) {
+	store.Set(func(s *s3test.State) {
+		for k, o := range s.Objects {
+			o.ModTime = time.Now().Add(-48 * time.Hour)
+			s.Objects[k] = o
+		}
+	})
 }

@@ -207,6 +207,9 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.setSinks(c.SetSinks)}
 	case c.AckEvents != nil:
 		return Result{Err: tx.ackEvents(c.AckEvents)}
+	case c.ConfirmRestore != nil:
+		tx.confirmRestore(c.ConfirmRestore)
+		return Result{}
 	case c.RaiseEpoch != nil:
 		tx.raiseEpoch(c.RaiseEpoch)
 		return Result{}

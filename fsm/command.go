@@ -86,6 +86,8 @@ type Command struct {
 
 	SetBackups *Backups `cbor:"290,keyasint,omitempty" since:"11"`
 
+	ConfirmRestore *ConfirmRestore `cbor:"295,keyasint,omitempty" since:"12"`
+
 	SetIssuerKeys *SetIssuerKeys `cbor:"310,keyasint,omitempty" since:"11"`
 
 	SetJobToken *JobToken `cbor:"320,keyasint,omitempty" since:"11"`
@@ -215,7 +217,7 @@ type AckEvents struct {
 // RaiseEpoch makes all future fence tokens larger than all earlier ones. The leader proposes it after the cluster
 // was recovered from a single node: Raft log entries that only other nodes had are lost, and their indexes will be
 // reused. The same applies to a restore. From state version 11 on, it also holds open deployments, ends all sessions
-// and deletes the caches; see restore_apply.go.
+// and deletes the caches; see restore_apply.go. From version 12 on, it requires a ConfirmRestore.
 type RaiseEpoch struct {
 	Epoch uint64 `json:"epoch"` // ignored unless higher than the current epoch
 }

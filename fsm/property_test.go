@@ -192,7 +192,7 @@ func drawCommand(t *rapid.T, s *State) Command {
 			{DrainNode: &DrainNode{Node: node, Drain: true}}, {DrainNode: &DrainNode{Node: node}},
 			{DrainNode: &DrainNode{Node: node, Drain: true, Until: s.now.Add(time.Minute)}}, {MoveAttempt: &MoveAttempt{Ref: ref}},
 			{RemoveNode: &RemoveNode{Node: node}}, {SetSinks: &SetSinks{Events: true}}, {AckEvents: &AckEvents{Seq: 5}},
-			{RaiseEpoch: &RaiseEpoch{Epoch: s.epoch + 1}},
+			{RaiseEpoch: &RaiseEpoch{Epoch: s.epoch + 1}}, {ConfirmRestore: &ConfirmRestore{By: "p"}},
 		}).Draw(t, "other")
 	}
 }

@@ -33,10 +33,18 @@ func (tx *txn) putRepo(r *Repo) {
 	tx.repos.Insert(nameKey(r.Name), r)
 }
 
+// repoIDsPerEpoch gives each restore its own range of IDs, because the lost entries may have used any that follow
+// lastRepo. An epoch is a Unix time, so the IDs stay below 2^53, and are exact as JSON numbers.
+const repoIDsPerEpoch = 1_000_000
+
 // repoOrNew returns a copy of a repository, or a new repository with the next ID. The caller must store it.
 func (tx *txn) repoOrNew(name string, at time.Time) Repo {
 	if r, ok := tx.repos.Get(nameKey(name)); ok {
 		return *r
+	}
+
+	if tx.version >= stateversion.SafeDefaults && tx.wasRestored() {
+		tx.lastRepo = max(tx.lastRepo, RepoID(tx.epoch)*repoIDsPerEpoch)
 	}
 	tx.lastRepo++
 	return Repo{ID: tx.lastRepo, Name: name, CreatedAt: at}

@@ -29,6 +29,17 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 		}
 		tx.revokeUnboundWorkerTokens()
 	}
+
+	if tx.version >= stateversion.SafeDefaults {
+		tx.restoreUnconfirmed = tx.wasRestored()
+	}
+}
+
+func (tx *txn) confirmRestore(c *ConfirmRestore) {
+	if tx.restoreUnconfirmed {
+		tx.restoreUnconfirmed = false
+		tx.audit(AuditEvent{Did: AuditRestoreConfirmed, By: c.By})
+	}
 }
 
 // dropDerivedFiles deletes the caches, the checkpoints and the reusable results with artifacts. Jobs can create them

@@ -82,6 +82,8 @@ type snapshotHeader struct {
 	ResumedAt time.Time `json:"resumed_at,omitzero"`
 	Backups   *Backups  `json:"backups,omitempty"`
 	Pools     []*Pool   `json:"pools,omitempty"`
+
+	RestoreUnconfirmed bool `json:"restore_unconfirmed,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -114,7 +116,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
 		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme, ResumedAt: s.resumedAt,
-		Backups: s.backups, IssuerKeys: s.issuerKeys, Pools: s.pools,
+		Backups: s.backups, IssuerKeys: s.issuerKeys, Pools: s.pools, RestoreUnconfirmed: s.restoreUnconfirmed,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
@@ -224,6 +226,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx := begin(New(), h.Index)
 	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
 	tx.removedNodes, tx.resumedAt = h.RemovedNodes, h.ResumedAt
+	tx.restoreUnconfirmed = h.RestoreUnconfirmed
 	tx.signIn.restore(h.SignIn)
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)

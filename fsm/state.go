@@ -50,6 +50,8 @@ type State struct {
 
 	backups *Backups // nil before the first scheduled backup
 
+	restoreUnconfirmed bool // see UnconfirmedRestore
+
 	pools []*Pool // replaced, never modified
 
 	changedBuilds []BuildID // builds whose timelines the last entry extended

@@ -72,6 +72,10 @@ func poolNodes(s *fsm.State) (nodes []*fsm.Node) {
 // fitsNewMachine reports whether a working pool can provide another machine for the class's jobs.
 func (class *jobClass) fitsNewMachine() bool {
 	s := class.sel.state
+	if s.UnconfirmedRestore() != "" {
+		return false
+	}
+
 	return slices.ContainsFunc(s.Pools(), func(p *fsm.Pool) bool {
 		if n := p.Node(); n == nil || p.Status.Error != "" || !class.fitsCapacityOf(n) {
 			return false
@@ -130,6 +134,8 @@ func poolWait(s *fsm.State, now time.Time, p *fsm.Pool) string {
 	}
 	total := c.Starting + c.Busy + c.Idle + c.Stopping
 	switch {
+	case s.UnconfirmedRestore() != "" && !p.Spec.External:
+		return text + "; " + s.UnconfirmedRestore()
 	case total >= p.Spec.Max && p.Status.Demand > c.Starting+c.Busy+c.Idle:
 		return text + "; the pool is at its maximum of " + display.Count(p.Spec.Max, "machine")
 	case p.Spec.External:

@@ -47,6 +47,12 @@ func (c *Client) Backup(ctx context.Context, withFiles bool) (index uint64, stat
 	return c.snapshot(ctx, url.Values{"consistent": {"true"}, "history": {"true"}, "files": {strconv.FormatBool(withFiles)}})
 }
 
+// ConfirmRestore confirms that a restored or recovered cluster has replaced its original. Pools, scheduled backups and
+// deletions in the bucket then resume.
+func (c *Client) ConfirmRestore(ctx context.Context) error {
+	return c.call(ctx, &request{method: http.MethodPost, path: prefix + "/snapshot/confirm", key: NewKey()}, nil)
+}
+
 func (c *Client) snapshot(ctx context.Context, q url.Values) (index uint64, state io.ReadCloser, err error) {
 	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + "/snapshot", query: q}, 0)
 	if err != nil {

@@ -30,6 +30,9 @@ Stop all nodes, then run the command on the surviving voter with the highest
 applied index. Changes not replicated to this node are lost. Then start all
 nodes. The others set aside their Raft logs and rejoin with their files.
 
+Pools, scheduled backups and deletions in the bucket are paused until you run
+"narwhal snapshot confirm".
+
 A node whose log has changes from after the recovery or restore exits instead.
 Run the command with --rejoin on that node to discard those changes.`,
 		Example: `narwhal recover --data-dir /var/lib/narwhal --yes`,
@@ -53,6 +56,7 @@ Run the command with --rejoin on that node to discard those changes.`,
 				return err
 			}
 			warnAboutOwner(cmd, dir)
+			fmt.Fprintln(cmd.ErrOrStderr(), "narwhal:", backup.ConfirmationNotice)
 			fmt.Fprintf(cmd.OutOrStdout(),
 				"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n",
 				id.NodeID, id.ClusterID, id.Generation)

@@ -5,7 +5,8 @@
 // cluster's keys. A download from the API is the plain stream, without keys.
 //
 // Invariants: Write finishes a file only after it has read the whole stream as Restore does. The Scheduler deletes only
-// the backups of its own cluster, only after it has read a newer one back, and never the last complete one.
+// the backups of its own cluster, only after it has read a newer one back, and never the last complete one. It neither
+// writes nor deletes while a restore is unconfirmed.
 //
 // Start reading at [Restore]. The files are:
 //

@@ -23,6 +23,10 @@ import (
 var ErrNoKeys = errors.New("the file is a download from the API, which has no keys to decrypt its secrets; " +
 	"restore it into the data directory of a node of that cluster, or add --accept-lost-secrets and set them again")
 
+// ConfirmationNotice tells the operator of a restore or recovery about fsm.ConfirmRestore.
+const ConfirmationNotice = "pools, scheduled backups and deletions in the bucket are paused; " +
+	"unless this is a test copy, run `narwhal snapshot confirm --yes` after the node has started"
+
 // LostBuildsError is returned when a backup lacks archived builds that the caller has not accepted to lose.
 type LostBuildsError struct{ Report Report }
 

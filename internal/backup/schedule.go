@@ -53,7 +53,7 @@ func NewScheduler(cfg SchedulerConfig) *Scheduler {
 	return &Scheduler{cfg: cfg, encrypt: snapshot.Write, decrypt: snapshot.Open}
 }
 
-// policy holds the backup settings of a state. It is zero if no backups are scheduled.
+// policy holds the backup settings of a state. It is zero if no backups are scheduled, or if they are paused.
 type policy struct {
 	every      time.Duration
 	keep       int
@@ -66,7 +66,7 @@ type policy struct {
 }
 
 func policyOf(state *fsm.State) (p policy) {
-	if _, ok := state.Setting("", settings.BackupEvery); !ok {
+	if _, ok := state.Setting("", settings.BackupEvery); !ok || state.UnconfirmedRestore() != "" {
 		return p
 	}
 	values := settings.For(state, "")

@@ -185,6 +185,19 @@ func TestRestoredClusterSavesItsOwnBackup(t *testing.T) {
 	})
 }
 
+func TestUnconfirmedRestoreLeavesBackupsAlone(t *testing.T) {
+	runScheduled(t, func(c *scheduled, _ string) {
+		c.lead(90 * time.Minute)
+		c.must(fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: 2}})
+		c.lead(3 * time.Hour)
+		c.want("01:00 00:00", false)
+
+		c.must(fsm.Command{ConfirmRestore: &fsm.ConfirmRestore{}})
+		c.lead(time.Minute)
+		c.want("04:30 01:00", false)
+	})
+}
+
 func TestFailedBackupsDeleteNothing(t *testing.T) {
 	for name, fault := range map[string]func(*scheduled) *atomic.Bool{
 		"full disk":    func(c *scheduled) *atomic.Bool { return &c.store.full },

@@ -1,10 +1,26 @@
 package doctor
 
 import (
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 )
+
+// checkRestoreAndBackups reports an unconfirmed restore in place of the backups that it has paused.
+func checkRestoreAndBackups(status api.Status) []api.Finding {
+	if status.UnconfirmedRestore == "" {
+		return checkBackups(status.Backup)
+	}
+
+	report := warning
+	if status.Backup != nil && status.Backup.Overdue {
+		report = failure
+	}
+
+	paused, fix, _ := strings.Cut(status.UnconfirmedRestore, "; ")
+	return []api.Finding{report("restore", fix, "%s", paused)}
+}
 
 // checkBackups reports the scheduled backups, if there are any.
 func checkBackups(b *api.BackupStatus) []api.Finding {

@@ -82,7 +82,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 	wg.Wait()
 	findings := slices.Concat(
 		checkQuorum(status), files, checkUniformity(status, reports, s), checkClocks(reports),
-		forges, checkBrokers(reports), checkBucket(status), checkBackups(status.Backup),
+		forges, checkBrokers(reports), checkBucket(status), checkRestoreAndBackups(status),
 		checkSilentAddresses(d.cfg.Members(), reports), checkPlanners(status, s), checkWorkerTokens(s),
 	)
 	for _, r := range reports {

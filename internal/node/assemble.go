@@ -122,7 +122,8 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	}
 	n.load = &gossipedLoad{publish: n.cluster.UpdateLoad, members: n.cluster.Members}
 	n.proposer = proposer{
-		Proposer: replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
+		awaitEpoch: n.awaitEpoch,
+		Proposer:   replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
 	}
 	n.storage, err = storage.Open(n.cfg.DataDir, n.cfg.Storage, storage.Deps{
 		Cluster: n.cluster, Peers: n.peers, Bucket: n.bucket, State: n.replica.State, UpdateLoad: n.load.update,

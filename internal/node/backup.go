@@ -53,7 +53,12 @@ func (n *node) runBackups(ctx context.Context) error {
 		Node: n.cfg.Name, Watch: n.replica.Watch, Propose: n.proposer.Propose, Secrets: n.secrets,
 		Header: n.backupHeader, Stream: n.streamBackup, Open: n.openBackups, Log: n.log.With("part", "backup"),
 	})
-	return n.cluster.WhileLeader(ctx, func(ctx context.Context, _ uint64) error { return scheduler.Run(ctx) })
+	return n.cluster.WhileLeader(ctx, func(ctx context.Context, _ uint64) error {
+		if err := n.awaitEpoch(ctx); err != nil {
+			return err
+		}
+		return scheduler.Run(ctx)
+	})
 }
 
 func (n *node) streamBackup(ctx context.Context, w io.Writer, state *fsm.State, withFiles bool) error {

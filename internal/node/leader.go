@@ -89,8 +89,14 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	if generation <= n.replica.State().Epoch() {
 		return nil
 	}
-	if raisesVersionWithEpoch(n.cluster.Stats()) {
-		raise := fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}
+
+	if generation > 1 {
+		version, _ := n.maxStateVersion()
+		if raisesVersionWithEpoch(n.cluster.Stats()) {
+			version = fsm.StateVersion
+		}
+
+		raise := fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: version}}
 		if _, err := n.proposer.Propose(ctx, raise); err != nil {
 			return err
 		}
@@ -100,6 +106,30 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	}
 	_, err := n.proposer.Propose(ctx, fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: generation}})
 	return err
+}
+
+// awaitEpoch waits until the state records the last restore or recovery. The leader's work that lead does not start must
+// call it, or it would act as if no entries were lost. It returns cluster.ErrNotLeader instead of waiting for another node.
+func (n *node) awaitEpoch(ctx context.Context) error {
+	id := n.cluster.Identity()
+	for {
+		state, applied := n.replica.Watch()
+		if id.Generation <= max(state.Epoch(), 1) {
+			return nil
+		}
+
+		_, membersChanged := n.cluster.Watch()
+		if leader, _, _ := n.cluster.Leader(); leader.ID != id.NodeID {
+			return cluster.ErrNotLeader
+		}
+
+		select {
+		case <-applied:
+		case <-membersChanged:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // raisesVersionWithEpoch reports whether the leader raises the state version without waiting for older nodes. It does so

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/agent"
@@ -21,10 +22,27 @@ type proposer struct {
 	*replica.Proposer
 	observeCommit func(latency time.Duration)
 	archiver      *history.Archiver
+	awaitEpoch    func(context.Context) error
+}
+
+// prepare makes the state ready for commands. The caller must call done after it has proposed them.
+func (p proposer) prepare(ctx context.Context, commands ...fsm.Command) (done func(), err error) {
+	if slices.ContainsFunc(commands, dependsOnEpoch) {
+		if err := p.awaitEpoch(ctx); err != nil {
+			return nil, translateError(err)
+		}
+	}
+
+	return p.recall(ctx, commands...)
+}
+
+// dependsOnEpoch reports whether a command confirms a restore, or can give a repository its ID.
+func dependsOnEpoch(c fsm.Command) bool {
+	return c.ConfirmRestore != nil || c.AddRepo != nil || c.AddBuild != nil
 }
 
 func (p proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	done, err := p.recall(ctx, c)
+	done, err := p.prepare(ctx, c)
 	if err != nil {
 		return fsm.Result{}, err
 	}
@@ -38,7 +56,7 @@ func (p proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error
 }
 
 func (p proposer) ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
-	done, err := p.recall(ctx, c...)
+	done, err := p.prepare(ctx, c...)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +70,7 @@ func (p proposer) ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result
 }
 
 func (p proposer) ProposeBatch(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
-	done, err := p.recall(ctx, c...)
+	done, err := p.prepare(ctx, c...)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,8 @@ func snapshotCommand(version string) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(snapshotSave(version), snapshotList(), snapshotInspect(), snapshotVerify(), snapshotRestore())
+	cmd.AddCommand(snapshotSave(version), snapshotList(), snapshotInspect(), snapshotVerify(), snapshotRestore(),
+		snapshotConfirm())
 	return cmd
 }
 

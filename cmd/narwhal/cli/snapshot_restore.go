@@ -32,7 +32,10 @@ was saved are lost.
 If the data directory is empty, a new node is created. If it belongs to a node
 of the saved cluster, that node keeps its identity, job logs and artifacts, and
 its old Raft log is moved aside. Start that node first, then the others. They
-set aside their Raft logs and rejoin with their files.`,
+set aside their Raft logs and rejoin with their files.
+
+Pools, scheduled backups and deletions in the bucket are paused until you run
+"narwhal snapshot confirm".`,
 		Example: `narwhal snapshot restore narwhal.snapshot --data-dir /var/lib/narwhal --yes
 narwhal snapshot restore latest --from 's3://ci?region=eu-west-1' --yes`,
 		Args: cobra.ExactArgs(1),
@@ -66,6 +69,7 @@ narwhal snapshot restore latest --from 's3://ci?region=eu-west-1' --yes`,
 			for _, warning := range restoreWarnings(report, opts) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: warning: %s\n", terminal.Plain(warning))
 			}
+			fmt.Fprintln(cmd.ErrOrStderr(), "narwhal:", backup.ConfirmationNotice)
 			fmt.Fprintf(cmd.OutOrStdout(),
 				"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n",
 				id.NodeID, id.ClusterID, id.Generation)

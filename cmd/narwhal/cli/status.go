@@ -66,6 +66,9 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			if s.Bucket != nil {
 				terminal.Row(w, "bucket", bucketLine(s))
 			}
+			if s.UnconfirmedRestore != "" {
+				terminal.Row(w, "WARNING", s.UnconfirmedRestore)
+			}
 			printBackups(w, s.Backup)
 			if len(unprotected) > 0 {
 				terminal.Row(w, "no job firewall",

@@ -44,9 +44,11 @@ func decide(s *fsm.State, obs *observations, now time.Time) plan {
 			r.workers[n.Worker.Token] = append(r.workers[n.Worker.Token], n)
 		}
 	}
+
+	paused := s.UnconfirmedRestore() != ""
 	var pools []*poolRound
 	for _, stored := range s.Pools() {
-		if stored.Removed || stored.Spec.External {
+		if !paused && (stored.Removed || stored.Spec.External) {
 			r.abandon(stored)
 		}
 		if !stored.Removed {
@@ -55,7 +57,7 @@ func decide(s *fsm.State, obs *observations, now time.Time) plan {
 	}
 	r.packQueue(pools)
 	for _, p := range pools {
-		if !p.External {
+		if !paused && !p.External {
 			p.shrink()
 			p.endStarvation()
 			p.grow()

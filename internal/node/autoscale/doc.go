@@ -6,6 +6,7 @@
 //   - The destroy command runs only for a machine whose token the state no longer has, and that has no job.
 //   - A machine stays in the state until the list command has confirmed that it is gone. If that command shows a machine
 //     of this cluster and pool that the state lacks, the machine is recorded again and destroyed.
+//   - No command runs while a restore is unconfirmed, because the machines may be those of the original cluster.
 //
 // Start reading at decide.go. scaler.go runs it, and file.go reads the configuration.
 package autoscale

@@ -54,6 +54,8 @@ type operationRun struct {
 }
 
 type world struct {
+	unconfirmed bool // the last restore
+
 	*cluster
 	rand   *rand.Rand
 	bug    string
@@ -109,6 +111,10 @@ func (w *world) violate(format string, args ...any) {
 func (w *world) tick() {
 	w.now = w.now.Add(time.Second)
 	w.runCommands()
+	if w.unconfirmed && (!w.faults || w.chance(0.02)) {
+		w.unconfirmed = false
+		w.must(fsm.Command{ConfirmRestore: &fsm.ConfirmRestore{}})
+	}
 	if w.deposed != nil && w.deposed.step(w.t.Context(), w.now) != nil || w.chance(0.01) {
 		w.deposed = nil
 	}
@@ -129,7 +135,8 @@ func (w *world) tick() {
 		w.backup = w.state
 	} else if w.backup != nil && w.fault("restore", 0.005) {
 		w.depose()
-		epoch := w.state.Epoch() + 1
+		epoch := max(w.state.Epoch(), 1) + 1
+		w.unconfirmed = true
 		w.state, w.backup, w.deposed = w.backup, nil, nil // a restore starts with all nodes stopped
 		w.must(fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: epoch}})
 	}
@@ -207,6 +214,9 @@ func (w *world) propose(_ context.Context, commands []fsm.Command) ([]fsm.Result
 }
 
 func (w *world) launch(owner *scaler, t task) {
+	if w.unconfirmed {
+		w.violate("%s %s runs before the restore is confirmed", t.op, t.machine)
+	}
 	w.checkLaunch(t)
 	r := &operationRun{task: t, owner: owner, hasEffect: true, epoch: w.state.Epoch(), endsAt: w.now.Add(w.upTo(20))}
 	r.effectAt = w.now.Add(w.upTo(int(r.endsAt.Sub(w.now).Seconds())))

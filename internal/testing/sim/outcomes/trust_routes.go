@@ -98,7 +98,7 @@ var adminRoutes = []route{
 var personRoutes = splitRoutes("POST ~/sessions, POST /account, POST /account/cli/{key}")
 
 // clusterRoutes need a role on the whole cluster, or a person's session. Narwhal must refuse them for every token.
-var clusterRoutes = splitRoutes(`POST ~/repos/{repo}/rename, POST ~/sessions,
+var clusterRoutes = splitRoutes(`POST ~/repos/{repo}/rename, POST ~/sessions, POST ~/snapshot/confirm,
 POST ~/nodes/{id}/drain, POST ~/nodes/{id}/resume, POST ~/nodes/{id}/crash, DELETE ~/nodes/{id}, POST ~/leave,
 POST ~/keys/rotate, POST ~/oidc/rotate, POST ~/worker-tokens, DELETE ~/worker-tokens/{name},
 POST ~/forges, PUT ~/forges/{address}, PATCH ~/forges/{address}, DELETE ~/forges/{address},

@@ -1,0 +1,52 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/internal/stateversion"
+)
+
+func TestEachRestoreNeedsAConfirmation(t *testing.T) {
+	epoch := func(n uint64) Command { return Command{RaiseEpoch: &RaiseEpoch{Epoch: n}} }
+	upgrade := Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}}
+	confirm := Command{ConfirmRestore: &ConfirmRestore{By: "ann"}}
+
+	for name, c := range map[string]struct {
+		commands []Command
+		pending  bool
+	}{
+		"new cluster":                 {[]Command{upgrade, epoch(1)}, false},
+		"restored before the upgrade": {[]Command{epoch(5), upgrade}, false},
+		"restored":                    {[]Command{upgrade, epoch(5)}, true},
+		"confirmed":                   {[]Command{upgrade, epoch(5), confirm, epoch(5)}, false},
+		"restored again":              {[]Command{upgrade, epoch(5), confirm, epoch(6)}, true},
+	} {
+		env := newRepoEnv(t, stateversion.Outcomes)
+		for _, command := range c.commands {
+			env.must(command)
+		}
+
+		if got := env.UnconfirmedRestore(); (got != "") != c.pending {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+func TestRestoresReuseNoRepoID(t *testing.T) {
+	env := newRepoEnv(t, stateversion.SafeDefaults)
+	backup, seen := env.State, make(map[RepoID]bool)
+
+	for _, epoch := range []uint64{1, 1_800_000_000, 1_800_000_001} {
+		env.State = backup
+		env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: epoch}})
+		env.must(Command{AddRepo: &AddRepo{Name: "acme/added", CloneURL: apiURL, By: "ann"}})
+		env.must(pushOf("acme/api", apiURL, "a", RepoFacts{}))
+
+		for r := range env.Repos() {
+			if seen[r.ID] || r.ID >= 1<<53 {
+				t.Errorf("in epoch %d, %s has the ID %d", epoch, r.Name, r.ID)
+			}
+			seen[r.ID] = true
+		}
+	}
+}

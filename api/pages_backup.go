@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -53,7 +55,8 @@ func (s *Server) WriteBackup(r *http.Request, in BackupRequest, start func() io.
 	defer cancel()
 	req, err := newPageRequest(ctx, r, Call{
 		Method: http.MethodGet,
-		Path:   prefix + "/snapshot?consistent=true&history=true&files=" + strconv.FormatBool(in.WithFiles),
+		Path: fmt.Sprintf("%s/snapshot?consistent=true&history=true&files=%t&state_version=%d",
+			prefix, in.WithFiles, fsm.StateVersion),
 	})
 	if err != nil {
 		return err

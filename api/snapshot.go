@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/stateversion"
 )
 
 // BackupFunc writes the logs and artifacts of a state's builds to w.
@@ -33,6 +34,10 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 		}, {
 			Name: "files", In: "query", Schema: &huma.Schema{Type: "boolean"},
 			Description: "Append the archived builds, and then a tar archive of all finished logs and artifacts",
+		}, {
+			Name: "state_version", In: "query", Schema: &huma.Schema{Type: "integer"},
+			Description: "The newest state version that the client can decode. A newer state is wrapped in an older " +
+				"format, which `narwhal snapshot restore` unwraps.",
 		}},
 		Responses: map[string]*huma.Response{"200": {Description: "State snapshot", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
@@ -47,6 +52,12 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 		p.write(w)
 		return
 	}
+	version, p := clientStateVersion(r.URL.Query())
+	if p != nil {
+		p.write(w)
+		return
+	}
+
 	if withFiles {
 		state = h.awaitSealedLogs(r.Context(), state)
 		w.Header().Set(HeaderIndex, strconv.FormatUint(state.Index(), 10))
@@ -57,16 +68,18 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+
+	snapshot := state.SnapshotFor(version)
 	h.auditSnapshot(r, withSegments, withFiles)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if withSegments && !withFiles { // behind a proxy that uses HTTP/1.0, only the length shows that this node has crashed
-		size, _ := state.WriteTo(io.Discard) // an error recurs below
+		size, _ := snapshot.WriteTo(io.Discard) // an error recurs below
 		for segment := range history.BackupSegments(state) {
 			size += segment.Size
 		}
 		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	}
-	_, err := state.WriteTo(w)
+	_, err := snapshot.WriteTo(w)
 	if err == nil && withSegments {
 		err = store.WriteBackup(r.Context(), w, state)
 	}
@@ -77,6 +90,24 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 		h.log.Warn("cannot send the snapshot", "error", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
 	}
+}
+
+// clientStateVersion returns the newest state version that the client of a download can decode. The CLIs of b1312b20 and
+// 211aa235 do not send theirs, and are recognized by their parameters.
+func clientStateVersion(q url.Values) (uint, *Problem) {
+	if q.Has("state_version") {
+		version, err := strconv.ParseUint(q.Get("state_version"), 10, 32)
+		if err != nil {
+			return 0, problem(http.StatusUnprocessableEntity, CodeInvalid,
+				"state_version: want a number such as %d", fsm.StateVersion)
+		}
+		return uint(version), nil
+	}
+
+	if q.Get("consistent") == "true" && q.Get("history") == "true" && q.Has("files") {
+		return stateversion.Reuse, nil
+	}
+	return fsm.StateVersion, nil
 }
 
 // sealTimeout limits the wait for the logs of finished jobs. After a host crash, a node waits 10 s for gossip before it

@@ -223,6 +223,10 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	if h.Version < 1 || h.Version > snapshotVersion {
 		return nil, fmt.Errorf("%w (snapshot version %d, this node reads up to %d)", ErrUpgrade, h.Version, snapshotVersion)
 	}
+	if h.opensAsEnvelope() {
+		return openEnvelope(dec, &h)
+	}
+
 	tx := begin(New(), h.Index)
 	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
 	tx.removedNodes, tx.resumedAt = h.RemovedNodes, h.ResumedAt

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // Copy identifies a node's local copy of the replicated state.
@@ -44,7 +45,10 @@ func (c *Client) Snapshot(ctx context.Context) (index uint64, state io.ReadClose
 // Backup is like Snapshot, but omits lost builds instead of failing, works during a key rotation, and can append all
 // finished logs and artifacts.
 func (c *Client) Backup(ctx context.Context, withFiles bool) (index uint64, state io.ReadCloser, err error) {
-	return c.snapshot(ctx, url.Values{"consistent": {"true"}, "history": {"true"}, "files": {strconv.FormatBool(withFiles)}})
+	return c.snapshot(ctx, url.Values{
+		"consistent": {"true"}, "history": {"true"}, "files": {strconv.FormatBool(withFiles)},
+		"state_version": {strconv.Itoa(fsm.StateVersion)},
+	})
 }
 
 // ConfirmRestore confirms that a restored or recovered cluster has replaced its original. Pools, scheduled backups and

@@ -55,6 +55,10 @@ func Restore(
 	if err != nil {
 		return cluster.Identity{}, Report{}, err
 	}
+	if state.Version() > fsm.StateVersion { // see fsm.State.SnapshotFor
+		return cluster.Identity{}, Report{}, snapshot.ErrNewer
+	}
+
 	keys, err := restoredKeys(header, opts.DataDir)
 	if err != nil {
 		return cluster.Identity{}, Report{}, err

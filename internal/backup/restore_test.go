@@ -193,3 +193,23 @@ func TestWriteLeavesABadBackupUnfinished(t *testing.T) {
 		t.Error("the rejected file can be read")
 	}
 }
+
+// This release's CLI must be able to back up the clusters of later ones.
+func TestLaterStateIsCheckedButNotRestored(t *testing.T) {
+	c := newTestCluster(t)
+	data, stateLen := c.stream()
+	c.must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion + 1}})
+
+	var stream bytes.Buffer
+	_, err := c.current().SnapshotFor(fsm.StateVersion).WriteTo(&stream)
+	check(t, err)
+	stream.Write(data[stateLen:])
+
+	report, err := Inspect(c.header(), bytes.NewReader(stream.Bytes()))
+	if err != nil || report.Archived == 0 || report.Encrypted == 0 || len(report.Undecryptable) > 0 {
+		t.Errorf("Inspect returned %+v, %v", report, err)
+	}
+	if _, err := Verify(t.Context(), c.header(), &stream, t.TempDir()); !errors.Is(err, snapshot.ErrNewer) {
+		t.Errorf("Verify returned %v, want %v", err, snapshot.ErrNewer)
+	}
+}

@@ -38,14 +38,16 @@ func archiveBuilds(ctx context.Context, t *testing.T, n *node) {
 	must(t, requests.Wait())
 	_, err = n.client.Resume(ctx, n.Name)
 	must(t, err)
-	must(t, testcluster.Await(ctx, "the first build to be archived", func(ctx context.Context) (bool, error) {
-		state, err := n.state(ctx)
-		if err != nil {
-			return false, err
-		}
-		_, inState := state.Build(1)
-		return !inState, nil
-	}))
+	must(t, testcluster.Await(ctx, "the first build to be archived", n.hasArchivedFirstBuild))
+}
+
+func (n *node) hasArchivedFirstBuild(ctx context.Context) (bool, error) {
+	state, err := n.state(ctx)
+	if err != nil {
+		return false, err
+	}
+	_, inState := state.Build(1)
+	return !inState, nil
 }
 
 // rotateKeys replaces the cluster's keys, so that the data directory and the snapshot file have rotated ones.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -53,6 +54,8 @@ type policyResponse struct {
 	Unchanged bool          `json:"unchanged,omitempty"` // the caller's copy is the same, so Settings is omitted
 	Settings  []fsm.Setting `json:"settings,omitempty"`
 	Current   bool          `json:"current"`
+
+	Renamed fsm.RenamedEntries `json:"renamed,omitempty"`
 }
 
 // Policy returns the settings that admit webhooks. current is true if they include every acknowledged change. If no
@@ -98,13 +101,14 @@ func (f *policyFinder) findLocal(fresh freshness) (policy *settings.Policy, curr
 	return f.local(), fresh == upToDate, nil
 }
 
-// local returns the policy of the local state. It is rebuilt only if a setting has changed.
+// local returns the policy of the local state. It is rebuilt only after a change.
 func (f *policyFinder) local() *settings.Policy {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	state := f.state.State()
-	if f.localState == nil || !state.SameSettings(f.localState) {
-		f.localPolicy = settings.NewPolicy(state.Settings())
+	renamed := state.RenamedPublicRead()
+	if f.localState == nil || !state.SameSettings(f.localState) || !maps.Equal(renamed, f.localPolicy.Renamed()) {
+		f.localPolicy = settings.NewPolicy(state.Settings(), renamed)
 	}
 	f.localState = state
 	return f.localPolicy
@@ -151,7 +155,7 @@ func (f *policyFinder) request(ctx context.Context, from fsm.NodeID) (*settings.
 	policy := settings.NewPolicy(func(yield func(*fsm.Setting) bool) {
 		for i := 0; i < len(resp.Settings) && yield(&resp.Settings[i]); i++ {
 		}
-	})
+	}, resp.Renamed)
 	f.remote.Store(policy)
 	return policy, resp.Current, nil
 }
@@ -164,6 +168,7 @@ func (f *policyFinder) serve(ctx context.Context, request policyRequest) (resp p
 	resp = policyResponse{Current: current, Unchanged: policy.Digest() == request.Have}
 	if !resp.Unchanged {
 		resp.Settings = policy.Settings()
+		resp.Renamed = policy.Renamed()
 	}
 	return resp, nil
 }

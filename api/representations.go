@@ -346,6 +346,7 @@ func (v *Node) fillFromState(n *fsm.Node) {
 		v.PlanOnly, capacity = true, pipeline.Resources{}
 	}
 	v.Name, v.Executor, v.Version, v.Labels, v.Allow = n.Name, n.Executor, n.Version, n.Labels, n.Allow
-	v.Drained, v.DrainedBy, v.DrainUntil, v.ReservedFor = n.Drained, n.DrainedBy, n.DrainUntil, n.ReservedFor
+	v.Drained, v.DrainedBy, v.DrainUntil = n.Drained, n.DrainedBy, n.DrainUntil
+	v.ReservedFor = n.Renamed.Resolve(n.ReservedFor)
 	v.Capacity, v.Reserved, v.Jobs, v.JoinedAt = &capacity, &reserved, n.Placed, n.JoinedAt
 }

@@ -86,6 +86,7 @@ func (f settingFlags) describe(state *fsm.State, repo string, d settings.Definit
 		Choices: d.Choices(),
 	}
 	stored, isStored := state.Setting(repo, d.Name)
+	f.publicRead = state.RenamedPublicRead().Resolve(f.publicRead)
 	flag, hasFlag := f.value(repo, d.Name)
 	switch {
 	case d.Name == settings.WebhookSecret && f.hasOwnSecret(repo) && (!isStored || stored.Repo == ""):

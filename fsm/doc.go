@@ -65,6 +65,7 @@
 //   - A deployment starts again by itself only if it ran no step, or its file asks for that (retry_deployment.go).
 //   - A workflow's job is placed only after it has passed its groups and max-parallel limits (workflow_gates.go).
 //   - An activity starts a build only if a file asks for it, and that build cancels no push or pull request (activity.go).
+//   - A grant that names a repository follows its renames, and never passes to another repository (repo_grant.go).
 //   - Each due time of a schedule starts one build, however often it is proposed.
 //   - A fork's build that needs an approval has no attempt before it is approved (approval_fork.go).
 //   - A repository at its queue limit gets no new build, except for an acknowledged webhook.

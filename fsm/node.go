@@ -24,6 +24,10 @@ type Node struct {
 	// ReservedFor, if not empty, limits the node to some repositories and environments; see CheckReservation. It can be
 	// dropped for older nodes, because a node accepts no jobs until the leader confirms that the state has it.
 	ReservedFor []string `json:"reserved_for,omitempty" since:"8" optional:"true"`
+	// Renamed holds the current form of the entries of ReservedFor. Apply sets it.
+	Renamed RenamedEntries `json:"renamed,omitempty" since:"12" optional:"true"`
+	// PublicRead holds the node's --public-read, for State.RenamedPublicRead.
+	PublicRead []string `json:"public_read,omitempty" since:"12" optional:"true"`
 	// Allow lists the capabilities that jobs may use on the node. The leader stores it once the state version has it.
 	Allow pipeline.Allowlist `json:"allow,omitempty" since:"9" optional:"true"`
 	// PlanOnly is true if the node gets no jobs except plan jobs.
@@ -67,7 +71,7 @@ func (n *Node) SameRegistration(o *Node) bool {
 		n.Executor != o.Executor || n.Version != o.Version || len(n.Labels) != len(o.Labels) {
 		return false
 	}
-	if n.PlanOnly != o.PlanOnly || !sameWorker(n.Worker, o.Worker) {
+	if n.PlanOnly != o.PlanOnly || !sameWorker(n.Worker, o.Worker) || !slices.Equal(n.PublicRead, o.PublicRead) {
 		return false
 	}
 	return n.Matches(o.Labels) && slices.Equal(n.ReservedFor, o.ReservedFor) && slices.Equal(n.Allow, o.Allow)

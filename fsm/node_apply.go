@@ -43,7 +43,7 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		// Otherwise it could undo its pool's drain by leaving and joining again.
 		next.Drained, next.DrainedBy = true, ByCluster
 	}
-	tx.nodes.Insert(id, &next)
+	tx.putRegistration(&next, old)
 	tx.resizeQueued()
 	return nil
 }

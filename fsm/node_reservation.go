@@ -90,11 +90,11 @@ func (p policy) reservation(n *Node, b *Build, j *Job) (pattern, refusal string)
 	var reason string     // from the entry that came closest
 	var matching []string // the job's readers may not see the other entries
 	for _, entry := range n.ReservedFor {
-		repos, environment, _ := strings.Cut(entry, ":")
+		repos, environment, _ := strings.Cut(n.Renamed.current(entry), ":")
 		if !MatchRepo(repos, j.Repo) {
 			continue
 		}
-		matching = append(matching, entry)
+		matching = append(matching, n.Renamed.current(entry))
 		switch {
 		case p.trust(b) == TrustFork:
 			reason = "this build has the trust level fork"

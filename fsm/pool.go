@@ -56,6 +56,8 @@ type Pool struct {
 	Removed  bool          `json:"removed,omitempty"`
 	Machines []Machine     `json:"machines,omitempty"`  // the oldest first
 	PastTime time.Duration `json:"past_time,omitempty"` // the total lifetime of its former machines
+
+	Renamed RenamedEntries `json:"renamed,omitempty"` // the current form of Spec.Repos
 }
 
 // Machine is a machine that may exist. It is recorded before it is created, and until it is known to be destroyed.
@@ -95,6 +97,13 @@ func (p *PoolSpec) token(name string, digest []byte) *WorkerToken {
 	}
 }
 
+// token returns the token for a new machine.
+func (p *Pool) token(name string, digest []byte) *WorkerToken {
+	token := p.Spec.token(name, digest)
+	token.Repos = p.Renamed.Resolve(p.Spec.Repos)
+	return token
+}
+
 // Equal reports whether two specifications are the same.
 func (p *PoolSpec) Equal(o *PoolSpec) bool {
 	return p.Name == o.Name && p.Min == o.Min && p.Max == o.Max && p.sameMachines(o)
@@ -113,7 +122,7 @@ func (p *Pool) Node() *Node {
 	if p.Removed || spec.Max == 0 || len(spec.Trust) == 0 {
 		return nil
 	}
-	token := spec.token(spec.Name, nil)
+	token := p.token(spec.Name, nil)
 	n := token.Registration(Node{
 		Capacity: spec.Size, Executor: spec.Executor, Allow: spec.Allow,
 		Labels: map[string]string{"os": "linux", "arch": "amd64"},

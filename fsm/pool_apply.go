@@ -43,13 +43,18 @@ func (tx *txn) setPools(c *SetPools) error {
 		if poolIndex(pools, spec.Name) >= 0 {
 			return fmt.Errorf("%w: two pools have the name %s", ErrInvalid, spec.Name)
 		}
-		pools = append(pools, &Pool{Spec: spec})
+
+		p := &Pool{Spec: spec}
+		tx.bindPool(p)
+		pools = append(pools, p)
 	}
 	for _, old := range tx.pools {
 		i := poolIndex(pools, old.Spec.Name)
 		if i < 0 {
-			if len(old.Machines) > 0 || old.PastTime > 0 { // the next leader may have the pool
-				pools = append(pools, &Pool{Spec: old.Spec, Removed: true, Machines: old.Machines, PastTime: old.PastTime})
+			if len(old.Machines) > 0 || old.PastTime > 0 || len(old.Renamed) > 0 { // the next leader may have the pool
+				pools = append(pools, &Pool{
+					Spec: old.Spec, Removed: true, Machines: old.Machines, PastTime: old.PastTime, Renamed: old.Renamed,
+				})
 			}
 			continue
 		}
@@ -108,7 +113,7 @@ func (tx *txn) addMachine(p *Pool, c *ChangePool) error {
 		if p.Removed || len(p.Machines) >= p.Spec.Max {
 			return fmt.Errorf("%w: pool %s is at its maximum", ErrNoRoom, p.Spec.Name)
 		}
-		token := p.Spec.token(c.Add, c.Digest)
+		token := p.token(c.Add, c.Digest)
 		token.Expires = c.Expires
 		if err := tx.addWorkerToken(*token); err != nil {
 			return err

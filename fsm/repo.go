@@ -260,7 +260,7 @@ type ObserveRepo struct {
 	Replaced *bool `json:"replaced,omitempty" since:"12"`
 }
 
-// RenameRepo renames a repository, and moves its builds, secrets, settings, schedules, caches, heads and token scopes
+// RenameRepo renames a repository, and moves its builds, secrets, settings, schedules, caches, heads and grants
 // to the new name. It fails with ErrUnknownRepo or ErrRepoExists, or with ErrRepoChanged if an encrypted value of the
 // repository has no replacement in Resealed.
 type RenameRepo struct {

@@ -99,6 +99,7 @@ func (tx *txn) addRepo(c *AddRepo) error {
 	if err := tx.changeSettings(&ChangeSettings{Repo: c.Name, Set: c.Settings, By: c.By}); err != nil {
 		return err
 	}
+	tx.claimName(c.Name, c.By)
 	r := tx.repoOrNew(c.Name, tx.now)
 	tx.setCloneURL(&r, c.CloneURL, c.Settings)
 	r.AddedBy, r.Forge, r.DefaultBranch = c.By, cmp.Or(r.Forge, c.Forge), cmp.Or(c.DefaultBranch, r.DefaultBranch)
@@ -245,6 +246,7 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 	}
 	tx.repos.Delete(nameKey(r.Name))
 	tx.forgetFormerName(r.Name)
+	tx.endGrants(r.Name, c.By)
 	tx.audit(AuditEvent{Did: AuditRepoRemoved, By: c.By, On: r.CloneURL, Repo: r.Name})
 	return nil
 }

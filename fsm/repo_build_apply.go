@@ -104,6 +104,7 @@ func (tx *txn) recordRepo(b *Build) {
 	if ok && !moved && (r.CloneURL != "" || c.CloneURL == "") {
 		return
 	}
+	tx.claimName(c.Repo, b.By)
 	next := tx.repoOrNew(c.Repo, b.CreatedAt)
 	if server(next.CloneURL) == server(c.CloneURL) || !tx.hasCredentials(c.Repo) {
 		if next.Host() != hostname(c.CloneURL) {

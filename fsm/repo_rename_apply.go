@@ -45,8 +45,8 @@ func (tx *txn) renameRepo(c *RenameRepo) error {
 	tx.renameArchived(old, &r)
 	tx.moveRefs(old, &r)
 	tx.moveResults(c.From, c.To)
-	tx.moveScopes(c.From, c.To)
-	tx.moveAllowRules(c.From, c.To)
+	tx.claimName(c.To, c.By)
+	tx.moveGrants(c.From, c.To)
 	if c.From == c.To {
 		tx.audit(AuditEvent{Did: AuditRepoURLSet, By: c.By, On: r.CloneURL, Repo: c.To})
 	} else {

@@ -83,7 +83,8 @@ type snapshotHeader struct {
 	Backups   *Backups  `json:"backups,omitempty"`
 	Pools     []*Pool   `json:"pools,omitempty"`
 
-	RestoreUnconfirmed bool `json:"restore_unconfirmed,omitempty"`
+	RenamedPublicRead  RenamedEntries `json:"renamed_public_read,omitempty"`
+	RestoreUnconfirmed bool           `json:"restore_unconfirmed,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -123,7 +124,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
 		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(), Results: s.results.Len(),
-		WorkerTokens: s.workerTokens.Len(),
+		WorkerTokens: s.workerTokens.Len(), RenamedPublicRead: s.renamedPublicRead,
 	})
 	for _, write := range s.sections() {
 		if err == nil {
@@ -231,6 +232,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
 	tx.removedNodes, tx.resumedAt = h.RemovedNodes, h.ResumedAt
 	tx.restoreUnconfirmed = h.RestoreUnconfirmed
+	tx.renamedPublicRead = h.RenamedPublicRead
 	tx.signIn.restore(h.SignIn)
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)

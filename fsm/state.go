@@ -52,6 +52,8 @@ type State struct {
 
 	restoreUnconfirmed bool // see UnconfirmedRestore
 
+	renamedPublicRead RenamedEntries
+
 	pools []*Pool // replaced, never modified
 
 	changedBuilds []BuildID // builds whose timelines the last entry extended

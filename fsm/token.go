@@ -23,6 +23,8 @@ type APIToken struct {
 	By      string    `json:"by"`
 	At      time.Time `json:"at"`               // set by Apply
 	Expires time.Time `json:"expires,omitzero"` // zero means never
+	// RemovedRepos lists the entries of Repos that this token has removed, and whose names are still free. Apply sets it.
+	RemovedRepos []string `json:"removed_repos,omitempty" since:"12"`
 	// Holder is set only in a result of State.Credential, if the token is a person's session. It is never stored.
 	Holder *TokenHolder `json:"holder,omitempty" since:"8"`
 }

@@ -34,6 +34,7 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 	if reaches(stateversion.SafeDefaults) {
 		tx.migrateDeployments()
 		tx.resizeQueued()
+		tx.migrateGrants()
 	}
 }
 

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -14,6 +15,9 @@ func RegisterNode(s *fsm.State, hello *link.Hello) []fsm.Command {
 	}
 	return []fsm.Command{{UpsertNode: &fsm.UpsertNode{Node: hello.Node}}}
 }
+
+// storesPublicRead reports whether the state version has fsm.Node.PublicRead.
+func storesPublicRead(s *fsm.State) bool { return s.Version() >= stateversion.SafeDefaults }
 
 // UnstartedAttempts returns commands that requeue the attempts that were assigned to an earlier incarnation of the
 // node and are missing from its hello. A node persists an attempt before it starts it, so a missing attempt never

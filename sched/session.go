@@ -102,6 +102,13 @@ func (s *session) run(ctx context.Context) error {
 			}
 		})
 	}
+	if len(s.node.PublicRead) > 0 {
+		wg.Go(func() {
+			if _, err := s.registerWhen(ctx, storesPublicRead); err != nil {
+				s.end(err)
+			}
+		})
+	}
 	wg.Wait()
 	log.Info("node disconnected", "reason", context.Cause(ctx))
 	return context.Cause(ctx)

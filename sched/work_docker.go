@@ -49,6 +49,6 @@ func offersEngine(s *fsm.State, b *fsm.Build) bool {
 		}
 	}
 	return slices.ContainsFunc(s.Pools(), func(p *fsm.Pool) bool {
-		return p.Node() != nil && offers(p.Spec.Allow, p.Spec.Repos, p.Spec.Trust...)
+		return p.Node() != nil && offers(p.Spec.Allow, p.Renamed.Resolve(p.Spec.Repos), p.Spec.Trust...)
 	})
 }

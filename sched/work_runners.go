@@ -39,6 +39,6 @@ func offersAMD64(s *fsm.State, b *fsm.Build) bool {
 	}
 	return slices.ContainsFunc(s.Pools(), func(p *fsm.Pool) bool {
 		n := p.Node()
-		return n != nil && n.Labels["arch"] == "amd64" && serves(p.Spec.Repos, p.Spec.Trust)
+		return n != nil && n.Labels["arch"] == "amd64" && serves(p.Renamed.Resolve(p.Spec.Repos), p.Spec.Trust)
 	})
 }

@@ -190,6 +190,7 @@ func (n *node) openWorker() error {
 		SuspectAfter: cfg.Liveness.SuspectAfter, LostAfter: cfg.Liveness.LostAfter, Watermarks: cfg.Storage.Watermarks,
 		LogLimit: cfg.Storage.Logs.Limit, LogBudget: cfg.Storage.Logs.Budget, LogRetention: cfg.Storage.Logs.Retention,
 	}
+	cfg.Worker.PublicRead = cfg.API.PublicRead
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
 		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout, Credentials: worker.LeaderCredentials(n.peers),
 		Caches: cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},

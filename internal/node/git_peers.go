@@ -56,10 +56,13 @@ func (n *node) serveGitAccess(_ context.Context, access gitAccess) (peer.None, e
 // checkGitAccess rejects a node that runs no jobs, or that is reserved for other repositories.
 func checkGitAccess(s *fsm.State, access gitAccess) error {
 	n, ok := s.Node(access.Node)
-	if ok && n.Worker == nil && (len(n.ReservedFor) == 0 || slices.ContainsFunc(n.ReservedFor, func(entry string) bool {
+	admits := func(entry string) bool {
 		repos, _, _ := strings.Cut(entry, ":")
 		return fsm.MatchRepo(repos, access.Repo)
-	})) {
+	}
+
+	isMember := ok && n.Worker == nil
+	if isMember && (len(n.ReservedFor) == 0 || slices.ContainsFunc(n.Renamed.Resolve(n.ReservedFor), admits)) {
 		return nil
 	}
 	return peer.Errorf(http.StatusForbidden, "node %s may not run the jobs of this repository", access.Node)

@@ -109,7 +109,7 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 }
 
 // awaitEpoch waits until the state records the last restore or recovery. The leader's work that lead does not start must
-// call it, or it would act as if no entries were lost. It returns cluster.ErrNotLeader instead of waiting for another node.
+// call it, or it would act as if no entries were lost. It returns cluster.ErrNotLeader if another node leads.
 func (n *node) awaitEpoch(ctx context.Context) error {
 	id := n.cluster.Identity()
 	for {
@@ -119,7 +119,7 @@ func (n *node) awaitEpoch(ctx context.Context) error {
 		}
 
 		_, membersChanged := n.cluster.Watch()
-		if leader, _, _ := n.cluster.Leader(); leader.ID != id.NodeID {
+		if leader, _, ok := n.cluster.Leader(); ok && leader.ID != id.NodeID {
 			return cluster.ErrNotLeader
 		}
 

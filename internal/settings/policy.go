@@ -22,6 +22,7 @@ type Policy struct {
 	all     []fsm.Setting
 	byKey   map[policyKey]*fsm.Setting
 	secrets map[string]*fsm.Setting // webhook secrets, by lower-case scope
+	renamed fsm.RenamedEntries      // of --public-read
 
 	digest       string
 	publicDigest string
@@ -30,9 +31,9 @@ type Policy struct {
 
 type policyKey struct{ scope, name string }
 
-// NewPolicy returns the policy that a list of settings defines.
-func NewPolicy(stored iter.Seq[*fsm.Setting]) *Policy {
-	p := &Policy{byKey: make(map[policyKey]*fsm.Setting), secrets: make(map[string]*fsm.Setting)}
+// NewPolicy returns the policy that a list of settings defines. renamed is fsm.State.RenamedPublicRead.
+func NewPolicy(stored iter.Seq[*fsm.Setting], renamed fsm.RenamedEntries) *Policy {
+	p := &Policy{byKey: make(map[policyKey]*fsm.Setting), secrets: make(map[string]*fsm.Setting), renamed: renamed}
 	var public []fsm.Setting
 	for s := range stored {
 		if !slices.Contains(policyNames, s.Name) {
@@ -46,12 +47,12 @@ func NewPolicy(stored iter.Seq[*fsm.Setting]) *Policy {
 			public, p.anyPublic = append(public, *s), p.anyPublic || s.Value == "true"
 		}
 	}
-	p.digest, p.publicDigest = digest(p.all), digest(public)
+	p.digest, p.publicDigest = digest(p.all)+digest(renamed), digest(public)+digest(renamed)
 	return p
 }
 
-// digest identifies a list of settings. It is empty for an empty list.
-func digest(list []fsm.Setting) string {
+// digest identifies a list of settings or entries. It is empty for an empty list.
+func digest[T []fsm.Setting | fsm.RenamedEntries](list T) string {
 	if len(list) == 0 {
 		return ""
 	}
@@ -63,10 +64,13 @@ func digest(list []fsm.Setting) string {
 // Settings returns the settings of the policy. The caller must not modify them.
 func (p *Policy) Settings() []fsm.Setting { return p.all }
 
+// Renamed returns the renamed entries of --public-read.
+func (p *Policy) Renamed() fsm.RenamedEntries { return p.renamed }
+
 // Digest changes whenever the policy does.
 func (p *Policy) Digest() string { return p.digest }
 
-// PublicDigest changes whenever a public-read setting does.
+// PublicDigest changes whenever a public-read setting or Renamed does.
 func (p *Policy) PublicDigest() string { return p.publicDigest }
 
 // For returns the values that apply to a repository.
@@ -115,7 +119,7 @@ func (p *Policy) IsPublic(repo string, flag []string) bool {
 	if public, ok := p.For(repo).Bool(PublicRead); ok {
 		return public
 	}
-	return len(flag) > 0 && fsm.Covers(flag, repo)
+	return len(flag) > 0 && fsm.Covers(p.renamed.Resolve(flag), repo)
 }
 
 // AnyPublic reports whether IsPublic can be true for some repository.

@@ -107,7 +107,7 @@ func TestFindSuggestsNames(t *testing.T) {
 	}
 }
 
-func policyOf(list ...*fsm.Setting) *Policy { return NewPolicy(slices.Values(list)) }
+func policyOf(list ...*fsm.Setting) *Policy { return NewPolicy(slices.Values(list), nil) }
 
 func TestNearestScopeWins(t *testing.T) {
 	s, _ := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}})

@@ -27,6 +27,7 @@ type Config struct {
 
 	DefaultImage string             // for jobs that specify no image
 	Labels       map[string]string  // in addition to os, arch and node
+	PublicRead   []string           // see fsm.Node
 	ReservedFor  []string           // see fsm.Node
 	PlanOnly     bool               // likewise
 	Allow        pipeline.Allowlist // the capabilities that jobs may use

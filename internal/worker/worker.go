@@ -140,6 +140,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 			ID: fsm.NodeID(node.Identity.NodeID), Name: node.Name, Incarnation: node.Identity.Incarnation,
 			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
 			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow, PlanOnly: cfg.PlanOnly, Worker: node.Remote,
+			PublicRead: cfg.PublicRead,
 		},
 		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity, w.sources},
 		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,

@@ -105,8 +105,9 @@ func repoRename() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rename REPO NEW-NAME",
 		Short: "Rename a repository",
-		Long: `Rename a repository. Its builds, secrets, settings, schedules, caches and token
-scopes move to the new name. Its clone URL stays the same.
+		Long: `Rename a repository. Its builds, secrets, settings, schedules, caches and all
+access that was granted by its name move to the new name. Its clone URL stays
+the same.
 
 A rename at the forge usually needs no command: the next webhook reports it.`,
 		Example: `narwhal repo rename acme/api acme/backend`,
@@ -164,6 +165,7 @@ func repoRemove() *cobra.Command {
 		Long: `Remove a repository. This deletes its builds, logs, artifacts, caches,
 schedules, secrets and settings, and the webhook that "narwhal repo add"
 registered. It cannot be undone, and fails while one of its jobs runs.
+Access that was granted by its name does not pass to a later repository.
 
 A webhook that is signed with the cluster's secret creates the repository again.
 To keep the history and stop new builds, use "narwhal repo set --enabled=false".`,

@@ -69,6 +69,9 @@ var (
 	measuredFields = regexp.MustCompile(
 		`\.(took|duration|usual|approval_wait|cpu_time|peak_memory|throttled|log_bytes|archive\.size)$`)
 
+	// startFields are absent if a job ends before its node has reported the start. The releases do that too.
+	startFields = regexp.MustCompile(`\.(jobs|attempts)\[\d+\]\.started_at$`)
+
 	listIndex = regexp.MustCompile(`\[\d+\]`)
 )
 
@@ -77,7 +80,8 @@ func (s scriptStep) compare(c release.Commit, old, updated, mixed fieldSet) (bre
 	var needed []correction
 	check := func(path string, got fieldSet, suffix string) {
 		isReworded := textFields.MatchString(path) && got[path] != ""
-		if got[path] == old[path] || isReworded || measuredFields.MatchString(path) {
+		dependsOnTiming := measuredFields.MatchString(path) || startFields.MatchString(path) && got[path] == ""
+		if got[path] == old[path] || isReworded || dependsOnTiming {
 			return
 		}
 

@@ -69,7 +69,7 @@ var (
 	measuredFields = regexp.MustCompile(
 		`\.(took|duration|usual|approval_wait|cpu_time|peak_memory|throttled|log_bytes|archive\.size)$`)
 
-	// startFields are absent if a job ends before its node has reported the start. The releases do that too.
+	// startFields are absent if the report of a quick job's end overtakes that of its start, as it can in 211aa235.
 	startFields = regexp.MustCompile(`\.(jobs|attempts)\[\d+\]\.started_at$`)
 
 	listIndex = regexp.MustCompile(`\[\d+\]`)

@@ -1,5 +1,6 @@
 # `make` alone builds the binary. CONTRIBUTING.md explains the tiers. The test targets install what
 # they need (as root, on Debian).
+#   make quick       the short tests of the changed packages, without root or Docker; BASE=… is the commit to compare with
 #   make dist        archives, packages, the container image and checksums in dist/; DIST_TARGETS=… selects some
 #   make check       formatting, vet, linters, shell scripts and the layout rules
 #   make test        the gate: unit tests, simulation, compatibility guards and the main end-to-end tests
@@ -41,7 +42,7 @@ TIERS := go run ./internal/testing/tiers
 GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
 .PHONY: build test test-full test-rest test-one unit sim e2e chaos chaos-services provision-test check fmt vet lint shell layout
-.PHONY: test-vm test-podman test-forge conformance
+.PHONY: quick test-vm test-podman test-forge conformance
 .PHONY: dist install-test vagrant demo self-build screenshots bench images test-images test-builder deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
@@ -93,8 +94,13 @@ test-full: check test test-rest chaos chaos-services provision-test install-test
 test-rest: test-images test-builder
 	$(TIERS) full
 
-test-one: test-images test-builder
-	$(TIERS) one '$(PKG)' '$(TEST)'
+quick:
+	@scripts/quick.sh $(BASE)
+
+# The test installs the rest itself, through internal/testing/needs.
+test-one:
+	scripts/deps.sh git cc
+	NARWHAL_TEST_SCRIPTS='$(CURDIR)/scripts' $(TIERS) one '$(PKG)' '$(TEST)'
 
 deps:
 	scripts/deps.sh

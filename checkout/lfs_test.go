@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -52,6 +53,7 @@ const (
 
 func startLFS(t *testing.T, server *lfsServer) *lfsServer {
 	t.Helper()
+	needs.Packages(t, "git-lfs")
 	if _, err := exec.LookPath("git-lfs"); err != nil {
 		t.Fatalf("%v; install it with `scripts/deps.sh git-lfs`", err)
 	}
@@ -184,6 +186,7 @@ func TestLFSDownloads(t *testing.T) {
 // After some errors, git-lfs writes the output of `git lfs env` to a log in the workspace.
 func TestLFSLogHasNoCredentials(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "git-lfs")
 	var out bytes.Buffer
 	server := remote{url: "https://git.example.com/api.git", scheme: "https", host: "git.example.com"}
 	inv := invocation{gitDir: t.TempDir(), remote: &server, login: user + ":" + secret, lfs: true, stdout: &out}

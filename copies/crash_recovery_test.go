@@ -8,10 +8,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // TestTornOnAFullDisk checks that the crash marker can be created on a full disk.
 func TestTornOnAFullDisk(t *testing.T) {
+	needs.Root(t)
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=1m"); err != nil {
 		t.Fatalf("mount tmpfs (requires the privilege to mount): %v", err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // runPipeline pushes text as narwhal.yml to main, and waits until the build has ended with a status.
@@ -98,6 +99,7 @@ func testPipelineActionRules(t *testing.T, r workflowRepo) {
 // TestRunActionsInPipeline runs actions beside the other kinds of steps, without a cluster.
 func TestRunActionsInPipeline(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "node")
 	h := newActionHost(t)
 	for executor, keys := range map[string]string{"process": "", "docker": "user: 1000\n"} {
 		t.Run(executor, func(t *testing.T) {

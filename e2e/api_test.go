@@ -13,10 +13,12 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // TestAPIExamples runs the examples in docs/api.md in order, in one shell.
 func TestAPIExamples(t *testing.T) {
+	needs.Packages(t, "curl", "jq")
 	tc := sharedCluster(t)
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")

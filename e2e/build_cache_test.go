@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 const goImage = "narwhal/go:small"
@@ -13,6 +14,7 @@ const goImage = "narwhal/go:small"
 // TestBuildCache runs the real Go with the build cache, on three nodes.
 func TestBuildCache(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "toolchain")
 	tc, e := dockerCluster(t, workflowOptions(3))
 	if _, err := e.api.ImageInspect(t.Context(), goImage); err != nil {
 		t.Fatalf("%v; run scripts/images.sh toolchain", err)

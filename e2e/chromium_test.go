@@ -22,6 +22,7 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -38,6 +39,7 @@ type browserTab struct {
 // context, as they do TLS. The extra name lets a test reach a node outside a secure context, as users do.
 func newBrowserTab(t *testing.T, extra ...chromedp.ExecAllocatorOption) *browserTab {
 	t.Helper()
+	needs.Packages(t, "chromium")
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Fatalf("%v: run scripts/deps.sh chromium", err)

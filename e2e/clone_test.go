@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -91,6 +92,7 @@ func commitLFSAndSubmodule(t *testing.T, r *testcluster.Repository, store lfsSer
 // TestClone checks out submodules and LFS files from a server that requires a token for every request.
 func TestClone(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "git-lfs")
 	store := make(lfsServer)
 	f := newForgeWithMiddleware(t, func(git http.Handler) http.Handler { return requirePassword("hunter2", store.middleware(git)) })
 	credentials := filepath.Join(t.TempDir(), "git")
@@ -143,6 +145,7 @@ func TestClone(t *testing.T) {
 // since it has no server to fetch them from.
 func TestRunUsesLocalSubmodulesAndLFS(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "git-lfs")
 	library, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "library"), "acme/library")
 	must(t, err)
 	_, err = library.Commit("first", map[string]string{"sum.c": "int sum;\n", ".gitignore": "*.o\n"})

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // subnet is a set of network namespaces on one bridge. The bridge has its own namespace and no link to the host, so no
@@ -29,6 +31,7 @@ type subnetHost struct {
 var subnets atomic.Int32
 
 func newSubnet(t *testing.T) *subnet {
+	needs.Packages(t, "network")
 	s := &subnet{name: fmt.Sprintf("lan%d-%d", os.Getpid(), subnets.Add(1))}
 	shell(t, "ip netns add "+s.name)
 	t.Cleanup(func() { shell(t, "ip netns del "+s.name) })

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -22,6 +23,7 @@ import (
 // freed.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
+	needs.Root(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size=256m"); err != nil {
 		t.Fatalf("mount a tmpfs (requires root): %v", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -40,6 +41,7 @@ func fillDisk(t *testing.T, dir string) (free func()) {
 // is freed.
 func TestVoterOutOfSpace(t *testing.T) {
 	t.Parallel()
+	needs.Root(t)
 	tc := cluster(t, testcluster.Options{Args: fastFlags})
 	n := tc.Nodes[0]
 	disk := t.TempDir()

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -92,6 +93,7 @@ steps:
 }
 
 func dependencies(t *testing.T, tc *testcluster.Cluster, e engine) {
+	needs.Docker(t, "debian")
 	c, r := anyNode(t, tc), repository(t)
 	withAPK := e.deriveImage(t, busyboxImage, map[string]string{
 		"sbin/apk": "#!/bin/sh\necho apk \"$@\"\nprintf '#!/bin/sh\\necho I am figlet\\n' >/bin/figlet\nchmod +x /bin/figlet\n",

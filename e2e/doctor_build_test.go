@@ -14,12 +14,14 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestDoctorBuild runs `narwhal doctor --build` on two Docker nodes, a process node and a witness.
 func TestDoctorBuild(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "debian")
 	tc, _ := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--pull", "never", "--cpu", "1"}})
 	for _, flags := range [][]string{{"--executor", "process"}, {"--voter-only"}} {
 		_, err := tc.Add(deadline(t, waitTimeout), flags...)

@@ -27,6 +27,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -87,14 +88,13 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 // test if they left anything in the engine.
 func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Cluster, engine) {
 	t.Helper()
+	needs.Docker(t)
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
 	e := engine{api: api, creations: countCreations(t, api)}
-	for _, name := range []string{busyboxImage, debianImage} {
-		if _, err := api.ImageInspect(deadline(t, waitTimeout), name); err != nil {
-			t.Fatalf("%v; run scripts/images.sh busybox debian", err)
-		}
+	if _, err := api.ImageInspect(deadline(t, waitTimeout), busyboxImage); err != nil {
+		t.Fatalf("%v; run scripts/images.sh busybox", err)
 	}
 	opts.Executor = "docker"
 	tc := cluster(t, opts)

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // The examples of image builds push to Debian's docker-registry, which runs as a service of their job.
@@ -22,6 +24,7 @@ var buildResult = regexp.MustCompile(`^(RUN: |pushed )`)
 // their build contexts, because their Dockerfiles have no base image.
 func prepareImageBuilds(t *testing.T, all []*example, image map[string]string) {
 	t.Helper()
+	needs.Packages(t, "registry")
 	image["usr/local/bin/docker-registry"] = readProgram(t, "docker-registry")
 	shell := readProgram(t, "/bin/busybox")
 	for _, x := range all {

@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -45,6 +46,7 @@ var (
 // results and step output with examplesGolden. The images are stubs, whose programs print how they were called.
 func TestExamples(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "debian", "buildah")
 	hostDir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(hostDir, "datasets", "orders"), 0o755))
 	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{

@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // This file has the scenarios of TestForgeScenarios that run builds.
@@ -178,6 +179,7 @@ func (s *forgeSuite) testMergeBuild(t *testing.T) {
 
 func (s *forgeSuite) testLFS(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "git-lfs")
 	const content = "the content of a large file\n"
 	r := s.newRepo(t, "lfs", "clone: {lfs: true}\nsteps: [{command: grep -q large data.bin}]\n").add()
 	s.StoreLFSObject(t, r.path, s.developer, content)

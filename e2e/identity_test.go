@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/internal/testing/vaulttest"
 )
@@ -99,6 +100,7 @@ func (s identitySuite) wantSubject(t *testing.T, token, audience, want string) c
 
 func TestIdentityInDocker(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "node")
 	tc, _ := dockerCluster(t, workflowOptions(3))
 	s := identitySuite{newWorkflowSuite(t, tc), newIssuerSite(t, tc.Nodes[0])}
 	t.Run("while all nodes run", func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -41,6 +42,7 @@ func useImageJob(registry *registrytest.Distribution) string {
 // TestImageBuildOnCluster builds on one node, and then from the layer cache on another.
 func TestImageBuildOnCluster(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "buildah")
 	registry, r := registrytest.NewDistribution(t), repository(t)
 	tc, _ := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{
 		"--warm", "0", "--allow", "image-build", "--builder-image", builderImage,
@@ -99,6 +101,7 @@ func TestImageBuildOnCluster(t *testing.T) {
 // TestImageBuildInRun checks that `narwhal run` builds with the credentials of `docker login`, and keeps the layers.
 func TestImageBuildInRun(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "buildah")
 	registry := registrytest.NewDistribution(t)
 	co := newLocalCheckout(t, imageBuildJob+"jobs:\n  image:\n    steps: [{build: {tags: "+registry.Plain+"/acme/api, push: true}}]"+
 		useImageJob(registry))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -14,6 +15,8 @@ import (
 // TestImagesArePulledOnce runs three nodes, each with its own engine.
 func TestImagesArePulledOnce(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "registry")
+	needs.Docker(t)
 	upstream, err := registrytest.StartUpstream(t.Context(), 3)
 	must(t, err)
 	t.Cleanup(func() { must(t, upstream.Close()) })

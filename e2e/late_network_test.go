@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -21,6 +22,7 @@ import (
 // an address must advertise one as soon as it has it.
 func TestNetworkComesUpLate(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "network")
 	dir := t.TempDir()
 	output, err := os.Create(filepath.Join(dir, "output"))
 	must(t, err)

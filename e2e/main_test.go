@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -20,6 +21,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	needs.ExitIfShort("these tests build narwhal and start clusters of processes")
+
 	code, err := run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)

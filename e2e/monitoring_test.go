@@ -23,6 +23,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -40,6 +41,7 @@ var loweredThresholds = map[string][2]string{
 // TestAlertRules checks the unmodified rules against synthetic series, because no test can wait for their real
 // durations.
 func TestAlertRules(t *testing.T) {
+	needs.Packages(t, "prometheus")
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules",
 		"testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)

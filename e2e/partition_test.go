@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -49,6 +50,7 @@ type networkFault struct {
 // runNetworkFaults runs the faults in order on three nodes that each have a network namespace.
 // It stops at the first failure, which may leave the network cut.
 func runNetworkFaults(t *testing.T, faults []networkFault) {
+	needs.Packages(t, "network")
 	network, err := testcluster.NewNetwork(deadline(t, waitTimeout), 3)
 	must(t, err)
 	t.Cleanup(func() {

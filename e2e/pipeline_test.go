@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -159,6 +160,7 @@ steps:
 }
 
 func stepImage(t *testing.T, tc *testcluster.Cluster, e engine) {
+	needs.Docker(t, "debian")
 	c := anyNode(t, tc)
 	b := buildFile(t, c, "image: "+busyboxImage+`
 resources: {cpu: 500m, memory: 128Mi}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -99,6 +100,7 @@ func awaitPool(t *testing.T, tc *testcluster.Cluster, description string, done f
 // workerImage returns an image with git and narwhal.
 func workerImage(t *testing.T) string {
 	t.Helper()
+	needs.Docker(t, "debian")
 	holder := dockerCLI(t, "create", debianImage)
 	defer dockerCLI(t, "rm", holder)
 	dockerCLI(t, "cp", binary, holder+":/usr/local/bin/narwhal")
@@ -109,6 +111,7 @@ func workerImage(t *testing.T) string {
 
 func dockerCLI(t *testing.T, args ...string) string {
 	t.Helper()
+	needs.Docker(t)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 2*time.Minute) // it also runs in cleanups
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "docker", args...).CombinedOutput()

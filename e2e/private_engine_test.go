@@ -14,12 +14,14 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // startPrivateEngine starts a Docker engine for this test only, and a node that runs jobs on it.
 func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Cluster) {
 	t.Helper()
+	needs.Docker(t)
 	daemon, err := testcluster.StartEngine(deadline(t, waitTimeout), []string{busyboxImage}, options...)
 	must(t, err)
 	t.Cleanup(func() {

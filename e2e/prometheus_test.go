@@ -16,6 +16,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -31,6 +32,7 @@ type sample struct {
 // startPrometheus starts a Prometheus that scrapes every node once a second and evaluates the given rules file.
 func startPrometheus(t *testing.T, tc *testcluster.Cluster, rules string) prometheus {
 	t.Helper()
+	needs.Packages(t, "prometheus")
 	dir := t.TempDir()
 	var targets []string
 	for _, n := range tc.Nodes {

@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/acmetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -67,6 +68,7 @@ func proxyCommand(t *testing.T, proxy, dir, addr string, cert acmetest.Certifica
 
 // startProxy starts a proxy on loopback and returns its URL and its certificate.
 func startProxy(t *testing.T, proxy string, tc *testcluster.Cluster) (url string, cert acmetest.Certificate) {
+	needs.Packages(t, "https")
 	dir, host, output := t.TempDir(), testcluster.Loopback(), &tailBuffer{}
 	addr := acmetest.FreeAddr(t, host)
 	cert = acmetest.NewCertificate(t, host)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -44,6 +45,7 @@ steps:
 // the job from the same checkpoint.
 func TestResume(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "debian")
 	tc, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}})
 	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, resumableJob))

@@ -17,6 +17,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	docker "github.com/docker/docker/client"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // localCheckout is a working tree that `narwhal run` builds on the real Docker engine.
@@ -32,6 +34,7 @@ type localCheckout struct {
 // networks remains at the end.
 func newLocalCheckout(t *testing.T, file string) localCheckout {
 	t.Helper()
+	needs.Docker(t)
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
@@ -196,6 +199,7 @@ func (co localCheckout) killAndRerun(t *testing.T) {
 // container.
 func TestRunAsNonRoot(t *testing.T) {
 	t.Parallel()
+	needs.Root(t)
 	co := newLocalCheckout(t, inBusybox+`steps: [{command: "mkdir -p made/by && touch made/by/root && chmod 555 made/by && echo made"}]`+"\n")
 	socket, err := os.Stat("/var/run/docker.sock")
 	must(t, err)

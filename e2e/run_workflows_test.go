@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // workflowCheckout is a working tree that has workflows and no narwhal.yml.
@@ -46,6 +48,7 @@ func (co workflowCheckout) output(t *testing.T, wantCode int, args ...string) st
 // TestRunWorkflow runs actions, a cache, an artifact and a matrix from outputs without a cluster.
 func TestRunWorkflow(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "node")
 	h := newActionHost(t)
 	for _, executor := range []string{"process", "docker"} {
 		t.Run(executor, func(t *testing.T) {

@@ -8,12 +8,14 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestWorkersInDocker runs the jobs of workers in containers. The workers must leave nothing in the engine.
 func TestWorkersInDocker(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "node", "toolchain")
 	tc, e := dockerCluster(t, planOnly(3))
 	for _, image := range []string{nodeJSImage, goImage} {
 		if _, err := e.api.ImageInspect(t.Context(), image); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -301,6 +302,7 @@ func recordGit(t *testing.T) (path string, commands ledger) {
 
 // testPrivateRepository checks that a worker gets the repository's credentials only for submodules and LFS files.
 func (s workerSuite) testPrivateRepository(t *testing.T) {
+	needs.Packages(t, "git-lfs")
 	store := make(lfsServer)
 	f := newForgeWithMiddleware(t, func(git http.Handler) http.Handler { return requirePassword("hunter2", store.middleware(git)) })
 	library, r := f.repository(t, "private/library"), f.repository(t, "private/api")

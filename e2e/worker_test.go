@@ -20,6 +20,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -129,6 +130,7 @@ func wantFinalExit(t *testing.T, w *testcluster.Worker, message string) {
 // sockets returns the lines of `ss` about a process.
 func sockets(t *testing.T, pid int, flags ...string) []string {
 	t.Helper()
+	needs.Packages(t, "network")
 	out, err := exec.CommandContext(t.Context(), "ss", append([]string{"-Hnp"}, flags...)...).Output()
 	must(t, err)
 	return slices.DeleteFunc(strings.Split(string(out), "\n"), func(line string) bool {

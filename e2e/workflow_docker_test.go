@@ -15,11 +15,13 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // TestWorkflowsInDocker runs workflows in busybox on three nodes.
 func TestWorkflowsInDocker(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "node")
 	tc, e := dockerCluster(t, workflowOptions(3))
 	if _, err := e.api.ImageInspect(t.Context(), nodeJSImage); err != nil {
 		t.Fatalf("%v; run scripts/images.sh node", err)

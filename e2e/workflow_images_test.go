@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 )
 
@@ -24,6 +25,7 @@ type imageSuite struct {
 // TestDockerInWorkflows builds images, runs Docker actions and uses the engine, each with the least grant.
 func TestDockerInWorkflows(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "buildah", "node")
 	options := workflowOptions(2)
 	options.Args = append(options.Args, "--warm", "0", "--allow", "image-build", "--allow", "docker", "--builder-image", builderImage)
 	s := &imageSuite{registry: registrytest.NewDistribution(t)}
@@ -116,6 +118,8 @@ func (s *imageSuite) testStoredLogin(t *testing.T, r workflowRepo) {
 
 // testLocalRegistry pushes to a service on localhost by digest, and builds on that image.
 func (s *imageSuite) testLocalRegistry(t *testing.T, r workflowRepo) {
+	needs.Packages(t, "registry")
+	needs.Docker(t, "debian")
 	image := s.engine.deriveImage(t, debianImage, map[string]string{
 		"usr/local/bin/docker-registry": readProgram(t, "docker-registry"),
 		"registry.yml":                  "{version: 0.1, storage: {inmemory: {}}, http: {addr: ':5000'}}",
@@ -142,6 +146,7 @@ jobs:
 }
 
 func (s *imageSuite) testEngine(t *testing.T, r workflowRepo) {
+	needs.Docker(t, "debian")
 	image := s.engine.deriveImage(t, debianImage, map[string]string{
 		"usr/local/bin/docker": readProgram(t, "docker"), "usr/local/bin/wget": readProgram(t, "/bin/busybox"),
 	}, "")

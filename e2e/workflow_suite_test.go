@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -33,6 +34,7 @@ type actionHost struct {
 
 func newActionHost(t *testing.T) *actionHost {
 	t.Helper()
+	needs.Packages(t, "nodejs")
 	h := &actionHost{down: make(map[string]bool), fetches: make(map[string]int)}
 	h.forge = newForgeWithMiddleware(t, h.intercept)
 	r := h.repository(t, "acme/actions")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -57,6 +58,7 @@ func BenchmarkProcess(b *testing.B) {
 
 // BenchmarkDocker compares a one-step job with a plain container that runs the same command.
 func BenchmarkDocker(b *testing.B) {
+	needs.Docker(b)
 	b.Run("bare", func(b *testing.B) {
 		c, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
 		if err != nil {

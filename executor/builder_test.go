@@ -25,6 +25,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -40,6 +41,7 @@ type buildEnv struct {
 }
 
 func newBuildEnv(t *testing.T, registry *registrytest.Distribution, insecure ...string) buildEnv {
+	needs.Docker(t, "buildah")
 	return buildEnv{registry: registry, harness: newDocker(t, func(c *executor.DockerConfig) {
 		c.SignIn, c.PullPolicy = "narwhal registry set", executor.PullNever
 		c.Builder = &executor.BuilderConfig{Image: *builderImage, InsecureRegistries: insecure}
@@ -352,6 +354,7 @@ func TestImageBuildOverPlainHTTP(t *testing.T) {
 // The image's own registry is a closed port of the builder's container.
 func TestImageBuildPullsFromMirror(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "buildah")
 	registry := registrytest.NewDistribution(t)
 	e := buildEnv{registry: registry, harness: newDocker(t, func(c *executor.DockerConfig) {
 		c.Builder = &executor.BuilderConfig{Image: *builderImage, RegistryMirrors: []string{

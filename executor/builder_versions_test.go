@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 )
 
@@ -68,6 +69,7 @@ func TestImageBuildHeredoc(t *testing.T) {
 
 func TestBuilderCheck(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t, "buildah")
 	for image, want := range map[string]struct{ present, supported bool }{
 		*builderImage: {true, true}, busybox: {true, false}, "narwhal.invalid/builder": {false, false},
 	} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -16,6 +17,7 @@ import (
 // useSmallDisk puts the harness's attempts on a new file system, and returns its path.
 func useSmallDisk(t *testing.T, h *harness) string {
 	t.Helper()
+	needs.Root(t)
 	disk := filepath.Join(t.TempDir(), "disk")
 	if err := os.Mkdir(disk, 0o755); err != nil {
 		t.Fatal(err)

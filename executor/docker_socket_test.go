@@ -19,12 +19,14 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // dockerTask returns a task with "docker: true", whose steps have this host's Docker CLI. $N is a unique name.
 func (h *harness) dockerTask(t *testing.T, commands ...string) executor.Task {
 	t.Helper()
+	needs.Docker(t)
 	task := h.task(t, commands...)
 	task.Work.Spec.Host = &pipeline.HostAccess{Docker: true}
 	task.Work.Spec.Env = map[string]string{"PATH": "/narwhal/src/bin:/bin", "HOME": "/tmp", "N": string(h.node), "IMAGE": busybox}

@@ -24,12 +24,14 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
 
 func engineClient(t *testing.T) *client.Client {
 	t.Helper()
+	needs.Docker(t)
 	c, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
 	if err != nil {
 		t.Fatal(err)

@@ -9,12 +9,14 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestEngineIsKilledAndRestarted kills and restarts the engine while jobs are running.
 func TestEngineIsKilledAndRestarted(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t)
 	for name, c := range map[string]struct {
 		options     []string
 		wantOutcome func(fsm.Outcome) bool

@@ -16,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -174,6 +175,7 @@ func mountableDir(t *testing.T) string {
 }
 
 func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
+	needs.Docker(t)
 	h := &harness{node: newNode(), attempts: mountableDir(t)}
 	h.docker = &executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: h.node}
 	for _, c := range change {

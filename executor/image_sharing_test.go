@@ -20,6 +20,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -64,6 +65,8 @@ func (p imagePeers) Get(ctx context.Context, node fsm.NodeID, route string) (io.
 }
 
 func newImageCluster(t *testing.T) *imageCluster {
+	needs.Packages(t, "registry")
+	needs.Docker(t)
 	upstream, err := registrytest.StartUpstream(t.Context(), 3)
 	noError(t, err)
 	t.Cleanup(func() { noError(t, upstream.Close()) })

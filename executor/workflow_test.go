@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/addmask"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -46,6 +47,7 @@ func (h *harness) workflowTask(t *testing.T, steps ...string) executor.Task {
 // addAction stages the JavaScript action acme/tool@v1.
 func addAction(t *testing.T, task executor.Task, script string) {
 	t.Helper()
+	needs.Docker(t, "node")
 	action := jobspec.Action{Uses: "acme/tool@v1", Name: "github.com/acme/tool", SHA: strings.Repeat("b", 40)}
 	task.Work.Spec.Workflow.Actions, task.Work.Spec.Workflow.NodeJS = []jobspec.Action{action}, true
 	task.Work.Workflow.Actions.NodeImage = nodeImage

@@ -17,11 +17,13 @@ import (
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // smallDisk mounts a 64 MiB file system and returns its path.
 func smallDisk(t *testing.T) string {
 	t.Helper()
+	needs.Root(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size=64m"); err != nil {
 		t.Fatalf("mount tmpfs (needs permission to mount): %v", err)
@@ -258,6 +260,7 @@ func TestImagesAreReportedAndEvicted(t *testing.T) {
 
 // With the containerd image store, volumes are on another disk than images.
 func TestEngineDiskWithoutInodesIsFull(t *testing.T) {
+	needs.Root(t)
 	n, volumes := newTestNode(t), smallDisk(t)
 	if err := syscall.Mount("", volumes, "", syscall.MS_REMOUNT, "nr_inodes=2"); err != nil {
 		t.Fatal(err)

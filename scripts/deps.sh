@@ -7,7 +7,8 @@
 #
 #   git          git, the CA certificates for https remotes, and the ssh client
 #   cc           gcc, libc6-dev and make; go test -race links with C
-#   docker       nftables and a running engine; an existing engine, also one in DOCKER_HOST, is left alone
+#   network      ip, iptables and nftables
+#   docker       network and a running engine; an existing engine, also one in DOCKER_HOST, is left alone
 #   busybox      the static busybox that the test images are built from
 #   rabbitmq     the broker's binaries; its system service stays off
 #   prometheus   for the tests of the alert rules; its system service stays off
@@ -79,10 +80,14 @@ busybox_deps() {
 
 engine_responds() { docker version --format '{{.Server.Version}}' >/dev/null 2>&1; }
 
+# The engine-failure and partition tests create network namespaces and block traffic between them. The job firewall
+# needs nft.
+network_deps() {
+  if ! have ip || ! have iptables || ! have nft; then install network iproute2 iptables nftables; fi
+}
+
 docker_deps() {
-  # The engine-failure and partition tests create network namespaces and block traffic between them. The job firewall
-  # needs nft.
-  if ! have ip || ! have iptables || ! have nft; then install docker iproute2 iptables nftables; fi
+  network_deps
   if have docker && engine_responds; then return; fi
   [ -z "${DOCKER_HOST:-}" ] || die "DOCKER_HOST is $DOCKER_HOST and no engine responds there; start it or unset DOCKER_HOST"
   # If the kernel has AppArmor enabled, the engine starts no container without the profile parser.
@@ -217,7 +222,7 @@ for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
     build-tools) build_tools_deps 9>&- ;;
-    git | cc | busybox | dbus | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs) "${want}_deps" 9>&- ;;
+    git | cc | busybox | dbus | network | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | docker-compose | shellcheck | vagrant) program_deps "$want" 9>&- ;;
     *) die "unknown argument $want; see the list at the top of $0" ;;
   esac

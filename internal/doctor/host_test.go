@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/runner"
 )
 
@@ -49,6 +50,7 @@ func TestBuilderVersion(t *testing.T) {
 
 // TestImageDisk uses a fake engine whose directory is a file system with 1 MiB and three inodes.
 func TestImageDisk(t *testing.T) {
+	needs.Root(t)
 	root := t.TempDir()
 	if err := syscall.Mount("narwhal-test", root, "tmpfs", 0, "size=1m,nr_inodes=3"); err != nil {
 		t.Fatalf("mount tmpfs (needs permission to mount): %v", err)

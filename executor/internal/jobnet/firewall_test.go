@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 func addrPorts(list ...string) (ps []netip.AddrPort) {
@@ -62,6 +63,8 @@ func TestBridgeNames(t *testing.T) {
 
 // TestDropStaleTables checks that a table is removed only if it is old and its node has no bridge.
 func TestDropStaleTables(t *testing.T) {
+	needs.Packages(t, "network")
+	needs.Root(t)
 	old := time.Now().Add(-2 * staleTableAge)
 	used := fsm.NodeID("0000feed00000001")
 	bridge := bridgePrefix(used) + "test"

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // link returns the ip commands that create a connected interface with the given addresses.
@@ -24,6 +26,8 @@ func link(name string, addrs ...string) string {
 // locked, so it ends with the test.
 func enterNamespace(t *testing.T, commands string) {
 	t.Helper()
+	needs.Packages(t, "network")
+	needs.Root(t)
 	runtime.LockOSThread()
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
 		t.Fatalf("create a network namespace, which needs root: %v", err)

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // Options configures Pebble.
@@ -51,6 +53,7 @@ func FreeAddr(t testing.TB, host string) string {
 
 // Start starts Pebble and waits until it responds.
 func Start(t testing.TB, opts Options) *Pebble {
+	needs.Packages(t, "https")
 	const host = "127.0.14.1" // no outgoing connection takes the free ports of this address
 	dir, cert, addr, management := t.TempDir(), NewCertificate(t, host), FreeAddr(t, host), FreeAddr(t, host)
 	p := &Pebble{

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/release"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -43,6 +44,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	needs.ExitIfShort("these tests build every release")
+
 	var err error
 	if scratchDir, err = os.MkdirTemp("", "compat"); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // Broker is a RabbitMQ server that a test can kill and restart. Its queues survive a restart.
@@ -42,6 +44,7 @@ func New(dir string) (*Broker, error) {
 // installed. Starting takes about eight seconds, so subtests should share a broker.
 func Start(tb testing.TB) (url string, b *Broker) {
 	tb.Helper()
+	needs.Packages(tb, "rabbitmq")
 	b, err := New(tb.TempDir())
 	if err != nil {
 		tb.Fatal(err)

@@ -36,6 +36,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/testing/acmetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // The credentials of a Distribution.
@@ -57,6 +58,7 @@ type Distribution struct {
 // NewDistribution runs a registry until the test ends, and then removes its images from the Docker engine.
 func NewDistribution(t testing.TB) *Distribution {
 	t.Helper()
+	needs.Packages(t, "docker", "busybox", "registry")
 	handler, stop, err := startDistribution(t.Context())
 	must(t, err)
 	t.Cleanup(func() { must(t, stop()) })

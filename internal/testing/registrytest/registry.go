@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/registry"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // Users lists the user names that may pull from a registry that has a password.
@@ -43,6 +45,7 @@ type Server struct {
 // daemon. If password is empty, anonymous pulls are allowed. Downloads of the layer block until Release is called.
 func New(t testing.TB, password string) *Server {
 	t.Helper()
+	needs.Packages(t, "busybox")
 	s := &Server{
 		registry: registry.New(registry.Logger(log.New(io.Discard, "", 0))),
 		password: password,

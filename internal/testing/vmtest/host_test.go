@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 const registry = guestAddress + ":5000"
@@ -33,6 +34,7 @@ var scenarios = []struct {
 
 // TestHost runs the scenarios in a new guest for each of Docker's image stores.
 func TestHost(t *testing.T) {
+	needs.Packages(t, "qemu")
 	for _, store := range []string{"overlay2", "containerd"} {
 		t.Run(store, func(t *testing.T) {
 			g := newGuest(t)

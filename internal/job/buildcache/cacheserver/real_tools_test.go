@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // project is a directory of testdata. Its build prints the file "input", and each action that really runs adds a line
@@ -23,6 +25,7 @@ type project struct {
 
 func newProject(t *testing.T, tool string, actions int, script string) *project {
 	t.Helper()
+	needs.Packages(t, "build-tools")
 	if _, err := exec.LookPath(tool); err != nil {
 		t.Fatalf("%v; install it with `scripts/deps.sh build-tools`", err)
 	}

@@ -32,16 +32,16 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
 		cmd/narwhal/internal/localsource cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination
 		internal/doctor internal/job/outline internal/job/statustext internal/job/testlist internal/lib/backoff
-		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
+		internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
 		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot
 		internal/workflow internal/workflow/lint cmd/narwhal/internal/durationflag`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
-	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/job/statustext internal/lib/display",
+	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/job/statustext",
 	"cmd/narwhal/internal/help":     "",
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
-		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff internal/lib/display
+		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
 		internal/storage/cacheindex`,
@@ -53,7 +53,7 @@ var mayImport = map[string]string{
 	"internal/node": `access agent api bucket bundle cluster copies executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/jobtoken internal/forge/repos
 		internal/worker/gateway internal/worker/tunnel internal/history internal/history/testhistory internal/identity
-		internal/job/credential internal/job/outline internal/lib/backoff internal/lib/display
+		internal/job/credential internal/job/outline internal/lib/backoff
 		internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
 		internal/node/activities internal/node/autoscale internal/node/connector internal/node/discovery internal/node/https
 		internal/node/latepush internal/node/mirroring internal/node/rotation internal/node/trigger
@@ -69,7 +69,7 @@ var mayImport = map[string]string{
 	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
 	"internal/worker/tunnel": `fsm internal/peer link pipeline`,
 	"internal/worker/remote": `api blob checkout cluster fsm internal/worker/tunnel internal/lib/atomicfile
-		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/peer
+		internal/lib/backoff internal/lib/errmark internal/lib/tlstrust internal/peer
 		internal/storage internal/storage/cacheindex internal/worker joblog link pipeline runner secret`,
 	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
@@ -82,10 +82,9 @@ var mayImport = map[string]string{
 	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
 	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
 		internal/job/buildcache fsm/internal/radix`,
-	"fsm/internal/radix":    "",
-	"internal/job/grant":    `internal/job/credential`,
-	"internal/stateversion": "",
-	"replica":               "fsm",
+	"fsm/internal/radix": "",
+	"internal/job/grant": `internal/job/credential`,
+	"replica":            "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
 		internal/job/credential internal/job/buildcache internal/job/grant`,
 	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
@@ -93,11 +92,11 @@ var mayImport = map[string]string{
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
 	"secret":                 "",
 	"internal/backup": `cluster fsm internal/backup/destination internal/history internal/lib/atomicfile
-		internal/lib/display internal/settings internal/storage secret snapshot`,
+		internal/settings internal/storage secret snapshot`,
 	"internal/backup/destination": "",
 	"snapshot":                    "",
 
-	"internal/node/autoscale": "fsm internal/lib/display internal/lib/textfile internal/lib/yamldoc pipeline sched",
+	"internal/node/autoscale": "fsm internal/lib/textfile internal/lib/yamldoc pipeline sched",
 	"internal/node/discovery": "",
 	"internal/node/mirroring": "checkout fsm internal/lib/backoff internal/peer",
 
@@ -105,13 +104,13 @@ var mayImport = map[string]string{
 	"internal/history/testhistory": "fsm internal/history internal/job/testresult",
 
 	// Forges
-	"agent": `fsm inbox internal/forge/activity internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin
+	"agent": `fsm inbox internal/forge/activity internal/forge/webhooksig internal/lib/backoff internal/origin
 		internal/workflow/payload`,
 	"inbox":                  "fsm",
-	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
+	"heads":                  "fsm internal/lib/backoff internal/settings",
 	"internal/node/latepush": "agent fsm heads",
 	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
-		internal/lib/display internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
+		internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
 	"internal/forge":            "fsm internal/lib/backoff internal/forge/activity internal/lib/tlstrust",
 	"internal/origin":           "fsm",
@@ -122,18 +121,18 @@ var mayImport = map[string]string{
 	"internal/forge/webhooksig": "",
 
 	"internal/forge/activity":  "",
-	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff internal/lib/display",
+	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff",
 
 	// Pipelines
 	"pipeline": `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr
 		internal/workflow/dockerflags internal/job/buildcache`,
 
 	"internal/job/buildcache/goprog": "internal/lib/tlstrust",
-	"internal/job/buildcache/packstore": `archive internal/job/buildcache internal/lib/display
+	"internal/job/buildcache/packstore": `archive internal/job/buildcache
 		internal/workflow/results/channel joblog/mask`,
 
 	"pipeline/sketch":         "",
-	"internal/job/buildcache": `internal/lib/display`,
+	"internal/job/buildcache": "",
 	"junit":                   "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
 	// Workflows
@@ -144,7 +143,7 @@ var mayImport = map[string]string{
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline
 		internal/job/imagebuild`,
 
-	"internal/workflow/event": `fsm internal/forge/activity internal/lib/display internal/workflow internal/workflow/expr
+	"internal/workflow/event": `fsm internal/forge/activity internal/workflow internal/workflow/expr
 		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
 
 	"internal/workflow/filter": "",
@@ -152,7 +151,7 @@ var mayImport = map[string]string{
 	"internal/workflow/services": `internal/lib/backoff internal/workflow/expr internal/workflow/jobspec
 		internal/job/dockerproxy`,
 
-	"internal/workflow/plan": `fsm internal/lib/display internal/workflow internal/workflow/dockerflags
+	"internal/workflow/plan": `fsm internal/workflow internal/workflow/dockerflags
 		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline
 		internal/job/credential`,
 	"internal/workflow/dockerflags": "",
@@ -162,17 +161,17 @@ var mayImport = map[string]string{
 
 	"internal/workflow/commands": "internal/job/workflowcmd internal/lib/textfile joblog/ansi joblog/mask",
 
-	"internal/workflow": `internal/forge/activity internal/lib/display internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline
+	"internal/workflow": `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/expr internal/workflow/filter internal/workflow/jobspec pipeline
 		internal/job/credential`,
 
 	"internal/workflow/lint": `internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline
 		internal/workflow/dockerinputs internal/workflow/expr`,
 
-	"internal/workflow/results": `archive internal/job/loopback internal/lib/display internal/workflow/results/channel
+	"internal/workflow/results": `archive internal/job/loopback internal/workflow/results/channel
 		internal/workflow/results/resultspb`,
 	"internal/workflow/results/resultspb": "",
-	"internal/workflow/results/channel":   `archive internal/lib/display internal/lib/backoff internal/job/credential`,
-	"internal/workflow/toolcache":         "archive internal/lib/display internal/workflow/results/channel",
+	"internal/workflow/results/channel":   `archive internal/lib/backoff internal/job/credential`,
+	"internal/workflow/toolcache":         "archive internal/workflow/results/channel",
 
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline
@@ -206,9 +205,9 @@ var mayImport = map[string]string{
 
 	// Jobs
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
-		internal/lib/display internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
+		internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
-		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
+		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
 		joblog junit link pipeline runner/internal/failure internal/job/grant
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
@@ -216,13 +215,13 @@ var mayImport = map[string]string{
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/dockerproxy internal/job/credential internal/job/grant
-		internal/job/imagebuild internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
+		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
 		internal/lib/cgroupmem
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
-		internal/lib/backoff internal/lib/cgroupmem internal/lib/display internal/lib/textfile internal/remoteexec
+		internal/lib/backoff internal/lib/cgroupmem internal/lib/textfile internal/remoteexec
 		internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
@@ -234,11 +233,11 @@ var mayImport = map[string]string{
 	"executor/internal/jobnet": "executor/internal/label fsm",
 	"executor/internal/netns":  "executor/internal/label",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile
-		internal/lib/display internal/lib/errmark pipeline`,
+		internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `executor/internal/netns fsm internal/lib/atomicfile internal/lib/backoff pipeline
 		supervise`,
 	"runner/internal/failure": "fsm",
-	"runner/internal/planner": `fsm internal/lib/display internal/workflow internal/workflow/actions
+	"runner/internal/planner": `fsm internal/workflow internal/workflow/actions
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec`,
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
@@ -251,23 +250,23 @@ var mayImport = map[string]string{
 	"internal/job/script":     "",
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",
-	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
+	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile
 		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
-	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
+	"bundle": "blob fsm internal/lib/gitversion",
 
 	// Servers for the steps of a job
 	"internal/job/loopback":               "",
 	"internal/job/buildcache/cacheserver": "internal/job/loopback",
 
 	// Identity of jobs
-	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/backoff internal/lib/display
+	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/backoff
 		internal/lib/tlstrust internal/settings secret`,
 	"internal/identity/tokenserver": `internal/job/credential internal/job/loopback`,
 	"internal/job/credential":       ``,
 
 	// Reading logs
 	"internal/job/workflowcmd": "",
-	"internal/job/outline":     "internal/job/workflowcmd internal/lib/display joblog joblog/ansi",
+	"internal/job/outline":     "internal/job/workflowcmd joblog joblog/ansi",
 	"internal/job/addmask":     "joblog/mask",
 	"internal/job/errorline":   "joblog/ansi",
 
@@ -289,7 +288,7 @@ var mayImport = map[string]string{
 	// API and UI
 	"api": `access archive blob bundle fsm inbox internal/forge/activity internal/forge/health internal/forge/repos internal/forge/webhooksig
 		internal/history internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
-		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff internal/lib/display
+		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow
 		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity internal/job/buildcache
@@ -297,14 +296,14 @@ var mayImport = map[string]string{
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext
-		internal/lib/display internal/settings joblog joblog/book pipeline snapshot`,
+		internal/settings joblog joblog/book pipeline snapshot`,
 	"meter": "fsm internal/settings",
 	"trace": "fsm",
 
 	"internal/storage/cacheindex": "fsm internal/peer",
 	"internal/storage/logindex":   "fsm internal/peer",
 
-	"internal/signin": "access fsm internal/forge internal/lib/display internal/lib/tlstrust internal/origin internal/settings",
+	"internal/signin": "access fsm internal/forge internal/lib/tlstrust internal/origin internal/settings",
 
 	// Small libraries
 	"internal/lib/atomicfile":                    "",
@@ -315,6 +314,7 @@ var mayImport = map[string]string{
 	"internal/lib/errmark":                       "",
 	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
+	"internal/lib/stateversion":                  "",
 	"internal/lib/textfile":                      "",
 	"internal/lib/yamldoc":                       "",
 	"internal/lib/tlstrust":                      "internal/lib/textfile",
@@ -332,7 +332,7 @@ var mayImport = map[string]string{
 
 // openPackages may be imported by any package.
 var openPackages = []string{
-	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/stateversion",
+	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/lib/stateversion",
 }
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.

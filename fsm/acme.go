@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // ACMELockTTL is how long an ACME lock lasts unless its owner renews it.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func TestACMEFiles(t *testing.T) {

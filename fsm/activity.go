@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // subscribed holds the subscriptions of a repository's default branch.

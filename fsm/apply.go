@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Apply applies the commands of one Raft log entry to s, in order, and returns the new state and one Result per

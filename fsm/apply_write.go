@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/codepr/narwhal/internal/stateversion"
+import "github.com/codepr/narwhal/internal/lib/stateversion"
 
 // This file has the functions that write builds, jobs and transitions and keep the indexes consistent.
 

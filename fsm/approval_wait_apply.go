@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // updateAwaitingApproval updates the verdict, concurrency slots and job statuses of each build in which a job has

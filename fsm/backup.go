@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Backups is the outcome of the cluster's scheduled backups. It is also the command that replaces that record.

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // SupportsBundleBases reports whether the state version has Commit.BundleBases.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // pool is a class of caches or results whose builds are equally trusted.

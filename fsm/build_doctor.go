@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/codepr/narwhal/internal/stateversion"
+import "github.com/codepr/narwhal/internal/lib/stateversion"
 
 // DoctorRepo is the repository of the test builds of `narwhal doctor --build`.
 const DoctorRepo = "narwhal/doctor"

@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func TestDoctorBuildsSendNoNotifications(t *testing.T) {

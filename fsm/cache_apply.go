@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Limits on the number of caches in each pool.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // forkCachePrefix starts the cache scope of a build with the level TrustFork.

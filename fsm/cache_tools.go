@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/codepr/narwhal/internal/job/buildcache"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // BuildCacheTools returns the tools for which a job has a build cache: its own, or else those of its repository's setting.

@@ -9,7 +9,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Limits of a CommitHistory.

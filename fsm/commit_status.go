@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // withholdsStatus reports whether a new build sends no commit status until one of its jobs does work. If nothing runs,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // JobStatus is the commit status of one job, or the combined status of the jobs of a matrix.

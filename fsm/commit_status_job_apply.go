@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // SetJobStatuses turns a forge's commit statuses for jobs on or off. A build that has sent job statuses still sends

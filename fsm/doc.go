@@ -85,7 +85,7 @@
 //
 //	state, command, apply   the state, its commands, and the transaction that applies one
 //	snapshot, verify        the snapshot format, and the check of the invariants
-//	version                 state versions and their migrations; internal/stateversion names them
+//	version                 state versions and their migrations; internal/lib/stateversion names them
 //	id, errors, deprecated  identifiers, errors, and former names
 //
 //	commit, ref             commits and their statuses; the heads of refs and the order of pushes

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // ErrUnknownEnvironment is returned when the repository has no such environment.

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // ErrRollback is returned for the approval or retry of a deployment that is older than the current one, if the request

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // auditRepoReplaced reports that an admin has accepted another repository at the same path of the forge.

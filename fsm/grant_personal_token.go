@@ -10,7 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // usesPackages reports whether a job lists the permission packages, and has steps that can read its token.

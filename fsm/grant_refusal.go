@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/grant"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // JobSecret returns the secret that a name stands for in a job: that of the job's environment, or else the one that

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // cancelInProgress applies cancel_in_progress when a job enters its concurrency group or becomes runnable. Only the

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // ChangeHistory is a change to the build history. Exactly one of its pointers is set. Only the leader's history loop

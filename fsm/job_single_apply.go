@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // CancelJob cancels one job and leaves the rest of its build running. A waiting job ends immediately, and a placed

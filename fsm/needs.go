@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Dependencies yields the jobs that must end before j starts: those that it needs, and the dependencies of any of them

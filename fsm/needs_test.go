@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func (env *scriptEnv) wantStatuses(want map[string]Status) {

@@ -8,7 +8,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // IsolationRefusal returns the rule that keeps a job off a node without containers although its labels match, or "".

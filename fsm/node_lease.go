@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // SetLeaseBound records how long after a leader change a node may still run a job with on_node_loss: fail, under a

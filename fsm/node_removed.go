@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // maxRemovedNodes limits the record of removed nodes. Above it, the oldest ID is forgotten. Those of workers go

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // notify enqueues a build's status for its forge and for every matching webhook.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // maxRefResults limits NotificationTarget.Results. Above it, the least recently updated result is evicted, and passed

@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/codepr/narwhal/internal/stateversion"
+import "github.com/codepr/narwhal/internal/lib/stateversion"
 
 // settingComments is the setting that turns on the comment on pull requests. Package internal/settings defines it.
 const settingComments = "pull-request-comments"

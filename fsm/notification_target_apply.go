@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func (tx *txn) setTarget(c *SetNotificationTarget) error {

@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/codepr/narwhal/internal/stateversion"
+import "github.com/codepr/narwhal/internal/lib/stateversion"
 
 // concludePlan ends a plan job and adds the jobs of its pipeline, unless the build is superseded or
 // skipped.

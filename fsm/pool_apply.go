@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // SetPools replaces the specifications of all pools. If a pool's machines no longer match it, the idle ones are retired

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // recordHead records the commit of a push as the head of its ref. missed is true if the push was found on the remote

@@ -8,7 +8,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func (tx *txn) pushesOf(c *Commit) pushHistory {

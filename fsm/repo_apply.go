@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // applyRepoCommand applies AddRepo, ChangeRepo, ObserveRepo, RenameRepo or RemoveRepo.

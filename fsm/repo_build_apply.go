@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // resolveRepo returns c as the repository's record requires it, and the facts that the webhook reported about the

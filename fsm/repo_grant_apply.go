@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // grantSettings are the settings whose values list repositories.

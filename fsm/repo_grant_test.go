@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // runNames applies steps such as "add NAME PATH USER", "mv NAME NAME" and "rm NAME USER". The step "grant" gives the

@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // verifyRepos checks that the IDs of repositories are unique, and that every build and remote has a repository.

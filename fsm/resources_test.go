@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 

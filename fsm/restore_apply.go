@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func (tx *txn) raiseEpoch(c *RaiseEpoch) {

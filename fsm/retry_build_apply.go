@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // rerunSource returns the build whose jobs c reuses, or an error if that build cannot be re-run. The build is nil if c

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // maxReopenings limits how often one job is reopened, because its build keeps all its attempts.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 const failedBesideHeld = "push acme/api aaaa\nassign 1.0 n1\nfinish 1.0 passed jobs=unit,review;manual\n" +

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Limits on the total size of the results in each pool, in bytes; see resultLimit.

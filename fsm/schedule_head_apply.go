@@ -10,7 +10,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -68,7 +68,7 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 	next := *b
 	next.RefState = RefCurrent
 	next.Commit.SHA, next.Commit.Message, next.Commit.Author = o.Ref.Head, "", "" // the plan job reads the text
-	next.Commit.PushedBy = "" // that was of the old commit
+	next.Commit.PushedBy = ""                                                     // that was of the old commit
 	next.Commit.PushedBy = tx.pushedBy(&next)
 	tx.putBuild(&next)
 	tx.queue(j)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // ErrRotationChanged is returned when a command does not match the current key rotation or its phase.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Setting is one value of the replicated configuration. The state stores settings as text and knows few of their

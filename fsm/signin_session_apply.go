@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // ErrNotAdmitted is returned when no rule of the provider lets a person sign in.

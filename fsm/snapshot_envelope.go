@@ -19,7 +19,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // envelopeFormat is the snapshot version of b1312b20.

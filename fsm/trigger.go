@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // AllowTriggersSetting is the name of the setting that lists the patterns of the repositories whose jobs may start

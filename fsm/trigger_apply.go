@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // triggerKeyPrefix starts the Build.Key of a downstream build.

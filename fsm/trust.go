@@ -8,7 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // TrustLevel classifies the origin of a build's code.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // limit is a restriction, and the scope whose admins have imposed it: a repository, a group, or "" for the cluster.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Verification is the result of looking up a build's commit on the remote of its repository. It is empty if there was

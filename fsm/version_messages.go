@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // message is the format of a text that Apply stores. Stored text is replicated state, so each wording is tied to a

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // Nodes of two releases must store the same text until the state version is raised.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // raiseVersion enables the behavior of a newer state version, also for existing builds.

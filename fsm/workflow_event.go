@@ -5,7 +5,7 @@ package fsm
 import (
 	"strings"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // settingWorkflows is the setting that turns on a repository's workflows.

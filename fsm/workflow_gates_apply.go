@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // settleGates releases the claims that a build no longer needs, and takes its queued jobs through their gates. The

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // maxRunChain is the number of builds that can follow one another through workflow_run, as on GitHub.

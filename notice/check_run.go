@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/job/outline"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // zstdMagic starts every zstd frame (RFC 8878, 3.1.1). No uncompressed snapshot starts with it.

@@ -2,7 +2,7 @@ package sched
 
 import (
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/stateversion"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func TestOutdatedNodeGetsNoNewJobs(t *testing.T) {

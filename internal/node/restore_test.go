@@ -14,9 +14,9 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backup"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/internal/node/autoscale"
-	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/snapshot"

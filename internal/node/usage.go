@@ -13,8 +13,8 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/peer"
-	"github.com/codepr/narwhal/internal/stateversion"
 	"github.com/codepr/narwhal/link"
 )
 

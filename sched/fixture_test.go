@@ -30,6 +30,8 @@ type fakeLog struct {
 	maxCommand       int   // maximum size of a command, in bytes
 	rejectPlans      bool  // simulates a node too old to read plans
 	rejectCommitText bool  // simulates a node too old to read Outcome.Text
+
+	startDelay time.Duration // before a StartAttempt is applied
 }
 
 func newFakeLog() *fakeLog {
@@ -49,6 +51,10 @@ func (l *fakeLog) Departed() ([]fsm.NodeID, <-chan struct{}) {
 }
 
 func (l *fakeLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+	if len(commands) > 0 && commands[0].StartAttempt != nil {
+		time.Sleep(l.startDelay)
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.partitioned && commands[0].AddBuild == nil {

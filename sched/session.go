@@ -167,6 +167,8 @@ func (s *session) receive(ctx context.Context) error {
 	var reports errgroup.Group
 	reports.SetLimit(reportsInFlight)
 	defer func() { _ = reports.Wait() }() // each error was already passed to s.end
+
+	order := newReportOrder()
 	for {
 		up, err := s.stream.Recv()
 		if err != nil {
@@ -181,13 +183,13 @@ func (s *session) receive(ctx context.Context) error {
 			}
 		}
 		if batch := up.Reports; len(batch) > 0 {
-			reports.Go(func() error {
+			reports.Go(order.enqueue(batch, func() error {
 				err := s.handleReports(ctx, batch)
 				if err != nil {
 					s.end(err)
 				}
 				return err
-			})
+			}))
 		}
 	}
 }

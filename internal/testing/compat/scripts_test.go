@@ -69,9 +69,6 @@ var (
 	measuredFields = regexp.MustCompile(
 		`\.(took|duration|usual|approval_wait|cpu_time|peak_memory|throttled|log_bytes|archive\.size)$`)
 
-	// startFields are absent if the report of a quick job's end overtakes that of its start, as it can in 211aa235.
-	startFields = regexp.MustCompile(`\.(jobs|attempts)\[\d+\]\.started_at$`)
-
 	listIndex = regexp.MustCompile(`\[\d+\]`)
 )
 
@@ -80,8 +77,7 @@ func (s scriptStep) compare(c release.Commit, old, updated, mixed fieldSet) (bre
 	var needed []correction
 	check := func(path string, got fieldSet, suffix string) {
 		isReworded := textFields.MatchString(path) && got[path] != ""
-		dependsOnTiming := measuredFields.MatchString(path) || startFields.MatchString(path) && got[path] == ""
-		if got[path] == old[path] || isReworded || dependsOnTiming {
+		if got[path] == old[path] || isReworded || measuredFields.MatchString(path) {
 			return
 		}
 

@@ -80,10 +80,16 @@ func TestSnapshotOfVersion12IsRead(t *testing.T) {
 	restoreAndRun(t, "v12", "snapshot")
 }
 
+// Snapshot version 13 is state version 12. This snapshot has an unconfirmed restore, grants for a removed repository, a
+// job that was rerun after a memory shortage, a running deployment that starts once, and a bot's push.
+func TestSnapshotOfVersion13IsRead(t *testing.T) {
+	restoreAndRun(t, "v13", "snapshot\ngrants\naudit")
+}
+
 // A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
 // older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10", "v11", "v12"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10", "v11", "v12", "v13"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Thresholds for suggestions. They are high, so that a job with a reasonable size gets none.
@@ -78,10 +79,8 @@ func unthrottledCPU(s *fsm.State, limit int64, a *fsm.Attempt) int64 {
 
 func formatCPUs(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }
 
-// formatMemory formats bytes as whole Gi if possible, and otherwise rounds up to Mi.
+// formatMemory rounds bytes up to Mi, and formats them as a value for the file.
 func formatMemory(n int64) string {
-	if n%(1<<30) == 0 {
-		return fmt.Sprintf("%dGi", n>>30)
-	}
-	return fmt.Sprintf("%dMi", (n+1<<20-1)>>20)
+	const mi = 1 << 20
+	return display.Quantity((n + mi - 1) / mi * mi)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -48,7 +49,7 @@ func (t *Task) oomResult(res exitResult, peak int64) exitResult {
 	res.cause = fsm.CauseOOM
 	detail := res.message
 	if peak > 0 {
-		detail = fmt.Sprintf("peak %.1f MiB; %s", float64(peak)/(1<<20), detail)
+		detail = fmt.Sprintf("peak %s; %s", display.Bytes(peak), detail)
 	}
 	res.message = fmt.Sprintf("exceeded the memory limit of %s (%s); %s", t.MemoryLimit, detail,
 		jobspec.RaiseAdvice("memory", t.Workflow != nil))

@@ -54,3 +54,23 @@ func TestLoginWithTheAppsTokenWarns(t *testing.T) {
 	j.runWithForgeTokens(forgeTokens...)
 	j.expectLogged("narwhal registry set ghcr.io")
 }
+
+func TestLoginCommandWithCommentsAndOwnVariables(t *testing.T) {
+	j := newWorkflowJob(t, `
+env: {TOKEN: "${{ github.token }}"}
+steps:
+  - run: |
+      tool() { echo "= $(cut -d- -f2)"; }
+      echo $TOKEN | tool login other.example # not ghcr.io
+      echo $TOKEN | tool release # after the login to ghcr.io
+      host="ghcr.io"; export password=$TOKEN
+      echo "$password" | tool login "$host" # a comment
+      echo "$password" | tool release
+      either=other.example
+      if false; then either=ghcr.io; fi
+      echo $TOKEN | tool login $either`)
+	j.task.SecretValues = map[string]string{credential.PackagesToken: "ghp_token-person"}
+	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
+
+	j.expectPrinted("app", "app", "person", "app", "app")
+}

@@ -4,6 +4,7 @@ package steps
 // refuse the tokens of Apps. No context has the personal token.
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -20,9 +21,11 @@ const npmTokenVariable = "NODE_AUTH_TOKEN"
 
 var (
 	// shellPipeline matches commands that are joined by pipes, also across continued lines.
-	shellPipeline = lazyregexp.New(`(?:\\\n|\|\s*[^|\s]|[^\n;&|])+`)
-	loginCommand  = lazyregexp.New(`\slogin\s`)
-	shellVariable = lazyregexp.New(`\$(\w+|\{\w+\})`)
+	shellPipeline   = lazyregexp.New(`(?:\\\n|\|\s*[^|\s]|[^\n;&|])+`)
+	loginCommand    = lazyregexp.New(`\slogin\s`)
+	shellVariable   = lazyregexp.New(`\$(\w+|\{\w+\})`)
+	shellComment    = lazyregexp.New(`(^|\s)#.*`)
+	shellAssignment = lazyregexp.New(`(\w+)=([^\s;&|]*)`)
 )
 
 func hostname(address string) string {
@@ -100,10 +103,10 @@ func (r *runner) withLoginCommands(c *call, code string, env map[string]string) 
 	if token == "" || !loginCommand.MatchString(code) {
 		return code
 	}
-	valueOf := func(variable string) string { return env[strings.Trim(variable, "${}")] }
+	valueOf := scriptVariables(code, env)
 
 	return shellPipeline.ReplaceAllStringFunc(code, func(command string) string {
-		expanded := shellVariable.ReplaceAllStringFunc(command, valueOf)
+		expanded := shellVariable.ReplaceAllStringFunc(shellComment.ReplaceAllString(command, ""), valueOf)
 		words := strings.Fields(expanded)
 		i := slices.IndexFunc(words, func(word string) bool {
 			return r.loginToken(word) != "" || hostname(word) == credential.GitHubRegistry
@@ -124,6 +127,25 @@ func (r *runner) withLoginCommands(c *call, code string, env map[string]string) 
 			return variable
 		})
 	})
+}
+
+// scriptVariables returns a function that expands a reference such as $HOST. It knows the variables of env, and those
+// that the script assigns only once.
+func scriptVariables(code string, env map[string]string) func(reference string) string {
+	fromEnv := func(reference string) string { return env[strings.Trim(reference, "${}")] }
+
+	assigned := make(map[string][]string)
+	for _, match := range shellAssignment.FindAllStringSubmatch(shellComment.ReplaceAllString(code, ""), -1) {
+		name, value := match[1], strings.Trim(match[2], `"'`)
+		assigned[name] = append(assigned[name], shellVariable.ReplaceAllStringFunc(value, fromEnv))
+	}
+
+	return func(reference string) string {
+		if values := assigned[strings.Trim(reference, "${}")]; len(values) == 1 {
+			return cmp.Or(fromEnv(reference), values[0])
+		}
+		return fromEnv(reference)
+	}
 }
 
 // setNPMLogin gives npm the personal token, if the step passes it github.token.

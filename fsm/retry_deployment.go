@@ -36,7 +36,13 @@ func (j *Job) asksForRerun(cause Cause, exitCode int) bool {
 	}
 
 	r := j.Spec.Retry
-	return r != nil && r.Max > 0 && policyCovers(r, cause, exitCode)
+	if r == nil || r.Max == 0 {
+		return false
+	}
+	if len(r.When) == 0 && len(r.ExitCodes) > 0 && cause != CauseFailure { // only those codes are known to be safe
+		return false
+	}
+	return policyCovers(r, cause, exitCode)
 }
 
 // refuseRerun reports whether a job must not start again by itself after an attempt that ended with o. If so, it adds

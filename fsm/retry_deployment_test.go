@@ -60,6 +60,8 @@ func TestDeploymentStartsOnce(t *testing.T) {
 	retrying := func(n int, when ...pipeline.Class) pipeline.Job {
 		return pipeline.Job{Name: "deploy", Retry: &pipeline.Retry{Max: n, When: when}}
 	}
+	exitCode, exitCodeOrOOM := retrying(1), retrying(1, pipeline.ClassFailure, pipeline.ClassOOM)
+	exitCode.Retry.ExitCodes, exitCodeOrOOM.Retry.ExitCodes = []int{75}, []int{75}
 
 	for name, c := range map[string]struct {
 		spec              pipeline.Job
@@ -76,6 +78,8 @@ func TestDeploymentStartsOnce(t *testing.T) {
 		"retry: 0":                     {retrying(0), current, current, ""},
 		"retry: 1":                     {retrying(1), current, current, "lost drain pull oom shortage"},
 		"retry after oom":              {retrying(1, pipeline.ClassOOM), current, current, "oom"},
+		"exit code":                    {exitCode, current, current, ""},
+		"exit code or oom":             {exitCodeOrOOM, current, current, "oom"},
 	} {
 		for cause, o := range interruptions {
 			env := newSizingEnv(t).raisedTo(c.createdAt)
@@ -89,6 +93,15 @@ func TestDeploymentStartsOnce(t *testing.T) {
 				t.Errorf("%s: Exclusive = %t", name, j.Exclusive())
 			}
 		}
+	}
+}
+
+func TestDeploymentIsRetriedForItsExitCode(t *testing.T) {
+	env := newSizingEnv(t).raisedTo(stateversion.SafeDefaults)
+	ref := env.startDeployment(pipeline.Job{Name: "deploy", Retry: &pipeline.Retry{Max: 1, ExitCodes: []int{75}}})
+
+	if j := env.interrupt(ref, Outcome{Status: Failed, Cause: CauseFailure, ExitCode: 75}); j.Status != Queued {
+		t.Errorf("the job is %s: %s", j.Status, j.Message)
 	}
 }
 

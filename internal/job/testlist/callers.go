@@ -15,7 +15,7 @@ import (
 var (
 	shells = []string{"sh", "ash", "dash", "bash", "ksh", "zsh"}
 	// wrappers are the programs that fail if their command does. Any other program may ignore the failure.
-	wrappers = []string{"make", "time", "timeout", "xargs"}
+	wrappers = []string{"time", "timeout", "xargs"}
 )
 
 // caller is a process that has started the command, directly or not.

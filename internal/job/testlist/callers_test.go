@@ -96,6 +96,16 @@ func TestHandledFailures(t *testing.T) {
 		narwhal split | cat | cat ¶ test "${PIPESTATUS[0]}" = 2`)
 }
 
+// make ignores the status of $(shell ...), and of a recipe's line that starts with "-".
+func TestMakeMayDiscardAFailure(t *testing.T) {
+	step := []string{"sh", "-ec", "make test || exit 1"}
+	for recipe, want := range map[string]bool{"narwhal split": false, "narwhal split || true": true} {
+		if got := HandlesMissing(nil, []string{"sh", "-c", recipe}, []string{"make", "test"}, step); got != want {
+			t.Errorf("%s: handled = %t, want %t", recipe, got, want)
+		}
+	}
+}
+
 func TestUnhandledFailures(t *testing.T) {
 	expectReport(t, failed, []string{"sh", "bash"}, `
 		narwhal split | xargs -r echo ¶ echo next
@@ -111,6 +121,10 @@ func TestUnhandledFailures(t *testing.T) {
 		for t in $(narwhal split); do echo $t || true; done
 		narwhal split && echo run; echo next
 		narwhal split & wait
+		for i in 1 2; do narwhal split | cat && exit 0 || echo again; done; exit 1
+		narwhal split | cat && touch passed || true; test -e passed
+		f() { narwhal split | cat || failed=1; }; f || true; test -z "$failed"
+		f() { if narwhal split | cat; then exit 0; fi; }; f || true; exit 1
 		f() { narwhal split; }; f | cat
 		f() { narwhal split; echo run; }; f || exit 1
 		narwhal split a || true; narwhal split | cat

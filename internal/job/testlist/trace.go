@@ -39,6 +39,7 @@ func (p position) withStatus(e effect) position {
 
 func (p position) condition(e effect) position {
 	p.noErrexit = true
+	p.ignored = false // the script acts on the status before an outer "|| true" can ignore it
 	return p.withStatus(e)
 }
 
@@ -147,7 +148,9 @@ func (t *tracer) nested(node syntax.Node, p position) {
 	syntax.Walk(node, func(node syntax.Node) bool {
 		switch node := node.(type) {
 		case *syntax.CmdSubst:
-			t.subshell(p.condition(p.status), node.Stmts...) // bash turns -e off here
+			inner := p
+			inner.noErrexit = true // as in bash
+			t.subshell(inner, node.Stmts...)
 		case *syntax.ProcSubst:
 			t.subshell(p.withStatus(discarded), node.Stmts...)
 		case *syntax.Stmt:
@@ -170,7 +173,7 @@ func (t *tracer) binary(cmd *syntax.BinaryCmd, p position) {
 	switch cmd.Op {
 	case syntax.OrStmt:
 		left := p.condition(t.handler(cmd.Y, p))
-		left.ignored = p.ignored || ignoresFailure(cmd.Y)
+		left.ignored = ignoresFailure(cmd.Y)
 		t.stmt(cmd.X, left)
 		t.stmt(cmd.Y, p)
 	case syntax.AndStmt:

@@ -37,7 +37,7 @@ order, each name is printed by exactly one job.
 A parallel job has this command on its PATH, and needs no token. Outside such a
 job, all names are printed, unless you set NARWHAL_PARALLEL_INDEX and
 NARWHAL_PARALLEL_TOTAL. If this command fails, so does its step, even in a pipe,
-unless a shell script handles that with ||, if or set +e.`,
+unless a shell script handles that with ||, if or $?.`,
 		Example: `# Go packages; xargs -r runs nothing if the share is empty
 go list ./... >packages
 narwhal split <packages | xargs -r gotestsum --junitfile report.xml --

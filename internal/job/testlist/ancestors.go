@@ -25,7 +25,7 @@ func (r Report) ancestors() (callers []caller) {
 		if last := len(callers) - 1; last >= 0 && slices.Equal(callers[last].argv, argv) {
 			callers = callers[:last] // a subshell may have closed the script
 		}
-		callers = append(callers, caller{argv, p.readScript})
+		callers = append(callers, caller{argv: argv, read: p.readScript})
 	}
 	return callers
 }

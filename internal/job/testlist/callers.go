@@ -20,8 +20,9 @@ var (
 
 // caller is a process that has started the command, directly or not.
 type caller struct {
-	argv []string
-	read func(name string) string // returns the text of a script, or ""
+	argv    []string
+	read    func(name string) string // returns the text of a script, or ""
+	missing bool                     // the command was not found
 }
 
 // HandlesMissing reports whether shells handle the failure of all their calls of `narwhal split`. commandLines start
@@ -29,7 +30,7 @@ type caller struct {
 func HandlesMissing(read func(name string) string, commandLines ...[]string) bool {
 	var callers []caller
 	for _, argv := range commandLines {
-		callers = append(callers, caller{argv, read})
+		callers = append(callers, caller{argv: argv, read: read, missing: true})
 	}
 	return handles(callers, call.isSplit)
 }
@@ -68,7 +69,10 @@ func handles(callers []caller, matches func(call) bool) bool {
 
 // trace returns the name by which a shell was started, and the effects of a failure of the calls that match.
 func (c caller) trace(matches func(call) bool) (name string, _ effect) {
-	t := tracer{matches: matches, read: c.read, functions: make(map[string]*syntax.Stmt)}
+	t := tracer{
+		matches: matches, read: c.read, missing: c.missing,
+		functions: make(map[string]*syntax.Stmt), tested: make(map[*syntax.Stmt]effect),
+	}
 	operands := t.options.set(c.argv[1:])
 	if len(operands) == 0 {
 		return "", discarded

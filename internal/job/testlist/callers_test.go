@@ -73,7 +73,16 @@ func TestHandledFailures(t *testing.T) {
 		if ! t=$(narwhal split); then ¶ t=all ¶ fi ¶ echo $t
 		! narwhal split
 		while narwhal split; do :; done
-		set +e; narwhal split; echo next
+		set +e ¶ t=$(narwhal split) ¶ set -e ¶ if [ -z "$t" ]; then t=all; fi
+		set +e; narwhal split >mine; test -s mine || exit 0
+		if [ -n "$(narwhal split <none)" ]; then narwhal split <none | xargs echo; fi
+		if [ "$(narwhal split)" = "" ]; then :; else echo $(narwhal split); fi
+		[ -z "$(narwhal split)" ] && exit 0 ¶ narwhal split | xargs echo
+		[ "$(narwhal split)" ] && echo run || touch skipped
+		if narwhal split | grep -q .; then echo run; fi
+		if ! cat none | narwhal split | grep -q .; then exit 0; fi; cat none | narwhal split | cat
+		t=$(narwhal split | sort) || t=
+		run() { echo "$@"; "$@"; }; run narwhal split || touch skipped
 		set +e ¶ t=$(narwhal split) ¶ status=$? ¶ set -e ¶ test $status = 2
 		(narwhal split || true) | xargs -r echo
 		echo $(narwhal split || cat none)
@@ -92,6 +101,8 @@ func TestHandledFailures(t *testing.T) {
 		. ./t.sh; f § f() { narwhal split || touch skipped; }`)
 
 	expectReport(t, handled, []string{"bash"}, `
+		if [[ -n $(narwhal split) ]]; then echo run; fi
+		set -o pipefail; narwhal split | cat || ok=
 		set -o pipefail; if narwhal split | cat; then :; fi
 		narwhal split | cat | cat ¶ test "${PIPESTATUS[0]}" = 2`)
 }
@@ -103,6 +114,12 @@ func TestMakeMayDiscardAFailure(t *testing.T) {
 		if got := HandlesMissing(nil, []string{"sh", "-c", recipe}, []string{"make", "test"}, step); got != want {
 			t.Errorf("%s: handled = %t, want %t", recipe, got, want)
 		}
+	}
+}
+
+func TestEmptyOutputDoesNotExcuseAMissingCommand(t *testing.T) {
+	if HandlesMissing(nil, []string{"sh", "-ec", "if narwhal split a | grep -q .; then ./test; fi"}) {
+		t.Error("the step would pass without its tests")
 	}
 }
 
@@ -121,6 +138,22 @@ func TestUnhandledFailures(t *testing.T) {
 		for t in $(narwhal split); do echo $t || true; done
 		narwhal split && echo run; echo next
 		narwhal split & wait
+		set +e; narwhal split; echo next
+		set +e; t=$(narwhal split <none); echo $t | xargs -r test; exit $?
+		set +e ¶ t=$(narwhal split) ¶ echo $t | xargs -r test ¶ exit $?
+		set +e; for i in 1; do narwhal split; done; echo next
+		set +e; t=$(narwhal split); if [ -n "$other" ]; then :; fi
+		set +e; t=$(narwhal split); [ -n "$t" ]; echo next
+		ok=1; narwhal split | cat || ok=; test -n "$ok"
+		run() { "$@" | cat; }; run narwhal split || exit 1
+		run() { $1 $2 | cat; }; run narwhal split || exit 1
+		run() { "$@" | cat; }; run ./t.sh || exit 1 § narwhal split
+		[ -z "$(narwhal split | xargs -r echo)" ] || exit 1
+		if narwhal split | xargs -r echo | grep -q .; then exit 1; fi
+		if narwhal split | grep -q slow; then :; fi
+		if narwhal split | grep -q .; then :; fi; narwhal split | cat
+		if [ -z "$(narwhal split)" ]; then narwhal split | cat; fi
+		./t.sh | cat § [ -n "$(narwhal split)" ] || exit 1
 		for i in 1 2; do narwhal split | cat && exit 0 || echo again; done; exit 1
 		narwhal split | cat && touch passed || true; test -e passed
 		f() { narwhal split | cat || failed=1; }; f || true; test -z "$failed"

@@ -3,6 +3,7 @@ package testlist
 // This file reads the options and the words of a shell script.
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -12,7 +13,6 @@ import (
 // options are the options of a shell.
 type options struct {
 	errexit  bool // -e
-	tolerant bool // +e, which unlike the absence of -e is a decision to continue
 	pipefail bool
 	inline   bool // -c
 }
@@ -38,7 +38,6 @@ func (o *options) set(args []string) []string {
 		on := letters[0] == '-'
 		if strings.Contains(letters, "e") || name == "errexit" {
 			o.errexit = on
-			o.tolerant = !on
 		}
 		if name == "pipefail" {
 			o.pipefail = on
@@ -48,13 +47,16 @@ func (o *options) set(args []string) []string {
 	return args
 }
 
-// parse returns the statements of a script, or none if it is invalid.
+// parse returns the statements of a script, or none if it is invalid. It omits those that package script puts
+// between the commands of a step, which preserve $?.
 func parse(script string) []*syntax.Stmt {
 	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
 	if err != nil {
 		return nil
 	}
-	return file.Stmts
+	return slices.DeleteFunc(file.Stmts, func(stmt *syntax.Stmt) bool {
+		return strings.HasPrefix(script[stmt.Pos().Offset():], "{ _narwhal_")
+	})
 }
 
 // expansion stands for a part of a word that is not known until the script runs.
@@ -107,16 +109,27 @@ func readsParameter(stmt *syntax.Stmt, name string) (found bool) {
 // noOps are the commands that at most print their arguments.
 var noOps = []string{":", "true", "echo", "printf"}
 
-// ignoresFailure reports whether a statement after "||" neither ends the script nor records the failure.
-func ignoresFailure(stmt *syntax.Stmt) bool {
+func isCallOf(stmt *syntax.Stmt, names ...string) bool {
 	c, ok := stmt.Cmd.(*syntax.CallExpr)
-	writesFile := slices.ContainsFunc(stmt.Redirs, func(r *syntax.Redirect) bool { return r.Op != syntax.DplOut })
-	if !ok || writesFile {
-		return false
+	return ok && len(c.Args) > 0 && slices.Contains(names, text(c.Args[0]))
+}
+
+// assignment returns the parts of a statement "name=value". For any other statement, the name is empty.
+func assignment(stmt *syntax.Stmt) (name string, value *syntax.Word) {
+	c, ok := stmt.Cmd.(*syntax.CallExpr)
+	if !ok || len(c.Args) > 0 || len(c.Assigns) != 1 {
+		return "", nil
+	}
+	return c.Assigns[0].Name.Value, cmp.Or(c.Assigns[0].Value, &syntax.Word{})
+}
+
+// ignoresFailure reports whether the statement after "||" neither ends the script nor records the failure.
+func ignoresFailure(or *syntax.BinaryCmd) bool {
+	if name, value := assignment(or.Y); name != "" { // only as in "t=$(...) || t="
+		target, _ := assignment(or.X)
+		return name == target && text(value) == ""
 	}
 
-	if len(c.Args) > 0 {
-		return slices.Contains(noOps, text(c.Args[0]))
-	}
-	return !slices.ContainsFunc(c.Assigns, func(a *syntax.Assign) bool { return a.Value != nil && text(a.Value) != "" })
+	writesFile := slices.ContainsFunc(or.Y.Redirs, func(r *syntax.Redirect) bool { return r.Op != syntax.DplOut })
+	return isCallOf(or.Y, noOps...) && !writesFile
 }

@@ -50,15 +50,21 @@ const maxExpansions = 10_000
 type tracer struct {
 	matches func(call) bool
 	read    func(name string) string
+	missing bool // the command was not found, which a test for empty output does not handle
 
 	options    options
 	functions  map[string]*syntax.Stmt
-	active     []string // the functions and files that are being followed
+	tested     map[*syntax.Stmt]effect // the commands whose output is tested
+	active     []string                // the functions and files that are being followed
 	expansions int
 	found      effect // of all calls that match
 }
 
 func (t *tracer) list(stmts []*syntax.Stmt, p position) {
+	for i := range stmts {
+		t.findOutputTest(stmts, i, p)
+	}
+
 	for i, stmt := range stmts {
 		at, rest := p, stmts[i+1:]
 		at.pipeStatus = len(rest) > 0 && readsParameter(rest[0], "PIPESTATUS")
@@ -72,18 +78,10 @@ func (t *tracer) list(stmts []*syntax.Stmt, p position) {
 		case at.pipeStatus || readsParameter(rest[0], "?"):
 			at.status = t.handler(&syntax.Block{Stmts: rest}, p)
 		default:
-			at.status = t.unchecked()
+			at.status = discarded
 		}
 		t.stmt(stmt, at)
 	}
-}
-
-// unchecked returns the effect of a status that the script could test, but does not.
-func (t *tracer) unchecked() effect {
-	if t.options.tolerant {
-		return checked
-	}
-	return discarded
 }
 
 func (t *tracer) subshell(p position, stmts ...*syntax.Stmt) {
@@ -127,10 +125,10 @@ func (t *tracer) stmt(stmt *syntax.Stmt, p position) {
 		t.ifClause(cmd, p)
 	case *syntax.WhileClause:
 		t.list(cmd.Cond, p.condition(checked))
-		t.list(cmd.Do, p.withStatus(t.unchecked()))
+		t.list(cmd.Do, p.withStatus(discarded))
 	case *syntax.ForClause:
 		t.nested(cmd.Loop, p.withStatus(discarded))
-		t.list(cmd.Do, p.withStatus(t.unchecked()))
+		t.list(cmd.Do, p.withStatus(discarded))
 	case *syntax.CaseClause:
 		t.nested(cmd.Word, p.withStatus(discarded))
 		for _, item := range cmd.Items {
@@ -173,7 +171,7 @@ func (t *tracer) binary(cmd *syntax.BinaryCmd, p position) {
 	switch cmd.Op {
 	case syntax.OrStmt:
 		left := p.condition(t.handler(cmd.Y, p))
-		left.ignored = ignoresFailure(cmd.Y)
+		left.ignored = ignoresFailure(cmd)
 		t.stmt(cmd.X, left)
 		t.stmt(cmd.Y, p)
 	case syntax.AndStmt:
@@ -198,6 +196,9 @@ func (t *tracer) binary(cmd *syntax.BinaryCmd, p position) {
 
 func (t *tracer) call(c call) {
 	name, args := c.words[0], c.words[1:]
+	if found, ok := t.tested[c.stmt]; ok && c.isSplit() && !t.missing {
+		c.position = c.condition(found)
+	}
 	c.result = c.status
 
 	switch {
@@ -208,6 +209,8 @@ func (t *tracer) call(c call) {
 		t.expand(name, func() { t.list(parse(strings.Join(args, " ")), c.position) })
 	case (name == "." || name == "source") && len(args) > 0:
 		t.expand(args[0], func() { t.list(parse(t.read(args[0])), c.position) })
+	case t.matches(c) && t.functions[name] != nil:
+		t.wrapper(name, c.position)
 	case t.matches(c):
 		if c.ignored {
 			c.status = checked
@@ -216,6 +219,18 @@ func (t *tracer) call(c call) {
 	case t.functions[name] != nil:
 		t.expand(name, func() { t.stmt(t.functions[name], c.position) })
 	}
+}
+
+// wrapper follows a function that gets the failed command as its arguments.
+func (t *tracer) wrapper(name string, p position) {
+	matches, before := t.matches, t.found
+	t.matches = func(c call) bool { return matches(c) || readsParameter(c.stmt, "@") || readsParameter(c.stmt, "*") }
+	t.found = 0
+
+	t.expand(name, func() { t.stmt(t.functions[name], p) })
+
+	t.matches = matches
+	t.found = before | cmp.Or(t.found, discarded)
 }
 
 // expand calls visit for the code of a function or file, unless that is a recursion.

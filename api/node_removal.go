@@ -53,8 +53,7 @@ type LostFile struct {
 func (h *nodeHandler) registerRemoval(reg *registrar) {
 	const refusals = "The node can be given by ID or name; a name selects the dead node of that name. " +
 		"The response is 409 if the node is alive, if the remaining voters would have no majority, " +
-		"or if the node may still be running a deployment or a job with `on_node_loss: fail`. " +
-		"A worker can also be removed while it is connected."
+		"or if the node may still be running a job with `on_node_loss: fail`. A worker can also be removed while it is connected."
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "preview-node-removal", Method: http.MethodGet, Path: prefix + "/nodes/{id}/removal",
 		Tags: []string{"nodes"}, Summary: "Preview the removal of a dead node", Description: refusals,
@@ -88,12 +87,11 @@ func (h *nodeHandler) previewRemoval(ctx context.Context, in *NodeInput) (*remov
 	for j := range state.Placed(node.ID) {
 		if j.Exclusive() && node.Alive {
 			return nil, problem(http.StatusConflict, CodeConflict,
-				"worker %s is running job %s, which is a deployment or has on_node_loss: fail: "+
-					"cancel the job, or drain the worker and wait", node.Name, j.ID)
+				"worker %s is running job %s, which has on_node_loss: fail: cancel the job, or drain the worker and wait", node.Name, j.ID)
 		}
 		if j.Exclusive() {
 			return nil, problem(http.StatusConflict, CodeConflict,
-				"node %s may still be running job %s, which is a deployment or has on_node_loss: fail: "+
+				"node %s may still be running job %s, which has on_node_loss: fail: "+
 					"try again when the node has been down for --lost-after", node.Name, j.ID)
 		}
 		removal.Jobs = append(removal.Jobs, j.ID)

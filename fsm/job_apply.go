@@ -178,8 +178,14 @@ func (tx *txn) loseAttempt(c *LoseAttempt) error {
 		tx.queue(j)
 		return nil
 	}
+
+	o := Outcome{Status: Errored, Cause: CauseNodeLost, Message: c.Message}
+	if j.StartsOnce && !j.Exclusive() && !c.NeverStarted {
+		o.Message += "; the job may still be running there"
+	}
+
 	tx.recordAttempt(j, TimelineLost)
-	tx.endAttempt(j, a, Outcome{Status: Errored, Cause: CauseNodeLost, Message: c.Message})
+	tx.endAttempt(j, a, o)
 	return nil
 }
 
@@ -199,7 +205,7 @@ func (tx *txn) attempt(ref AttemptRef) (*Job, *Attempt, error) {
 	return &next, &next.Attempts[len(next.Attempts)-1], nil
 }
 
-// expireAttempt ends an attempt that its node has let run past its timeout. A job that must never run twice at once
+// expireAttempt ends an attempt that its node has let run past its timeout. A job that fails on a node loss
 // is not retried, because the attempt may still be running.
 func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
@@ -209,7 +215,7 @@ func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 	o := Outcome{Status: Failed, Cause: CauseTimeout, Message: c.Message}
 	tx.recordAttempt(j, TimelineExpired)
 	tx.recordEnd(j, a, &o)
-	if j.Exclusive() || !tx.requeueForRetry(j, &o) {
+	if j.FailsOnNodeLoss() || !tx.requeueForRetry(j, &o) {
 		tx.conclude(j, o)
 	}
 	return nil

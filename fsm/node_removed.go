@@ -17,7 +17,7 @@ var ErrNodeRemoved = errors.New("the node was removed from the cluster")
 
 // RemoveDeadNode permanently removes a node at an operator's request. Its attempts are lost, and it can never register
 // again. The node need not be in the state, because a witness never registers. The command fails with ErrNodeBusy if
-// the node has an exclusive job, which may still be running until the node's lease expires.
+// the node has a job with on_node_loss: fail, which may still be running until the node's lease expires.
 type RemoveDeadNode struct {
 	Node NodeID `json:"node"`
 	Name string `json:"name,omitempty"` // for the audit log
@@ -43,9 +43,6 @@ func (tx *txn) removeDeadNode(c *RemoveDeadNode) error {
 	it := tx.placed.Root().Iterator()
 	it.SeekPrefix(placedPrefix(c.Node))
 	for _, j, ok := it.Next(); ok; _, j, ok = it.Next() {
-		if j.Exclusive() && j.StartsOnce {
-			return fmt.Errorf("%w: job %s may still be deploying", ErrNodeBusy, j.ID)
-		}
 		if j.Exclusive() {
 			return fmt.Errorf("%w: job %s has on_node_loss: fail", ErrNodeBusy, j.ID)
 		}

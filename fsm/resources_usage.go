@@ -94,8 +94,8 @@ func usageSample(j *Job, a *Attempt) (sample pipeline.Resources, ok bool) {
 		ceiling = max(ceiling, ResourcesFor(0, min(s.PeakMemory, limit)).Memory)
 	}
 	sample.Memory = min(sample.Memory, ceiling)
-	// Not every node can measure services, and an exclusive job is not retried if its limit is too low.
-	if a.PeakMemory == 0 || len(j.Spec.Services) > 0 || j.Exclusive() {
+	// Not every node can measure services, and a job that is unsafe to repeat is not retried if its limit is too low.
+	if a.PeakMemory == 0 || len(j.Spec.Services) > 0 || j.FailsOnNodeLoss() {
 		sample.Memory = max(sample.Memory, initial, a.MemoryLimit)
 	}
 	resumed := slices.ContainsFunc(a.Steps, func(s StepResult) bool { return s.Restored })

@@ -21,12 +21,12 @@ func (p policy) startsOnce(j *Job) bool {
 }
 
 // Exclusive reports whether the job must never run twice at once. Its node stops it before the leader can declare it
-// lost, so it cannot overlap a person's retry either.
-func (j *Job) Exclusive() bool {
-	if j.Spec == nil {
-		return false
-	}
-	return j.Spec.OnNodeLoss == pipeline.NodeLossFail || j.StartsOnce && !j.asksForRerun(CauseNodeLost, 0)
+// lost. A deployment is not exclusive by default, because a short time without a leader would stop it in mid-step.
+func (j *Job) Exclusive() bool { return j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail }
+
+// FailsOnNodeLoss reports whether the job ends, instead of running again, if its node is lost during a step.
+func (j *Job) FailsOnNodeLoss() bool {
+	return j.Exclusive() || j.StartsOnce && !j.asksForRerun(CauseNodeLost, 0)
 }
 
 // asksForRerun reports whether the job's file asks for another attempt after this kind of failure.

@@ -89,8 +89,11 @@ func TestDeploymentStartsOnce(t *testing.T) {
 			if (j.Status == Queued) != strings.Contains(c.rerunAfter, cause) {
 				t.Errorf("%s, %s: the job is %s: %s", name, cause, j.Status, j.Message)
 			}
-			if j.Exclusive() == strings.Contains(c.rerunAfter, "lost") {
-				t.Errorf("%s: Exclusive = %t", name, j.Exclusive())
+			if j.FailsOnNodeLoss() == strings.Contains(c.rerunAfter, "lost") {
+				t.Errorf("%s: FailsOnNodeLoss = %t", name, j.FailsOnNodeLoss())
+			}
+			if j.Exclusive() {
+				t.Errorf("%s: the job is exclusive, so it would stop without a leader", name)
 			}
 		}
 	}
@@ -131,6 +134,24 @@ func TestDeploymentStartsOnceAcrossAnUpgrade(t *testing.T) {
 			if !j.hasFailed() || !strings.Contains(j.Message, "narwhal retry "+j.ID.String()) {
 				t.Errorf("%s at version %d: the job is %s: %s", cause, endsAt, j.Status, j.Message)
 			}
+		}
+	}
+}
+
+func TestLostDeploymentMayStillBeRunning(t *testing.T) {
+	for name, mayRun := range map[string]bool{"silent": true, "removed": true, "reported": false, "unknown": false} {
+		env := newSizingEnv(t).raisedTo(stateversion.SafeDefaults)
+		ref := env.startDeployment(workflowJob("ci/deploy"))
+		env.must(map[string]Command{
+			"silent":   {LoseAttempt: &LoseAttempt{Ref: ref, Message: "no heartbeat"}},
+			"removed":  {RemoveDeadNode: &RemoveDeadNode{Node: "n1"}},
+			"reported": {FinishAttempt: &FinishAttempt{Ref: ref, Outcome: interruptions["lost"]}},
+			"unknown":  {LoseAttempt: &LoseAttempt{Ref: ref, NeverStarted: true}},
+		}[name])
+
+		j, _ := env.Job(ref.Job)
+		if j.Status != Errored || strings.Contains(j.Message, "may still be running") != mayRun {
+			t.Errorf("%s: the job is %s: %s", name, j.Status, j.Message)
 		}
 	}
 }

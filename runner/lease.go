@@ -126,7 +126,7 @@ func (r *Runner) renewLease(down *link.Down) {
 	// Update the executor first: a job that starts under the new lease reads the expiry from there.
 	if e, isRenewer := r.cfg.Executor.(renewer); isRenewer {
 		if err := e.Renew(until); err != nil {
-			r.log.Warn("cannot renew the executor's lease; jobs that must not run twice will be stopped", "error", err)
+			r.log.Warn("cannot renew the executor's lease; jobs with on_node_loss: fail will be stopped", "error", err)
 		}
 	}
 	r.lease.extend(until)
@@ -143,10 +143,10 @@ func (r *Runner) beatInterval() time.Duration {
 	return r.cfg.Beat
 }
 
-// awaitLease blocks an exclusive attempt until this process has obtained its first lease. An attempt accepted before
-// a restart may have been reassigned to another node since.
+// awaitLease blocks an exclusive attempt or a deployment until this process has obtained its first lease. An attempt
+// accepted before a restart may have been declared lost since.
 func (r *Runner) awaitLease(a *attempt) error {
-	if !a.exclusive() {
+	if !a.exclusive() && a.work.Spec.Environment == "" {
 		return nil
 	}
 	select {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // TestLeaseComesFromLeader changes the leader's timeout while a deployment runs. The node's own lease is 12 s.
@@ -72,6 +74,36 @@ func TestHelloReportsGraceOfAdoptedJobs(t *testing.T) {
 		synctest.Wait()
 		n.shutdown()
 		wantAfterStart(time.Second, time.Second)
+		n.shutdown()
+	})
+}
+
+func TestDeploymentNeedsALeaderOnlyToStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, deploy := newTestNode(t), ref(1, 1, 7)
+		runsAfterAMinute := func(acks bool) (runs bool) {
+			n.leader.update(func() { n.leader.noHeartbeatAcks = !acks })
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			n.exec.check(func() { runs = n.exec.runs[deploy] != nil && len(n.exec.runs[deploy].stops) == 0 })
+			return runs
+		}
+
+		n.leader.update(func() { n.leader.noHeartbeatAcks = true })
+		n.start()
+		n.leader.assign(job(deploy, func(j *pipeline.Job) { j.Environment = "production" }))
+
+		if runsAfterAMinute(false) {
+			t.Error("the deployment started before a leader acknowledged the node")
+		}
+		if !runsAfterAMinute(true) {
+			t.Error("the deployment did not start")
+		}
+		if !runsAfterAMinute(false) {
+			t.Error("the deployment was stopped without a leader")
+		}
+
+		n.leader.update(func() { n.leader.noHeartbeatAcks = false })
 		n.shutdown()
 	})
 }

@@ -71,16 +71,13 @@ func addRunInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 // effectiveSpec returns a job's Spec with the values that the cluster has chosen. Workers of earlier releases enforce
 // them too.
 func effectiveSpec(j *fsm.Job) *pipeline.Job {
-	if j.Sized == nil && !j.StartsOnce {
+	if j.Sized == nil {
 		return j.Spec
 	}
 
 	spec := *j.Spec
 	spec.Resources = j.Request()
 	spec.Resources.Memory = max(spec.Resources.Memory, j.MemoryLimit)
-	if j.Exclusive() {
-		spec.OnNodeLoss = pipeline.NodeLossFail
-	}
 	return &spec
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // A worker of an earlier release reads only the Spec.
-func TestSpecHasTheLimitAndTheLease(t *testing.T) {
+func TestSpecHasTheLimitAndNoLease(t *testing.T) {
 	planned := &pipeline.Job{OnNodeLoss: pipeline.NodeLossRerun}
 
 	sized := effectiveSpec(&fsm.Job{Spec: planned, Sized: &pipeline.Resources{Memory: 1 << 30}, MemoryLimit: 4 << 30})
@@ -16,8 +16,8 @@ func TestSpecHasTheLimitAndTheLease(t *testing.T) {
 		t.Errorf("resources = %s, want the limit of 4Gi", sized.Resources)
 	}
 
-	deployment := effectiveSpec(&fsm.Job{Spec: planned, StartsOnce: true})
-	if deployment.OnNodeLoss != pipeline.NodeLossFail || planned.OnNodeLoss != pipeline.NodeLossRerun {
-		t.Errorf("on_node_loss is %s for the node, and %s in the state", deployment.OnNodeLoss, planned.OnNodeLoss)
+	deployment := effectiveSpec(&fsm.Job{Spec: planned, Sized: &sized.Resources, StartsOnce: true})
+	if deployment.OnNodeLoss != pipeline.NodeLossRerun {
+		t.Errorf("on_node_loss is %s, so the node would stop the deployment without a leader", deployment.OnNodeLoss)
 	}
 }

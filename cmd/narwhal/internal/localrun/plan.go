@@ -84,7 +84,7 @@ func (r *localRun) selectAndApprove(p *pipeline.Pipeline) (jobs []pipeline.Job, 
 // preventRerun keeps a deployment from starting twice. The cluster's rule cannot apply, because the job loses its
 // environment.
 func preventRerun(j *pipeline.Job) {
-	if j.Environment != "" && (&fsm.Job{Spec: j, StartsOnce: true}).Exclusive() {
+	if j.Environment != "" && (&fsm.Job{Spec: j, StartsOnce: true}).FailsOnNodeLoss() {
 		j.OnNodeLoss = pipeline.NodeLossFail
 	}
 }

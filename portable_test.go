@@ -10,11 +10,14 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // TestClientIsPortable type-checks the client for macOS and Windows. That takes seconds, whereas compiling the
 // dependencies for another platform takes minutes.
 func TestClientIsPortable(t *testing.T) {
+	needs.Time(t)
 	for _, goos := range []string{"darwin", "windows"} {
 		t.Run(goos, func(t *testing.T) {
 			packages.Visit(loadCommand(t, goos), nil, func(p *packages.Package) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 func TestChanged(t *testing.T) {
@@ -97,6 +98,7 @@ func TestChangedRejectsInvalidBefore(t *testing.T) {
 // A commit can list more paths than fit in memory.
 func TestChangedIsBounded(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	o := newOrigin(t)
 	first := o.commit("refs/heads/main", files{"a": "1"})
 	for _, paths := range []int{maxChanged, maxChanged + 1} {

@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 var commandPattern = regexp.MustCompile(`command=([a-z-]+)`)
@@ -107,6 +108,7 @@ func (o *clonedOrigin) expect(ctx context.Context, event, sha string, requests .
 
 func TestDirectFetch(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	for _, hash := range []string{"sha1", "sha256"} {
 		o, ctx := newClonedOrigin(t, hash), t.Context()
 		o.expect(ctx, "no change", o.second, "discover", "ls-refs")
@@ -130,6 +132,7 @@ func TestDirectFetch(t *testing.T) {
 
 func TestDirectFetchFallsBackToGit(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	// damage changes the response to a direct fetch command.
 	damage := func(command string, change func([]byte) []byte) httpFilter {
 		return func(w http.ResponseWriter, r *http.Request, next http.Handler) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 func TestEnsureFollowsTheServer(t *testing.T) {
@@ -279,6 +280,7 @@ func TestCanceledFetchIsTakenOver(t *testing.T) {
 // itself.
 func TestTimeoutKillsTheGroup(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
 	g := newGate()

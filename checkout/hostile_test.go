@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -104,6 +105,7 @@ func TestCheckoutRunsNoCommands(t *testing.T) {
 // differently from git.
 func TestLFSRejectsOtherHosts(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "git-lfs")
 	o := newOrigin(t)
 	s := open(t)
 	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

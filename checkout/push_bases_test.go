@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -154,6 +155,7 @@ func TestPushWithBasesHasCurrentTags(t *testing.T) {
 
 func TestPushBasesWithShallowClones(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	o := largeOrigin(t, "sha1")
 	for name, test := range map[string]struct {
 		first, second string // clone options

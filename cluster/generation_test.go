@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // restoredCluster stops a cluster of three nodes and restores the first from a backup that lacks the last entry.
@@ -149,6 +150,7 @@ func (s slowDials) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // The restored node responds later than the former voters can hold an election, and Raft does not dial it.
 func TestVirtualFormerVotersWaitForSlowRestoredNode(t *testing.T) {
+	needs.Time(t)
 	for _, size := range []int{2, 4} { // one and three voters
 		synctest.Test(t, func(t *testing.T) {
 			nodes := virtualNodes(t, newTestNetwork(t), size)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // saveState returns the state and keys of a running node.
@@ -109,6 +111,7 @@ func TestRestoreInPlace(t *testing.T) {
 // TestRestoreInterrupted interrupts a restore after each step. The next start must use the old log if the restore
 // was not committed, and finish the restore if it was.
 func TestRestoreInterrupted(t *testing.T) {
+	needs.Time(t)
 	a := start(t, loopbackConfig(t, "a"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a.mustApply("one")

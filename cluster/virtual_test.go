@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // virtualConfig returns a node configuration with an in-memory network and the default timeouts.
@@ -62,6 +64,7 @@ func terms(nodes []*node) map[uint64]int {
 }
 
 func TestVirtualFiveNodes(t *testing.T) {
+	needs.Time(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)
@@ -247,6 +250,7 @@ func TestVirtualClosedConnectionsKeepLeader(t *testing.T) {
 
 // TestVirtualSevenNodes loses two of five voters at once, including the leader.
 func TestVirtualSevenNodes(t *testing.T) {
+	needs.Time(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 7)
@@ -276,6 +280,7 @@ func TestVirtualSevenNodes(t *testing.T) {
 // TestVirtualSpareThatNeverCatchesUp checks that a second spare replaces a dead voter if the first spare cannot
 // store entries.
 func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
+	needs.Time(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 var (
@@ -22,6 +23,7 @@ var (
 // TestRandomFaults writes logs while nodes are killed, lose power or stop responding, and while there is no leader.
 // A failure prints its seed.
 func TestRandomFaults(t *testing.T) {
+	needs.Time(t)
 	first, last := uint64(1), uint64(*seeds)
 	if *seed != 0 {
 		first, last = *seed, *seed

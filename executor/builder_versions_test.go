@@ -104,6 +104,7 @@ func TestBuilderCheckContainerIsSwept(t *testing.T) {
 // If the check outlasts its context, `narwhal doctor` gets no report, and says that the node is unreachable.
 func TestBuilderCheckDoesNotWaitForSlowEngine(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		if filepath.Base(r.URL.Path) != "create" {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -57,6 +58,7 @@ func TestNoOutcomeWhileTheHostIsStopping(t *testing.T) {
 }
 
 func TestSliceHasTheJobsLimits(t *testing.T) {
+	needs.Root(t)
 	manager, s := newFakeSystemd(t), sliceSetup(t, 1)
 	mustCreateSlice(t, manager.docker("n-1"), s)
 	d := manager.docker("n-1") // after a restart, the attempt may start again
@@ -226,6 +228,7 @@ func TestKillModeFromSystemctl(t *testing.T) {
 }
 
 func TestJobCgroupInADelegatedSubtree(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	c := processCgroups{cgroups: unifiedCgroups(dir), delegated: true}
 	if roots := c.usable().roots; len(roots) > 0 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -233,6 +234,7 @@ func backgroundProcessesAreKilled(t *testing.T, h *harness) {
 // unwritableFilesAndMissingDir checks that a job may leave unwritable files, and that it does not run if the
 // attempt's directory is missing.
 func unwritableFilesAndMissingDir(t *testing.T, h *harness) {
+	needs.Root(t)
 	task := h.task(t, "mkdir -p a/b; echo x > a/b/c; chmod 000 a/b/c a/b a; umask 777; echo y > d; echo done")
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if err := os.RemoveAll(task.Dir); err != nil { // works because the tests run as root

@@ -16,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -311,6 +312,7 @@ func TestEscapePlantedLinks(t *testing.T) {
 // TestEscapeDisk checks that a container's writable layer is limited if the storage driver supports that.
 func TestEscapeDisk(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t)
 	e, err := executor.Detect(context.Background(), "")
 	if err != nil {
 		t.Fatal(err)
@@ -328,6 +330,7 @@ func TestEscapeDisk(t *testing.T) {
 // judge the isolation.
 func TestDetectReportsIsolation(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t)
 	e, err := executor.Detect(t.Context(), "")
 	if err != nil || !e.Seccomp || e.CgroupDriver == "" {
 		t.Fatalf("got %+v, %v", e, err)

@@ -55,6 +55,7 @@ func removeImageOnCleanup(t *testing.T, c *client.Client, name string) {
 }
 
 func TestDetect(t *testing.T) {
+	needs.Docker(t)
 	e, err := executor.Detect(t.Context(), "")
 	if err != nil || e.CPU < 1000 || e.Memory < 1<<28 || e.API == "" || e.OS != "linux" {
 		t.Errorf("got %+v, %v", e, err)

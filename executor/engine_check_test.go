@@ -10,10 +10,12 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 func TestCheckEngineFindsInvisibleMounts(t *testing.T) {
 	t.Parallel()
+	needs.Docker(t)
 	dir := t.TempDir()
 	if warnings, err := executor.CheckEngine(t.Context(), "", supervisor, dir); warnings != 0 || err != nil {
 		t.Errorf("got %q, %v", warnings.Texts(), err)

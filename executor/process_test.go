@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -91,6 +92,7 @@ func TestProcessAdoptKillsLeftovers(t *testing.T) {
 // requireCgroups fails the test if narwhal cannot create cgroups.
 func requireCgroups(t *testing.T, h *harness) {
 	t.Helper()
+	needs.Root(t)
 	if !h.ex.(*executor.Process).Limits() {
 		t.Fatal("this process cannot create cgroups; run the tests as root")
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"gopkg.in/yaml.v3"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 const schemaFile = "../docs/narwhal.schema.json"
@@ -288,6 +290,7 @@ func forEachMutation(root any, s *shape, try func(change string, mustReject bool
 // TestSchemaAgainstRead mutates every value in the everyKey files. Read must reject everything that the schema
 // rejects, and both must reject wrong types and unknown keys.
 func TestSchemaAgainstRead(t *testing.T) {
+	needs.Time(t)
 	schema := compileSchema(t)
 	count, rejected := 0, 0
 	for _, s := range samples(t) {

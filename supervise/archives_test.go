@@ -175,7 +175,7 @@ func TestArchiveSizeLimits(t *testing.T) {
 		j, _ = newArchiveJob(t, "head -c 200000 /dev/urandom > big")
 		j.task.CacheLimit, j.task.ArtifactsLimit = 1_000_000, 100_000
 		j.task.Artifacts = &a
-		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "too large: the archive exceeds this node's limit of 0.1 MiB")
+		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "too large: the archive exceeds this node's limit of 97.7 KiB")
 		if got := j.outFiles(); len(got) != 0 {
 			t.Errorf("OutDir contains %q, want no files", got)
 		}

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/supervise"
 )
 
 // TestLongJournal checks that the first and last records survive, whatever a job writes between them.
 func TestLongJournal(t *testing.T) {
+	needs.Time(t)
 	for name, junk := range map[string][]byte{
 		"records":       bytes.Repeat([]byte(`{"kind":"process","pid":7,"boot":"`+strings.Repeat("x", 1000)+`"}`+"\n"), 24_000),
 		"many":          bytes.Repeat([]byte(`{"kind":"go"}`+"\n"), 100_000),

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -15,6 +16,7 @@ import (
 // TestHugeOutput checks that memory use and log size stay bounded for gigabytes of output: with and without line
 // breaks, and from a step container.
 func TestHugeOutput(t *testing.T) {
+	needs.Time(t)
 	j := newJob(t, "yes 0123456789012345678901234567890123456789 | head -c 1000000000", "head -c 1000000000 /dev/zero", "head -c 300000000 /dev/zero", "echo later")
 	child := j.startStepContainer()
 	j.task.Steps[2].Satellite = "sat"

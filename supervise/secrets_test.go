@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -57,9 +58,7 @@ func writeLegacySecrets(dir string, values map[string]string) error {
 
 func nobodyCredential(t *testing.T) *syscall.Credential {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Fatal("this test must run as root")
-	}
+	needs.Root(t)
 	return &syscall.Credential{Uid: 65534, Gid: 65534}
 }
 

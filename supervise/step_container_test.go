@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -79,6 +80,7 @@ func TestStepContainer(t *testing.T) {
 }
 
 func TestStepContainerStop(t *testing.T) {
+	needs.Time(t)
 	for name, c := range map[string]struct {
 		command string
 		status  fsm.Status

@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/storage/replication"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/runner"
 )
 
@@ -232,6 +233,7 @@ func TestForgeFindings(t *testing.T) {
 }
 
 func TestHost(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	host := Host{DataDir: filepath.Join(dir, "not", "yet"), Executor: "process", DiskHigh: runner.Watermark{Free: 1}}
 	findings := host.Check(t.Context())

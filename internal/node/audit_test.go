@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -43,6 +44,7 @@ func auditName(n *testnode.Node) string { return n.Config.Name + " (" + string(n
 // TestBackupIsAudited downloads backups with and without a quorum.
 func TestBackupIsAudited(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 3, nil)
 	n := c.Nodes[2]
 	alice := clientAs(t, n, "alice")
@@ -69,6 +71,7 @@ func TestBackupIsAudited(t *testing.T) {
 // TestLeaveIsAudited makes a witness and the first node leave.
 func TestLeaveIsAudited(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 3, func(cfg *node.Config) {
 		if cfg.Name == "n3" {
 			cfg.Cluster.Role = cluster.RoleVoterOnly

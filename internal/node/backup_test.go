@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/bucket"
 	"github.com/codepr/narwhal/internal/backup"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/s3test"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 	"github.com/codepr/narwhal/snapshot"
@@ -43,6 +44,7 @@ func TestDownloadsHaveTheHistory(t *testing.T) {
 
 // TestScheduledBackupToTheBucket changes the leader, and then restores the cluster from its bucket alone.
 func TestScheduledBackupToTheBucket(t *testing.T) {
+	needs.Time(t)
 	for _, v := range s3test.Environment() {
 		name, value, _ := strings.Cut(v, "=")
 		t.Setenv(name, value)

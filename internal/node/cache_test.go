@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -25,6 +26,7 @@ func cacheJob(name string, n *testnode.Node, key, needs, command string) string 
 // saved the caches, and restores one from its second copy.
 func TestCacheOfDependency(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 3, nil)
 	leader := c.Leader(t)
 	followers := slices.DeleteFunc(c.Running(), func(n *testnode.Node) bool { return n == leader })

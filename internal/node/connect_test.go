@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -30,6 +31,7 @@ type connectFixture struct {
 
 // TestConnectedForges shares one node. Each subtest has a forge and a group of its own.
 func TestConnectedForges(t *testing.T) {
+	needs.Time(t)
 	cluster := testnode.Start(t, 1, nil)
 	run := func(name string, fake *forgetest.Forge, test func(*connectFixture, *testing.T)) {
 		t.Run(name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 	"github.com/codepr/narwhal/joblog"
 )
@@ -24,6 +25,7 @@ import (
 // be repaired. The scrub cannot do that, because its interval is a day.
 func TestCorruptReplicaIsRepairedOnRead(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster := testnode.Start(t, 3, nil)
 	b := runBuild(t, cluster.Client(t), artifactPipeline)
 	wantStatus(t, b, fsm.Passed)

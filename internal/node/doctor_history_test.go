@@ -10,12 +10,14 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // TestHealthChecksCoverArchivedBuilds stops a holder of an archived build's artifact, and prevents its repair.
 func TestHealthChecksCoverArchivedBuilds(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 3, func(cfg *node.Config) {
 		cfg.Cluster.HistoryWindow, cfg.Storage.Repair.After = 1, time.Hour
 	})

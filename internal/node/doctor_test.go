@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/internal/node/autoscale"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -24,6 +25,7 @@ import (
 // TestStatusAndHealthChecks has a second node with other flags and an unreachable broker, and a forge that rejects
 // its token.
 func TestStatusAndHealthChecks(t *testing.T) {
+	needs.Time(t)
 	closed, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	must(t, err)
 	must(t, closed.Close())

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // The disk can fill up after a starting node has checked its free space.
 func TestWriteNodeFilesUsesBallast(t *testing.T) {
+	needs.Root(t)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -16,11 +16,13 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // TestFirstDayWithForge shares one node, which resolves every name to a private address.
 func TestFirstDayWithForge(t *testing.T) {
+	needs.Time(t)
 	cluster := testnode.Start(t, 1, func(cfg *node.Config) {
 		cfg.Intake.Lookup = func(context.Context, string, string) ([]netip.Addr, error) {
 			return []netip.Addr{netip.MustParseAddr("192.168.1.5")}, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -29,6 +30,7 @@ func (f *forge) pullRequest(t *testing.T, to *testnode.Node, before, after strin
 // TestForkApprovalAndReservedNode sends a fork's commits and a push to a cluster whose node n3 is reserved for the
 // repository.
 func TestForkApprovalAndReservedNode(t *testing.T) {
+	needs.Time(t)
 	c, f := startWithForge(t)
 	client := c.Client(t)
 	testnode.Await(t, "the state version to allow approvals", func(ctx context.Context) (bool, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -38,6 +39,7 @@ func countPacks(t *testing.T, server string) (string, *atomic.Int64) {
 
 // TestNodesShareCommits sends objects in both directions between a voter and a node without the replicated state.
 func TestNodesShareCommits(t *testing.T) {
+	needs.Time(t)
 	cluster := testnode.Start(t, 2, nil)
 	c, ctx, repos := cluster.Client(t), testnode.Context(t), []string{"acme/full", "acme/shallow"}
 	forge := (&forgetest.Forge{Kind: "gitea", Projects: repos, Public: repos}).Start(t)

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -81,6 +82,7 @@ func getText(t *testing.T, n *testnode.Node, path string) (status int, text stri
 // TestArchivedBuildIsServed archives a failed build on a single node, reads it through every route, and reruns it.
 func TestArchivedBuildIsServed(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 1, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
 	n, nodes := c.Nodes[0], c.Client(t)
 	b := runBuild(t, nodes, smallJobs+`
@@ -135,6 +137,7 @@ steps: [{command: "echo hello; echo an artifact > result; exit 1"}]
 // after the other.
 func TestHistorySurvivesNodeLoss(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 5, func(cfg *node.Config) {
 		cfg.Cluster.HistoryWindow, cfg.Storage.Repair.After = 1, time.Second
 	})

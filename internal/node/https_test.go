@@ -13,12 +13,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // The third node serves plain HTTP, as it would while HTTPS is turned on node by node.
 func TestHTTPSCluster(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster := testnode.Start(t, 3, func(c *node.Config) { c.API.TLS.Enabled = c.Name != "n3" })
 	leader, secure, plain := cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]
 	if cluster.Leader(t) != leader {

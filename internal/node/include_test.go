@@ -8,11 +8,13 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // TestIncludesAndPipelines builds a directory of pipelines that includes a file of another private repository.
 func TestIncludesAndPipelines(t *testing.T) {
+	needs.Time(t)
 	cluster := testnode.Start(t, 1, nil)
 	fake := &forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib"}}
 	fx := &connectFixture{fake.Start(t), cluster.Nodes[0], cluster.Client(t), "acme/api", "acme/lib"}

@@ -14,12 +14,14 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // Jobs run on every node throughout a rotation. The jobs that start after it need the secret and an earlier artifact.
 func TestKeyRotationWithRunningJobs(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster, ctx := testnode.Start(t, 3, nil), testnode.Context(t)
 	connect := func(n *testnode.Node, token string) *client.Client {
 		c, err := client.New(client.Config{Addrs: []string{n.API}, Token: token})

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -26,6 +27,7 @@ func wantPageText(t *testing.T, n *testnode.Node, path, want string) {
 
 func TestNamedArtifacts(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster := testnode.Start(t, 1, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
 	c := cluster.Client(t)
 	b := runBuild(t, c, smallJobs+`
@@ -74,6 +76,7 @@ jobs:
 
 func TestTriggerWaitsAcrossARestart(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster := testnode.Start(t, 1, nil)
 	c, ctx := cluster.Client(t), testnode.Context(t)
 	target, err := localcluster.NewRepository(filepath.Join(t.TempDir(), "deploy"), "acme/deploy")

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -28,6 +29,7 @@ func buildOn(t *testing.T, c *testnode.Cluster, n *testnode.Node) api.Job {
 // TestHoldersLeaveTogether makes both holders of a job's artifacts leave at the same time.
 func TestHoldersLeaveTogether(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	for name, bucket := range map[string]string{"nodes": "", "bucket": "file://" + t.TempDir()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -64,6 +66,7 @@ func TestHoldersLeaveTogether(t *testing.T) {
 // The first leaves, and the second dies.
 func TestLeaveWithArchivedBuild(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 4, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
 	job := buildOn(t, c, c.Nodes[1])
 	waitTwoReplicas(t, c)
@@ -88,6 +91,7 @@ func TestLeaveWithArchivedBuild(t *testing.T) {
 // TestLeaveWithoutRoom checks that a node stays if the only other node has no room for its artifacts, unless it is forced.
 func TestLeaveWithoutRoom(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 2, nil)
 	full, n := c.Nodes[0], c.Nodes[1]
 	buildOn(t, c, n)
@@ -117,6 +121,7 @@ func TestLeaveWithoutRoom(t *testing.T) {
 // TestRemovedNodeIsRepaired removes a dead voter, and checks that its files get a second copy without the usual delay.
 func TestRemovedNodeIsRepaired(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 3, nil)
 	dead := c.Nodes[2]
 	job := buildOn(t, c, dead)

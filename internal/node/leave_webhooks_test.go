@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -19,6 +20,7 @@ import (
 // because the leader checks each delayed push at the forge, and the forge does not respond.
 func TestLeaveWithPendingWebhooks(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	const webhooks = 6
 	forge := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {

@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -26,6 +27,7 @@ jobs:
 
 // TestMergeBuilds builds pull requests of a connected forge on two nodes, and checks their commit statuses.
 func TestMergeBuilds(t *testing.T) {
+	needs.Time(t)
 	cluster := testnode.Start(t, 2, nil)
 	fake := &forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api"}}
 	fx := &connectFixture{Forge: fake.Start(t), node: cluster.Nodes[0], c: cluster.Client(t), api: "acme/api"}

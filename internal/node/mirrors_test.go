@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -55,6 +56,7 @@ func holdClones(t *testing.T, server string) *slowClones {
 }
 
 func TestAddingARepoStartsItsMirror(t *testing.T) {
+	needs.Time(t)
 	cluster := testnode.Start(t, 2, nil)
 	c, ctx, repos := cluster.Client(t), testnode.Context(t), []string{"acme/api"}
 	forge := (&forgetest.Forge{Kind: "gitea", Projects: repos, Public: repos}).Start(t)

@@ -9,12 +9,14 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // TestPushOrder sends swapped webhooks, a redelivery, a rollback and a skipped push, and checks which commits are
 // deployed.
 func TestPushOrder(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster, forge := startWithForge(t)
 	n := cluster.Nodes[0]
 	c, deployLog := n.Client(t), filepath.Join(t.TempDir(), "deployed")
@@ -61,6 +63,7 @@ func TestPushOrder(t *testing.T) {
 // changed.
 func TestPushInheritsChangesOfCanceledBuild(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster, forge := startWithForge(t)
 	n := cluster.Nodes[0]
 	c := n.Client(t)

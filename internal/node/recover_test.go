@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 	"github.com/codepr/narwhal/replica"
 )
@@ -21,6 +22,7 @@ import (
 // must get it from a former voter that rejoins.
 func TestRecoverWithHistory(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	for name, hasSegment := range map[string]bool{"own segment": true, "missing segment": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -40,6 +41,7 @@ func archives(t *testing.T, n *testnode.Node) []string {
 // replicas again. It then corrupts one replica, which the scrub must replace.
 func TestLostReplicasAreRepaired(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 5, func(cfg *node.Config) {
 		cfg.Storage.Repair.After, cfg.Storage.Repair.ScrubInterval = time.Second, 500*time.Millisecond
 	})

@@ -12,12 +12,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // TestReplacedRepository moves a repository away at the forge, and gives its path to another one. The plan jobs run on a
 // node without the state.
 func TestReplacedRepository(t *testing.T) {
+	needs.Time(t)
 	c := testnode.Start(t, 2, func(cfg *node.Config) {
 		cfg.Cluster.Role = map[string]cluster.Role{"n1": cluster.RoleVoterOnly, "n2": cluster.RoleNoVoter}[cfg.Name]
 	})
@@ -56,6 +58,7 @@ func TestReplacedRepository(t *testing.T) {
 
 // The forge confirms each commit of an included tag once, so a refusal fails no later build.
 func TestIncludedTagIsConfirmedOnce(t *testing.T) {
+	needs.Time(t)
 	c := testnode.Start(t, 1, nil)
 	fake := (&forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib", "other/lib"}}).Start(t)
 	fx := &connectFixture{Forge: fake, c: c.Client(t), api: "acme/api", lib: "acme/lib"}

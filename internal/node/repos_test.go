@@ -24,6 +24,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -106,6 +107,7 @@ func awaitRepo(t *testing.T, c *client.Client, name, condition string, done func
 }
 
 func TestPollPrivateRepository(t *testing.T) {
+	needs.Time(t)
 	server, cluster := newPrivateServer(t), testnode.Start(t, 1, nil)
 	c, ctx, repo := cluster.Client(t), testnode.Context(t), server.create(t, "acme/api")
 	_, err := repo.Commit("first", map[string]string{"ci/build.yml": smallJobs + "steps: [{command: \"! grep -qr " +
@@ -146,6 +148,7 @@ func TestPollPrivateRepository(t *testing.T) {
 }
 
 func TestWebhooksFollowRenames(t *testing.T) {
+	needs.Time(t)
 	server := newPrivateServer(t)
 	cluster := testnode.Start(t, 1, func(cfg *node.Config) {
 		cfg.Intake.Webhooks.Secret = clusterSecret
@@ -255,6 +258,7 @@ func TestRepoRequestsAreChecked(t *testing.T) {
 }
 
 func TestUnconfirmedRenameBuildsSeparately(t *testing.T) {
+	needs.Time(t)
 	server := newPrivateServer(t)
 	cluster := testnode.Start(t, 1, func(cfg *node.Config) {
 		cfg.Intake.Webhooks.Secret = clusterSecret

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -160,6 +161,7 @@ jobs:
 
 func TestEnvironmentDeployment(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	l, head := newDeployLab(t, `
 secrets: [KEY]
 jobs:

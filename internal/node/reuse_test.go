@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
@@ -88,6 +89,7 @@ func (fx *reuseFixture) wantLog(t *testing.T, b api.Build, job, want string) {
 
 func TestReuseResults(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	cluster := testnode.Start(t, 2, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
 	repo, err := localcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), "acme/api")
 	must(t, err)

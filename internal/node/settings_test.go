@@ -15,12 +15,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // TestSettingsApplyOnNonVoter builds a commit from a forge that the nodes' flags do not allow. The only node that
 // receives the webhook and runs jobs has no replicated state.
 func TestSettingsApplyOnNonVoter(t *testing.T) {
+	needs.Time(t)
 	execPath, err := exec.Command("git", "--exec-path").Output()
 	must(t, err)
 	root := t.TempDir()

@@ -11,12 +11,14 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
 // TestToleranceNeedsCopies stops a non-voter that holds logs. All voters are alive, but the next loss would destroy files.
 func TestToleranceNeedsCopies(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 4, func(cfg *node.Config) { cfg.Storage.Repair.After = time.Hour })
 	members, err := c.Client(t).Nodes(testnode.Context(t))
 	must(t, err)
@@ -44,6 +46,7 @@ func TestToleranceNeedsCopies(t *testing.T) {
 // TestSegmentGetsItsSecondCopy archives a build while the only other node, which is no voter, is down.
 func TestSegmentGetsItsSecondCopy(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	c := testnode.Start(t, 2, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
 	b := runBuild(t, c.Client(t), artifactPipeline)
 	awaitSealedLogs(t, c, b.ID) // otherwise the first node must wait to take over the second one's logs

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -38,6 +39,7 @@ func TestNewPassphraseIsTrimmed(t *testing.T) {
 }
 
 func TestSnapshotOpensWithOtherFormsOfPassphrase(t *testing.T) {
+	needs.Time(t)
 	for saved, given := range map[string]string{
 		"\ufeffcorrect horse ": "\ufeffcorrect horse \r\n", // release 9c40280 encrypts with the BOM and the space
 		"correct h\u00f6rse":   "correct ho\u0308rse\n",

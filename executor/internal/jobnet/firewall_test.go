@@ -23,6 +23,8 @@ func addrPorts(list ...string) (ps []netip.AddrPort) {
 
 // TestNFTTable checks the generated script, and that node IDs and address zones cannot inject nft commands.
 func TestNFTTable(t *testing.T) {
+	needs.Root(t)
+	needs.Packages(t, "network")
 	table := nftTable{
 		table: tableName("n-1; flush ruleset\n"), written: time.Unix(1700000000, 0), bridges: []string{"nwlabcde*", "br-0123456789ab"},
 		tcp: append(addrPorts("10.0.0.2:9898", "10.0.0.1:9797", "[::ffff:10.0.0.1]:9797", "[fd00::1]:9797", "[fe80::1%} flush ruleset]:9898"), netip.AddrPort{}),

@@ -7,9 +7,19 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/job/script"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
-var shells = [][]string{{"dash", "-e"}, {"bash", "-e"}, {"busybox", "sh", "-e"}}
+// shells returns the shells to test with. -short omits busybox, which few hosts have.
+func shells(t *testing.T) [][]string {
+	usual := [][]string{{"dash", "-e"}, {"bash", "-e"}}
+	if testing.Short() {
+		return usual
+	}
+
+	needs.Packages(t, "busybox")
+	return append(usual, []string{"busybox", "sh", "-e"})
+}
 
 // run returns the script's output with "<command>" at each marker, and its exit code. It scans byte by byte.
 func run(t *testing.T, shell []string, entries ...string) (string, int) {
@@ -64,7 +74,7 @@ func TestScript(t *testing.T) {
 		"tracing":           {[]string{"set -x", "true"}, "<true>+ true\n", 0},
 		"marker byte":       {[]string{`printf '\036'`, `printf 'a\036'`}, "\x1e" + `<printf 'a\036'>` + "a\x1e", 0},
 	} {
-		for _, shell := range shells {
+		for _, shell := range shells(t) {
 			if got, code := run(t, shell, c.entries...); got != c.want || code != c.code {
 				t.Errorf("%s, %s: got %q and exit code %d, want %q and %d", name, shell[0], got, code, c.want, c.code)
 			}
@@ -73,7 +83,7 @@ func TestScript(t *testing.T) {
 }
 
 func TestShellWithoutErrexitChecksEveryEntry(t *testing.T) {
-	for _, shell := range shells {
+	for _, shell := range shells(t) {
 		got, code := run(t, shell[:len(shell)-1], ":", "(exit 3)", "echo c")
 		if got != "<(exit 3)>" || code != 3 {
 			t.Errorf("%s: got %q and exit code %d", shell[0], got, code)
@@ -92,7 +102,7 @@ func TestIndirectRedirection(t *testing.T) {
 		`e=exec; $e 2>&-`:                "a\n",
 		`n=7; eval "exec $((n + 1))>&-"`: "a\n",
 	} {
-		for _, shell := range shells {
+		for _, shell := range shells(t) {
 			if got, code := run(t, shell, setup, "echo a", "test ! -s err"); got != want || code != 0 {
 				t.Errorf("%s, %s: got %q and exit code %d, want %q and 0", setup, shell[0], got, code, want)
 			}
@@ -104,7 +114,7 @@ func TestIndirectRedirection(t *testing.T) {
 }
 
 func TestLineNumbers(t *testing.T) {
-	for _, shell := range shells[:2] { // busybox prints no line number for -c
+	for _, shell := range shells(t)[:2] { // busybox prints no line number for -c
 		got, _ := run(t, shell, "true", "# comment\ntrue", "nosuch")
 		if !strings.Contains(got, " 4: nosuch") {
 			t.Errorf("%s: got %q, want an error in line 4", shell[0], got)
@@ -114,7 +124,7 @@ func TestLineNumbers(t *testing.T) {
 
 func TestSyntaxErrorFollowsItsMarker(t *testing.T) {
 	for _, entry := range []string{"fi", "a=(x y)", "cat <(:)", "a-b() { :; }"} {
-		if got, code := run(t, shells[0], "true", entry); !strings.HasPrefix(got, "<"+entry+">") || code == 0 {
+		if got, code := run(t, shells(t)[0], "true", entry); !strings.HasPrefix(got, "<"+entry+">") || code == 0 {
 			t.Errorf("%s: got %q and exit code %d", entry, got, code)
 		}
 	}
@@ -128,7 +138,7 @@ func TestInvalidEntriesDoNotHideFailures(t *testing.T) {
 		{"false && :", "fi", "echo b"},
 		{"echo a", "if true; then"},
 	} {
-		for _, shell := range shells {
+		for _, shell := range shells(t) {
 			if got, code := run(t, shell, entries...); code == 0 {
 				t.Errorf("%q passed in %s: %q", entries, shell[0], got)
 			}
@@ -137,7 +147,7 @@ func TestInvalidEntriesDoNotHideFailures(t *testing.T) {
 }
 
 func TestBashStateCarriesOver(t *testing.T) {
-	got, code := run(t, shells[1], "a=(x y); : ${a[1]}", "echo $_", "(exit 4) | cat", "exit ${PIPESTATUS[0]}")
+	got, code := run(t, shells(t)[1], "a=(x y); : ${a[1]}", "echo $_", "(exit 4) | cat", "exit ${PIPESTATUS[0]}")
 	if want := "<echo $_>y\n<(exit 4) | cat\nexit ${PIPESTATUS[0]}>"; got != want || code != 4 {
 		t.Errorf("got %q and exit code %d, want %q and 4", got, code, want)
 	}
@@ -145,7 +155,7 @@ func TestBashStateCarriesOver(t *testing.T) {
 
 func TestScriptLongerThanOneArgument(t *testing.T) {
 	entries := append(slices.Repeat([]string{": " + strings.Repeat("é", 60)}, 1000), "echo $#", "false && :", "echo c")
-	for _, shell := range shells {
+	for _, shell := range shells(t) {
 		if got, code := run(t, shell, entries...); !strings.HasSuffix(got, "<echo $#>0\n<false && :>") || code != 1 {
 			t.Errorf("%s: exit code %d, output ends in %q", shell[0], code, got[max(len(got)-100, 0):])
 		}

@@ -10,10 +10,13 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // TestPlantedBugs checks that the simulation finds every bug in Bugs.
 func TestPlantedBugs(t *testing.T) {
+	needs.Time(t)
 	all := reflect.TypeOf(Bugs{})
 	for i := range all.NumField() {
 		name := all.Field(i).Name

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 var (
@@ -31,6 +33,7 @@ func TestMain(m *testing.M) {
 
 // TestSeeds runs whole clusters through random faults. A failure names its seed, and -seed replays it with a trace.
 func TestSeeds(t *testing.T) {
+	needs.Time(t)
 	if *seed != 0 {
 		replay(t, Options{})
 		return

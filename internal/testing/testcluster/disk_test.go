@@ -9,12 +9,14 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/joblog"
 )
 
 // newTestDisk returns a Disk that is closed when the test ends.
 func newTestDisk(t *testing.T) *Disk {
 	t.Helper()
+	needs.Root(t)
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +122,7 @@ func TestFullDisk(t *testing.T) {
 
 // A truncation whose space has been reused cannot be undone, so it survives a power loss.
 func TestPowerLossAfterTruncationOnFullDisk(t *testing.T) {
+	needs.Root(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -8,12 +8,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 const root = "../../.."
 
 // TestEveryTestHasATier compares tiers.txt and the phases with the source tree.
 func TestEveryTestHasATier(t *testing.T) {
+	needs.Time(t)
 	entries, err := parseList(tierList)
 	if err != nil {
 		t.Fatal(err)

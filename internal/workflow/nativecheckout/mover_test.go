@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -162,6 +163,7 @@ func (j *job) wantFiles(want string) {
 }
 
 func TestRefsAreThoseOfTheAction(t *testing.T) {
+	needs.Time(t)
 	const own = "heads/main remotes/origin/main"
 	for _, tt := range []struct{ event, inputs, commit, head, refs, count, output string }{
 		{"push", "", "main", "main", own, "1", "refs/heads/main"},

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -85,6 +86,7 @@ func publishPages(t *testing.T, url, token, setup string) (string, error) {
 }
 
 func TestPagesPublishesTheSite(t *testing.T) {
+	needs.Packages(t, "curl")
 	url, repo := fakeGitLab(t, "", "running", "success", "success")
 	for _, page := range []string{"old", "new"} {
 		setup := "mkdir -p 'out/my site'; cd out/my*; echo '*' >.gitignore; echo text >" + page

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 const githubFile = ".github/workflows/ci.yml"
@@ -101,6 +102,7 @@ func runOnGitHub(jobs []githubJob, tr trial) map[string]bool {
 
 func TestGitHubJobOutcomes(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	a, b := githubJob{name: "a"}, githubJob{name: "b", needs: []string{"a"}}
 	before := map[string][]githubJob{
 		"parallel":        {a, {name: "b"}},

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // stagedJob is a job of GitLab that has a stage of its own.
@@ -90,6 +91,7 @@ func runOnGitLab(jobs []stagedJob, tr trial) map[string]bool {
 
 func TestGitLabJobOutcomes(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	kinds := []string{"on_success", "may fail", "absent", "on_failure", "always", "manual", "optional manual"}
 	want := idioms{
 		"on_success | on_success a | on_success b", "on_success | on_success - | on_failure b",

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // workflowText returns a workflow of Woodpecker or a pipeline of Drone. Its kind is "absent" or a list of statuses.
@@ -75,6 +76,7 @@ func runOnDrone(jobs []stagedJob, tr trial) map[string]bool {
 
 func TestWorkflowOutcomes(t *testing.T) {
 	t.Parallel()
+	needs.Time(t)
 	kinds := []string{"success", "absent", "failure", "success failure"}
 	want := idioms{
 		"Woodpecker | success | success a | success b", "Woodpecker | success | success a | failure b",

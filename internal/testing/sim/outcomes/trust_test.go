@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 const gateScenarios = 500
@@ -19,6 +21,7 @@ var scenarios = flag.Uint64("scenarios", gateScenarios, "number of scenarios tha
 
 // TestTrust checks non-interference on the saved scenarios and on generated ones.
 func TestTrust(t *testing.T) {
+	needs.Time(t)
 	var seen sync.Map // the union of world.seen
 	checkSavedScenarios(t, &seen)
 	checkGeneratedScenarios(t, &seen, generateTrust, *scenarios)

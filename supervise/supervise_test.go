@@ -283,7 +283,7 @@ func TestLogLimitDoesNotStopTheJob(t *testing.T) {
 		t.Error(err)
 	}
 	lines, err := joblog.Read(j.log(), 0, 0)
-	if err != nil || !strings.Contains(lines[len(lines)-1].Text, "limit of 10000 bytes") {
+	if err != nil || !strings.Contains(lines[len(lines)-1].Text, "limit of 9.8 KiB") {
 		t.Errorf("the last line is %+v, %v", lines[len(lines)-1], err)
 	}
 }

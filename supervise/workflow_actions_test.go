@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // addTracer adds a JavaScript action that prints its stage, its inputs and its state. runs has its further keys.
@@ -27,6 +28,7 @@ runs: {using: node24, main: main.js, `+runs+`}`)
 }
 
 func TestNodeActions(t *testing.T) {
+	needs.Packages(t, "nodejs")
 	j := newWorkflowJob(t, `
 steps:
 - {uses: acme/post@v1, id: a}
@@ -47,6 +49,7 @@ steps:
 }
 
 func TestFailedActionNamesTheMissingToken(t *testing.T) {
+	needs.Packages(t, "nodejs")
 	for with, want := range map[string]bool{"{}": true, "{api-token: other}": false} {
 		j := newWorkflowJob(t, "\nsteps: [{uses: acme/api@v1, with: "+with+"}]")
 		j.addAction("acme/api@v1", "main.js", "process.exitCode = 1", "action.yml", `
@@ -60,6 +63,7 @@ runs: {using: node24, main: main.js}`)
 }
 
 func TestCompositeActions(t *testing.T) {
+	needs.Packages(t, "nodejs")
 	j := newWorkflowJob(t, `
 defaults: {run: {working-directory: none}}
 steps:
@@ -117,6 +121,7 @@ runs:
 }
 
 func TestCancellationInsideCompositeAction(t *testing.T) {
+	needs.Packages(t, "nodejs")
 	j := newWorkflowJob(t, "\nsteps: [{name: Local, uses: ./}]")
 	j.addTracer("acme/post@v1", "post: post.js")
 	j.addFiles(j.task.Dir, "action.yml", `

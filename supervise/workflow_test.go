@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -298,6 +299,7 @@ steps:
 }
 
 func TestWorkflowWithoutItsWorkspaceFailsOnlyTheStep(t *testing.T) {
+	needs.Packages(t, "nodejs")
 	j := newWorkflowJob(t, `
 steps:
 - run: rmdir "$GITHUB_WORKSPACE"

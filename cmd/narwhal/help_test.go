@@ -11,6 +11,7 @@ import (
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 )
 
 // visibleCommands returns cmd and all of its descendants that help lists, each before its subcommands.

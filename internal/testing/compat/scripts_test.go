@@ -10,6 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/release"
 )
 
@@ -17,6 +18,7 @@ import (
 // the working tree. Each command must keep the release's exit status and JSON. Added fields pass.
 func TestScripts(t *testing.T) {
 	t.Parallel()
+	needs.Packages(t, "curl", "jq")
 	files, err := filepath.Glob("testdata/scripts/*.txtar")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scripts: %v", err)

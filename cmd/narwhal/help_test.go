@@ -10,8 +10,6 @@ import (
 	"github.com/spf13/pflag"
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
-
-	"github.com/codepr/narwhal/cmd/narwhal/internal/durationflag"
 )
 
 // visibleCommands returns cmd and all of its descendants that help lists, each before its subcommands.

@@ -58,7 +58,6 @@ func TestNoOutcomeWhileTheHostIsStopping(t *testing.T) {
 }
 
 func TestSliceHasTheJobsLimits(t *testing.T) {
-	needs.Root(t)
 	manager, s := newFakeSystemd(t), sliceSetup(t, 1)
 	mustCreateSlice(t, manager.docker("n-1"), s)
 	d := manager.docker("n-1") // after a restart, the attempt may start again
@@ -78,6 +77,7 @@ func TestSliceHasTheJobsLimits(t *testing.T) {
 	}
 
 	writeCgroupFile(t, filepath.Join(manager.root, engineSlice, slice), "memory.peak", "1234\n")
+	writeCgroupFile(t, filepath.Join(manager.root, engineSlice, slice), "memory.events", "oom 0\n")
 	var o fsm.Outcome
 	if d.cgroups.addUsage(&o, group); o.PeakMemory != 1234 {
 		t.Errorf("peak memory = %d, want that of the slice", o.PeakMemory)

@@ -39,7 +39,10 @@ func (fb *fakeBlobs) Put(_ context.Context, r io.Reader, limit int64) (string, i
 	}
 	sum := sha256.Sum256(data)
 	digest := hex.EncodeToString(sum[:])
-	return digest, int64(len(data)), os.WriteFile(filepath.Join(fb.dir, digest), data, 0o644)
+
+	path := filepath.Join(fb.dir, digest)
+	os.Remove(path) // only root could overwrite an earlier copy
+	return digest, int64(len(data)), os.WriteFile(path, data, 0o444)
 }
 
 func (fb *fakeBlobs) Path(_ context.Context, b fsm.Blob) (string, error) {

@@ -22,6 +22,9 @@ const (
 
 	// lastBuildMetric is the last metric that a node updates when a build ends.
 	lastBuildMetric = "narwhal_build_duration_seconds"
+
+	// poolMetric appears when the leader has stored its pools, which can be after the first build.
+	poolMetric = "narwhal_pool_machines"
 )
 
 // metricSet has metric families by name.
@@ -57,14 +60,17 @@ func allMetrics(t *testing.T, v *version) metricSet {
 	return all
 }
 
-// scrapeAfterBuild returns a node's metrics once they include a finished build. They are updated
-// asynchronously. If lastBuildMetric never appears, the comparison reports it as removed.
-func scrapeAfterBuild(ctx context.Context, n *node) (metrics metricSet, err error) {
+// scrapeAfterBuild returns a node's metrics once they include a finished build and its pools, if any. They are
+// updated asynchronously. If a metric never appears, the comparison reports it as removed.
+func scrapeAfterBuild(ctx context.Context, n *node, hasPools bool) (metrics metricSet, err error) {
 	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	_ = testcluster.Await(wait, lastBuildMetric, func(context.Context) (bool, error) {
 		metrics, err = scrape(ctx, n)
 		_, found := metrics[lastBuildMetric]
+		if found && hasPools {
+			_, found = metrics[poolMetric]
+		}
 		return found || err != nil, nil
 	})
 	if err != nil {

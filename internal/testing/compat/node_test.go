@@ -150,7 +150,8 @@ func sampleNode(ctx context.Context, v *version) (s nodeSample, err error) {
 	defer cancel()
 
 	var flags []string
-	if v.has(release.Third) {
+	hasPools := v.has(release.Third)
+	if hasPools {
 		flags = []string{"--pools-file", "testdata/pools.yml"}
 	}
 	n, err := startNode(ctx, binary, flags...)
@@ -164,6 +165,6 @@ func sampleNode(ctx context.Context, v *version) (s nodeSample, err error) {
 	if s.openAPI, err = n.fetch(ctx, "/api/v1/openapi.json"); err != nil {
 		return s, err
 	}
-	s.metrics, err = scrapeAfterBuild(ctx, n)
+	s.metrics, err = scrapeAfterBuild(ctx, n, hasPools)
 	return s, err
 }

@@ -22,7 +22,7 @@ import (
 // exitField is the name of the exit status among the fields of a command's output.
 const exitField = "exit"
 
-// stepResult is what a program can observe of a command.
+// stepResult is the observable result of a command.
 type stepResult struct {
 	fields fieldSet // the exit status, and the standard output if it is JSON
 	output string   // only for messages

@@ -60,7 +60,7 @@ func splitReport() testlist.Report { return testlist.Report(os.Getenv(testlist.V
 func reportSplitFailure(err error, args []string) error {
 	switch report := splitReport(); {
 	case err == nil || report == "":
-	case report.CallerHandlesFailure(len(args) > 0):
+	case report.CallerHandlesFailure(err, len(args) > 0):
 		_ = report.Handled()
 	default:
 		_ = report.Failed(err)
@@ -140,7 +140,7 @@ func readTestNames(in io.Reader) (names []string, err error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, exit.Misuse("no tests to split; pass their names as arguments, or on standard input")
+		return nil, exit.Misuse("%w", testlist.ErrNoTests)
 	}
 	return names, nil
 }

@@ -4,6 +4,7 @@ package testlist
 // will check an exit status, so their scripts are read.
 
 import (
+	"errors"
 	"os"
 	"path"
 	"slices"
@@ -22,7 +23,7 @@ var (
 type caller struct {
 	argv    []string
 	read    func(name string) string // returns the text of a script, or ""
-	missing bool                     // the command was not found
+	noTests bool                     // the command failed only because its list was empty
 }
 
 // HandlesMissing reports whether shells handle the failure of all their calls of `narwhal split`. commandLines start
@@ -30,14 +31,19 @@ type caller struct {
 func HandlesMissing(read func(name string) string, commandLines ...[]string) bool {
 	var callers []caller
 	for _, argv := range commandLines {
-		callers = append(callers, caller{argv: argv, read: read, missing: true})
+		callers = append(callers, caller{argv: argv, read: read})
 	}
 	return handles(callers, call.isSplit)
 }
 
 // CallerHandlesFailure reports whether the step handles a failure of this process.
-func (r Report) CallerHandlesFailure(hasArgs bool) bool {
-	return handles(r.ancestors(), func(c call) bool { return c.isSplit() && c.mayBeThisProcess(hasArgs) })
+func (r Report) CallerHandlesFailure(cause error, hasArgs bool) bool {
+	callers := r.ancestors()
+	for i := range callers {
+		callers[i].noTests = errors.Is(cause, ErrNoTests)
+	}
+
+	return handles(callers, func(c call) bool { return c.isSplit() && c.mayBeThisProcess(hasArgs) })
 }
 
 // handles reports whether one of the callers checks the status of the failed command, and none discards it. The first
@@ -70,7 +76,7 @@ func handles(callers []caller, matches func(call) bool) bool {
 // trace returns the name by which a shell was started, and the effects of a failure of the calls that match.
 func (c caller) trace(matches func(call) bool) (name string, _ effect) {
 	t := tracer{
-		matches: matches, read: c.read, missing: c.missing,
+		matches: matches, read: c.read, noTests: c.noTests,
 		functions: make(map[string]*syntax.Stmt), tested: make(map[*syntax.Stmt]effect),
 	}
 	operands := t.options.set(c.argv[1:])

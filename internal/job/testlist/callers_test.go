@@ -23,10 +23,14 @@ func TestMain(m *testing.M) {
 		return
 	}
 
-	if r := Report(os.Getenv(Variable)); r.CallerHandlesFailure(false) {
+	cause := ErrNoTests
+	if os.Getenv("BROKEN") != "" {
+		cause = os.ErrNotExist
+	}
+	if r := Report(os.Getenv(Variable)); r.CallerHandlesFailure(cause, false) {
 		_ = r.Handled()
 	} else {
-		_ = r.Failed(errors.New("no tests"))
+		_ = r.Failed(cause)
 	}
 	os.Exit(2)
 }
@@ -72,6 +76,7 @@ func TestHandledFailures(t *testing.T) {
 		if narwhal split >mine; then cat mine; fi
 		if ! t=$(narwhal split); then ¶ t=all ¶ fi ¶ echo $t
 		! narwhal split
+		t=$(BROKEN=1 narwhal split) || t=all
 		while narwhal split; do :; done
 		set +e ¶ t=$(narwhal split) ¶ set -e ¶ if [ -z "$t" ]; then t=all; fi
 		set +e; narwhal split >mine; test -s mine || exit 0
@@ -138,6 +143,8 @@ func TestUnhandledFailures(t *testing.T) {
 		for t in $(narwhal split); do echo $t || true; done
 		narwhal split && echo run; echo next
 		narwhal split & wait
+		if [ -n "$(BROKEN=1 narwhal split)" ]; then echo run; fi
+		if BROKEN=1 narwhal split | grep -q .; then echo run; fi
 		set +e; narwhal split; echo next
 		set +e; t=$(narwhal split <none); echo $t | xargs -r test; exit $?
 		set +e ¶ t=$(narwhal split) ¶ echo $t | xargs -r test ¶ exit $?

@@ -69,6 +69,9 @@ func Digest(names []string) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
+// ErrNoTests is returned if the list of a call is empty.
+var ErrNoTests = errors.New("no tests to split; pass their names as arguments, or on standard input")
+
 // ErrMissing is returned if the shell of a step did not find the command.
 var ErrMissing = errors.New(`the command narwhal was not found; it is on the PATH only in a job with "parallel", ` +
 	`and only if the step's commands keep $PATH, as in PATH="/opt/bin:$PATH"`)

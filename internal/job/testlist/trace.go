@@ -50,7 +50,7 @@ const maxExpansions = 10_000
 type tracer struct {
 	matches func(call) bool
 	read    func(name string) string
-	missing bool // the command was not found, which a test for empty output does not handle
+	noTests bool // the list was empty; a test for empty output handles no other failure
 
 	options    options
 	functions  map[string]*syntax.Stmt
@@ -196,7 +196,7 @@ func (t *tracer) binary(cmd *syntax.BinaryCmd, p position) {
 
 func (t *tracer) call(c call) {
 	name, args := c.words[0], c.words[1:]
-	if found, ok := t.tested[c.stmt]; ok && c.isSplit() && !t.missing {
+	if found, ok := t.tested[c.stmt]; ok && c.isSplit() && t.noTests {
 		c.position = c.condition(found)
 	}
 	c.result = c.status

@@ -62,6 +62,7 @@ type txn struct {
 	repos         *radix.Txn[*Repo]
 	settings      *radix.Txn[*Setting]
 	statusSlots   *radix.Txn[uint64]
+	jobStatuses   *radix.Txn[uint64]
 	commits       *radix.Txn[BuildID]
 	pushes        *radix.Txn[BuildID]
 
@@ -105,6 +106,7 @@ func begin(s *State, index uint64) *txn {
 		repos:         s.repos.Txn(),
 		settings:      s.settings.Txn(),
 		statusSlots:   s.statusSlots.Txn(),
+		jobStatuses:   s.jobStatuses.Txn(),
 		commits:       s.commits.Txn(),
 		pushes:        s.pushes.Txn(),
 	}
@@ -140,6 +142,7 @@ func (tx *txn) commit() *State {
 	s.repos = tx.repos.CommitOnly()
 	s.settings = tx.settings.CommitOnly()
 	s.statusSlots = tx.statusSlots.CommitOnly()
+	s.jobStatuses = tx.jobStatuses.CommitOnly()
 	s.commits = tx.commits.CommitOnly()
 	s.pushes = tx.pushes.CommitOnly()
 	s.changedBuilds = slices.Sorted(maps.Keys(tx.dirtyTimelines))

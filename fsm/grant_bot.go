@@ -39,8 +39,12 @@ func (p policy) botRule(repo string, b bot, items ...string) string {
 // botRefusal returns the rule that forbids a job of a bot's build, or "". It applies to the jobs that cannot run
 // without what the bot lacks.
 func (p policy) botRefusal(b *Build, j *Job) string {
+	mayBeRefused := j.Spec != nil && (j.IsTrigger() || j.Environment() != "" || len(j.Spec.PushRegistries()) > 0)
+	if !mayBeRefused {
+		return ""
+	}
 	bot, ok := p.botOf(b)
-	if !ok || j.Spec == nil {
+	if !ok {
 		return ""
 	}
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"strconv"
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
@@ -109,6 +110,9 @@ func (tx *txn) enqueueNotification(target *NotificationTarget, n *Notification) 
 
 func (tx *txn) putNotification(n *Notification) {
 	tx.notifications.Insert(n.key(), n)
+	if n.Job != nil {
+		tx.jobStatuses.Insert(n.jobStatusKey(), n.Seq)
+	}
 	if target, ok := tx.targets.Get([]byte(n.To)); ok && target.Kind != KindWebhook {
 		tx.statusSlots.Insert(n.slotKey(), n.Seq)
 	}
@@ -117,6 +121,9 @@ func (tx *txn) putNotification(n *Notification) {
 // dropNotification deletes a notification, which must exist.
 func (tx *txn) dropNotification(n *Notification) {
 	tx.notifications.Delete(n.key())
+	if n.Job != nil {
+		tx.jobStatuses.Delete(n.jobStatusKey())
+	}
 	if seq, ok := tx.statusSlots.Get(n.slotKey()); ok && seq == n.Seq {
 		tx.statusSlots.Delete(n.slotKey())
 	}
@@ -144,21 +151,28 @@ func (tx *txn) oldestNotification(to string) *Notification {
 // leastImportant returns the notification to drop from a full queue: the oldest pending status of a job, or else the
 // oldest result of a job, or else the oldest notification. A dropped result can leave its status pending at the forge.
 func (tx *txn) leastImportant(target *NotificationTarget) *Notification {
-	var result *Notification
-	if target.JobStatuses {
-		it := tx.notifications.Root().Iterator()
-		it.SeekPrefix(nameKey(target.Name, ""))
-		for _, n, ok := it.Next(); ok; _, n, ok = it.Next() {
-			if n.Job == nil {
-				continue
-			}
-			if tx.version < stateversion.Outcomes || !n.Job.Status.Terminal() {
-				return n
-			}
-			result = cmp.Or(result, n)
-		}
+	if !target.JobStatuses {
+		return tx.oldestNotification(target.Name)
 	}
-	return cmp.Or(result, tx.oldestNotification(target.Name))
+
+	pending, result := tx.oldestJobStatus(target.Name, false), tx.oldestJobStatus(target.Name, true)
+	if tx.version < stateversion.Outcomes && pending != nil && result != nil && result.Seq < pending.Seq {
+		return result
+	}
+	return cmp.Or(pending, result, tx.oldestNotification(target.Name))
+}
+
+// oldestJobStatus returns a target's oldest notification about a job that has ended or has not, or nil.
+func (tx *txn) oldestJobStatus(to string, ended bool) *Notification {
+	it := tx.jobStatuses.Root().Iterator()
+	it.SeekPrefix(jobStatusPrefix(to, ended))
+	_, seq, ok := it.Next()
+	if !ok {
+		return nil
+	}
+
+	n, _ := tx.notifications.Get(notificationKey(to, seq))
+	return n
 }
 
 // recordDelivery applies the result of a delivery attempt. It ignores the result if the notification no longer
@@ -243,3 +257,9 @@ func notificationKey(to string, seq uint64) []byte { return nameKey(to, string(s
 func (n *Notification) key() []byte { return notificationKey(n.To, n.Seq) }
 
 func (n *Notification) slotKey() []byte { return nameKey(n.To, n.StatusSlot()) }
+
+func jobStatusPrefix(to string, ended bool) []byte { return nameKey(to, strconv.FormatBool(ended)) }
+
+func (n *Notification) jobStatusKey() []byte {
+	return append(jobStatusPrefix(n.To, n.Job.Status.Terminal()), seqKey(n.Seq)...)
+}

@@ -31,5 +31,23 @@ func (s *State) verifyNotifications() error {
 		return fmt.Errorf("%d notifications, %d of them to forges, but the trees have %d and %d", total, toForges,
 			s.notifications.Len(), s.statusSlots.Len())
 	}
+	return s.verifyJobStatuses()
+}
+
+func (s *State) verifyJobStatuses() error {
+	total := 0
+	for n := range values(s.notifications) {
+		if n.Job == nil {
+			continue
+		}
+		total++
+		if _, ok := s.jobStatuses.Get(n.jobStatusKey()); !ok {
+			return fmt.Errorf("notification %d to %s is missing from the index of job statuses", n.Seq, n.To)
+		}
+	}
+
+	if total != s.jobStatuses.Len() {
+		return fmt.Errorf("%d notifications are about jobs, but the index has %d", total, s.jobStatuses.Len())
+	}
 	return nil
 }

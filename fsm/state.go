@@ -87,6 +87,7 @@ type State struct {
 	placed      *radix.Tree[*Job]     // assigned and running jobs, by node and JobID
 	groups      *radix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
 	statusSlots *radix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
+	jobStatuses *radix.Tree[uint64]   // Seq of each pending notification about a job, by jobStatusKey
 	commits     *radix.Tree[BuildID]  // builds, by SHA and BuildID
 	pushes      *radix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
 }
@@ -133,6 +134,7 @@ func NewWithHistory(builds int) *State {
 		repos:         radix.New[*Repo](),
 		settings:      radix.New[*Setting](),
 		statusSlots:   radix.New[uint64](),
+		jobStatuses:   radix.New[uint64](),
 		commits:       radix.New[BuildID](),
 		pushes:        radix.New[BuildID](),
 	}

@@ -29,6 +29,22 @@ func (j *Job) FailsOnNodeLoss() bool {
 	return j.Exclusive() || j.StartsOnce && !j.asksForRerun(CauseNodeLost, 0)
 }
 
+// AwaitsSilentNode reports whether a placed job stays on a node that has stopped responding. That applies to a deployment
+// in a concurrency group: it may still be running, so the group's next job must not start. A user ends the wait by
+// canceling the job.
+func (j *Job) AwaitsSilentNode() bool {
+	if j.Exclusive() || !j.FailsOnNodeLoss() {
+		return false
+	}
+
+	_, grouped := j.Group()
+	if w := j.workflow(); w != nil && len(w.Groups) > 0 {
+		grouped = true
+	}
+	canceledByUser := j.CanceledBy != "" && j.ReplacedBy == 0 && j.Overtaken == "" && j.FailedSibling == ""
+	return grouped && !canceledByUser
+}
+
 // asksForRerun reports whether the job's file asks for another attempt after this kind of failure.
 func (j *Job) asksForRerun(cause Cause, exitCode int) bool {
 	if cause == CauseNodeLost && (j.Spec.ExplicitRerun || j.Spec.OnNodeLoss == pipeline.NodeLossResume) {

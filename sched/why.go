@@ -29,9 +29,11 @@ func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Rea
 func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed func() replay) []fsm.Reason {
 	s := sel.state
 	if r, done := statusReason(s, now, j); done {
+		r.Message += silentNodeNote(s, fleet, j)
 		return []fsm.Reason{r}
 	}
 	if r, waiting := groupReason(sel, now, j); waiting {
+		r.Message += silentDeploymentsNote(s, fleet, j.Repo)
 		return []fsm.Reason{r}
 	}
 	if b, ok := s.Build(j.ID.Build); ok && s.Refusal(b, j) != "" { // the rules have changed since the job was queued

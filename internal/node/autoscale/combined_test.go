@@ -155,6 +155,22 @@ func TestDrainedMachineIsReplacedWhileItFinishes(t *testing.T) {
 	l.want("the drained one goes before the idle time", "0/1")
 }
 
+func TestDeploymentEndsWhenItsMachineIsGone(t *testing.T) {
+	l := newLeader(t, testPool("ci", nil))
+	l.must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: "admin"}})
+	l.must(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: "staging"}})
+	l.queue(1, false, pipeline.Job{Environment: "staging", Concurrency: &pipeline.Concurrency{Group: "staging", Limit: 1}})
+	l.joinAll(machineSize)
+
+	l.scaler.Available = func() (map[fsm.NodeID]bool, error) { return map[fsm.NodeID]bool{"n1": true}, nil }
+	l.run(10 * time.Minute)
+	l.want("the machine is silent", "1/1")
+
+	clear(l.machines)
+	l.run(10 * time.Minute)
+	l.want("the machine is gone", "0/0")
+}
+
 func TestCanceledBuildNeedsNoMoreMachines(t *testing.T) {
 	l := newLeader(t, testPool("ci", func(p *Pool) { p.Ephemeral, p.Max = true, 3 }))
 	build := l.queue(100, false, pipeline.Job{})

@@ -57,6 +57,7 @@ func (p *poolRound) surveyMachine(m machine) {
 	}
 	if m.busy() {
 		p.status.Demand++
+		p.loseDeployments(m)
 	}
 	if m.token == nil {
 		p.retired = append(p.retired, m)
@@ -74,6 +75,20 @@ func (p *poolRound) surveyMachine(m machine) {
 		p.finishing++
 	default:
 		p.leaving++
+	}
+}
+
+// loseDeployments ends the jobs that would wait for a machine that no longer exists.
+func (p *poolRound) loseDeployments(m machine) {
+	if !p.isMissing(m) || p.obs.unavailableFor(m.worker.ID, p.now) < reconnectGrace {
+		return
+	}
+
+	for j := range p.state.Placed(m.worker.ID) {
+		if a, _ := j.Current(); j.AwaitsSilentNode() {
+			lose := fsm.LoseAttempt{Ref: j.Ref(a), Message: "its pool no longer lists its machine"}
+			p.commands = append(p.commands, fsm.Command{LoseAttempt: &lose})
+		}
 	}
 }
 

@@ -60,8 +60,9 @@ func (tx *txn) storeLink(r *Repo, link *ForgeLink) {
 	if r.Link == nil || r.hasWebhook() && r.Link.WebhookURL != link.WebhookURL {
 		r.AwaitsWebhook = true
 	}
-	if link.ForgeID != "" {
+	if link.ForgeID != "" && tx.version >= stateversion.SafeDefaults {
 		r.Replaced = false
+		r.ComparedAt = tx.now
 	}
 	stored := *link
 	stored.ForgeID = ""

@@ -40,6 +40,8 @@ type Repo struct {
 	AwaitsWebhook bool `json:"awaits_webhook,omitempty"`
 	// Replaced is true if the forge's API last reported another ID than ForgeID for CloneURL.
 	Replaced bool `json:"replaced,omitempty"`
+	// ComparedAt is when that comparison was recorded.
+	ComparedAt time.Time `json:"compared_at,omitzero"`
 
 	// Durations holds the test durations of its parallel jobs, the most recently updated first.
 	Durations []*DurationRecord `json:"durations,omitempty"`
@@ -256,7 +258,8 @@ type ObserveRepo struct {
 	PollError     string `json:"poll_error,omitempty"`     // empty after a success
 	// Delivered makes the command report a verified webhook instead of a listing. It only clears Repo.AwaitsWebhook.
 	Delivered bool `json:"delivered,omitempty" since:"11"`
-	// Replaced makes the command report a comparison of IDs instead of a listing. It only sets Repo.Replaced.
+	// Replaced makes the command report a comparison of IDs instead of a listing. It only sets Repo.Replaced and
+	// Repo.ComparedAt.
 	Replaced *bool `json:"replaced,omitempty" since:"12"`
 }
 

@@ -189,6 +189,7 @@ func (tx *txn) observeRepo(c *ObserveRepo) {
 	r := *old
 	if c.Replaced != nil && tx.version >= stateversion.SafeDefaults {
 		r.Replaced = *c.Replaced
+		r.ComparedAt = tx.now
 		tx.putRepo(&r)
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/origin"
@@ -56,8 +57,10 @@ func (n *node) checkIdentity(ctx context.Context, repo string) error {
 	err := connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(requestCtx, s, r)
 
 	replaced := errors.Is(err, origin.ErrReplaced)
-	compared := err == nil || replaced
-	if compared && replaced != r.Replaced && s.Version() >= stateversion.SafeDefaults {
+	_, _, connected := s.ConnectedForge(r.CloneURL)
+	compared := connected && (err == nil || replaced)
+	isNew := replaced != r.Replaced || origin.ComparisonDue(r, time.Now())
+	if compared && isNew && s.Version() >= stateversion.SafeDefaults {
 		observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, Replaced: &replaced}
 		if _, err := n.proposer.Propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
 			n.log.Warn("cannot record the comparison of the repository's ID", "repo", r.Name, "error", err)
@@ -67,15 +70,35 @@ func (n *node) checkIdentity(ctx context.Context, repo string) error {
 	return err
 }
 
-// tolerateOutage returns the error of checkIdentity, except that during an outage the forge's last response counts.
+// renewIdentities keeps the comparisons of IDs recent, for tolerateOutage. It runs on the leader until ctx is done.
+func (n *node) renewIdentities(ctx context.Context) error {
+	for pause := time.Minute; backoff.Sleep(ctx, pause); pause = time.Hour {
+		s := n.replica.State()
+		if s.Version() < stateversion.SafeDefaults {
+			continue
+		}
+
+		for r := range s.Repos() {
+			if ctx.Err() != nil || !origin.ComparisonDue(r, time.Now()) {
+				continue
+			}
+			if err := n.checkIdentity(ctx, r.Name); err != nil {
+				n.log.Warn("cannot confirm the repository's ID", "repo", r.Name, "error", err)
+			}
+		}
+	}
+	return nil
+}
+
+// tolerateOutage returns the error of checkIdentity, except that during an outage a recent response counts.
 // That response is recorded only from stateversion.SafeDefaults.
 func (n *node) tolerateOutage(repo string, err error) error {
 	r, ok := n.repoOrRenamed(repo)
 	if !ok || !errors.Is(err, connector.ErrOutage) || n.replica.State().Version() < stateversion.SafeDefaults {
 		return err
 	}
-	if r.Replaced {
-		return fmt.Errorf("%s %w, according to its last response; %w", r.Name, origin.ErrReplaced, err)
+	if refusal := origin.CheckLastComparison(r, time.Now()); refusal != nil {
+		return fmt.Errorf("%w; %w", refusal, err)
 	}
 
 	n.log.Warn("using the repository's last confirmed ID", "repo", r.Name, "error", err)

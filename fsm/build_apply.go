@@ -50,6 +50,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if retried, ok := tx.builds.Get(c.RetryOf.key()); ok {
 		b.Interrupted = retried.Interrupted
 	}
+	if c.Missed && tx.restoreUnconfirmed { // the original cluster finds the same push
+		b.Interrupted = true
+	}
 	if b.Commit.Event != EventManual {
 		b.Commit.WhenEvent = ""
 	}

@@ -144,7 +144,10 @@ func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 		return
 	}
 	// The check may be out of date, so the new build repeats it.
-	tx.insertBuild(&Build{Key: c.Key(), Commit: c, RefState: RefUnchecked, Missed: true, Unreported: c.Forge != ""}, nil)
+	tx.insertBuild(&Build{
+		Key: c.Key(), Commit: c, RefState: RefUnchecked, Missed: true, Unreported: c.Forge != "",
+		Interrupted: tx.restoreUnconfirmed,
+	}, nil)
 }
 
 func (tx *txn) supersededMessage(b *Build) string {

@@ -13,14 +13,16 @@ const AuditRestoreConfirmed AuditAction = "restore_confirmed"
 // that yet. Otherwise it returns "".
 //
 // Such a cluster may be a copy whose original still runs, with the same ID, machines, backups and bucket. It must delete
-// none of them. It also adds no machines or backups, because the original would take them for its own. A recovery
-// counts too, because that is how a copy of a voter's disk is started.
+// none of them. It also adds no machines or backups, because the original would take them for its own. The builds
+// that it starts by itself are Interrupted, because the original starts them too. A recovery counts as a restore,
+// because that is how a copy of a voter's disk is started.
 func (s *State) UnconfirmedRestore() string {
 	if !s.restoreUnconfirmed {
 		return ""
 	}
 
-	return "pools, scheduled backups and deletions in the bucket are paused after a restore or recovery; " +
+	return "pools, scheduled backups and deletions in the bucket are paused after a restore or recovery, " +
+		"and deployments from schedules, polls and catch-up need an approval; " +
 		"unless this cluster is a test copy, run `narwhal snapshot confirm --yes`"
 }
 

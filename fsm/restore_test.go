@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestEachRestoreNeedsAConfirmation(t *testing.T) {
@@ -47,6 +48,30 @@ func TestRestoresReuseNoRepoID(t *testing.T) {
 				t.Errorf("in epoch %d, %s has the ID %d", epoch, r.Name, r.ID)
 			}
 			seen[r.ID] = true
+		}
+	}
+}
+
+func TestCopyRepeatsNoDeployment(t *testing.T) {
+	for name, c := range map[string]struct {
+		missed, confirmed bool
+		want              Status
+	}{
+		"poll":           {missed: true, want: Held},
+		"webhook":        {want: Queued},
+		"confirmed poll": {missed: true, confirmed: true, want: Queued},
+	} {
+		env := newGrantEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
+		env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/api", Name: "staging"}})
+		env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+		if c.confirmed {
+			env.must(Command{ConfirmRestore: &ConfirmRestore{By: "ann"}})
+		}
+
+		push := request(EventPush, mainRef, func(a *AddBuild) { a.Missed = c.missed })
+		if _, j := env.plan(push, atHead, pipeline.Job{Name: "deploy", Environment: "staging"}); j.Status != c.want {
+			t.Errorf("%s: the deployment is %s, want %s", name, j.Status, c.want)
 		}
 	}
 }

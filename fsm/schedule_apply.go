@@ -169,7 +169,8 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 		tx.audit(AuditEvent{Did: AuditScheduleSkipped, By: ByClock, On: c.Branch, Repo: c.Repo})
 		return Result{}
 	}
-	if !result.Known && !c.Due.After(tx.resumedAt) { // it may have fired in the lost entries
+	mayRepeat := !c.Due.After(tx.resumedAt) || tx.restoreUnconfirmed // it fired in the lost entries, or in the original
+	if !result.Known && mayRepeat {
 		tx.markInterrupted(result.Build)
 	}
 	tx.audit(AuditEvent{Did: AuditScheduleFired, By: ByClock, On: c.Branch, Repo: c.Repo, Build: result.Build})

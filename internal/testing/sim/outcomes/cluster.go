@@ -133,6 +133,7 @@ func (c *cluster) submit(e *event, w *webhook) error {
 		return c.propose(fsm.Command{AddBuild: add})
 	case e.Do == doRestore:
 		c.restore(e.Survive)
+		c.must(fsm.Command{ConfirmRestore: &fsm.ConfirmRestore{By: key}})
 	case e.Do == doFinish:
 		c.finish(j, e)
 	case e.Do == doApprove || e.Do == doReject:

@@ -14,7 +14,7 @@ import (
 
 // restore starts a new generation and reconnects the nodes. If survive is true, they still run their attempts.
 func (c *cluster) restore(survive bool) {
-	c.must(fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: c.state.Epoch() + 1}})
+	c.must(fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: max(c.state.Epoch(), 1) + 1}})
 	var lost []fsm.Command
 	for n := range c.state.Nodes() {
 		hello := &link.Hello{Node: *n}
@@ -38,6 +38,9 @@ func (c *comparison) checkBackup(back int) error {
 	restored.state, restored.attempts = c.backups[max(0, len(c.backups)-1-back)], map[fsm.JobID]*attempt{}
 	restored.now, restored.calendar = restored.now.Add(time.Hour), sched.NewCalendar()
 	restored.restore(false)
+	restored.settle()
+	restored.now = restored.now.Add(time.Hour) // schedules become due in the copy
+
 	for {
 		restored.settle()
 		var next *fsm.Job

@@ -60,9 +60,12 @@ const maxWatchedLine = 512
 const maxCallers = 16
 
 func (h *execHost) watchSplit(step *Step, env []string) *splitWatcher {
-	commands := strings.Join(step.Command, "\n")
+	return newSplitWatcher(h.shell(step), strings.Join(step.Command, "\n"), h.workdir(step), env)
+}
+
+func newSplitWatcher(shell []string, commands, workdir string, env []string) *splitWatcher {
 	return &splitWatcher{
-		commands: commands, shell: append(h.shell(step), commands), workdir: h.workdir(step),
+		commands: commands, shell: append(shell, commands), workdir: workdir,
 		parallel: lookupEnv(env, pipeline.ParallelTotalVariable) != "",
 	}
 }
@@ -90,6 +93,14 @@ func (w *splitWatcher) tee(output func(p []byte)) func(p []byte) {
 		output(p)
 	}
 }
+
+// watchedSink is a sink whose output passes through splitWatcher.tee.
+type watchedSink struct {
+	sink
+	write func(p []byte)
+}
+
+func (s watchedSink) Write(p []byte) { s.write(p) }
 
 func (w *splitWatcher) scan(lines []byte) {
 	w.mentioned = w.mentioned || bytes.Contains(lines, []byte("narwhal split"))

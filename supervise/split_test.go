@@ -37,6 +37,18 @@ func TestIgnoredSplitFailsItsStep(t *testing.T) {
 	}
 }
 
+func TestMissingSplitFailsARunStep(t *testing.T) {
+	for script, want := range map[string]fsm.Status{
+		`narwhal split a | true`:              fsm.Failed,
+		`tests=$(narwhal split a) || tests=a`: fsm.Passed,
+		`narwhal version | true`:              fsm.Passed,
+	} {
+		if o := newWorkflowJob(t, "\nsteps:\n- run: PATH=/none; "+script).run(t.Context()); o.Status != want {
+			t.Errorf("%s: the job %s: %s", script, o.Status, o.Message)
+		}
+	}
+}
+
 func TestTestListOfJob(t *testing.T) {
 	digest := func(lists string) string {
 		return newJob(t, `printf 'divided %s\n' `+lists+` >>"$NARWHAL_SPLIT"`).run(t.Context()).TestList

@@ -75,7 +75,9 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 		}
 		return r.runInContainer(ctx, h.index(), p)
 	}
-	out, err := openOutput(p.Output)
+
+	split := newSplitWatcher(append(slices.Clip(p.Argv), "-c"), p.Script, p.Dir, p.Env)
+	out, err := openOutput(watchedSink{p.Output, split.tee(p.Output.Write)})
 	if err != nil {
 		return internalError("%v", err)
 	}
@@ -89,7 +91,9 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 		defer func() { _ = out.script.Close() }() // nothing is buffered
 		argv = append(slices.Clip(argv), "/proc/self/fd/"+strconv.Itoa(scriptDescriptor))
 	}
-	return r.host.commandIn(ctx, p.Dir, h.index(), argv, mergeEnv(p.Env, r.buildCacheEnv(p.Env), r.task.Marks), out)
+
+	env := mergeEnv(p.Env, r.buildCacheEnv(p.Env), r.task.Marks)
+	return split.result(r.host.commandIn(ctx, p.Dir, h.index(), argv, env, out))
 }
 
 // memoryFile returns a file with the given text that is in no directory and on no disk.

@@ -106,6 +106,7 @@ func TestHandledFailures(t *testing.T) {
 		. ./t.sh; f § f() { narwhal split || touch skipped; }`)
 
 	expectReport(t, handled, []string{"bash"}, `
+		set +e; narwhal split; status=$?; if (( status )); then echo all; fi
 		if [[ -n $(narwhal split) ]]; then echo run; fi
 		set -o pipefail; narwhal split | cat || ok=
 		set -o pipefail; if narwhal split | cat; then :; fi
@@ -143,6 +144,9 @@ func TestUnhandledFailures(t *testing.T) {
 		for t in $(narwhal split); do echo $t || true; done
 		narwhal split && echo run; echo next
 		narwhal split & wait
+		set +e; narwhal split >mine; echo "split: $?"; xargs -r false <mine
+		set +e; narwhal split >mine; status=$?; echo $status; xargs -r false <mine
+		BROKEN=1 narwhal split | grep -v slow >mine || true; xargs -r false <mine
 		if [ -n "$(BROKEN=1 narwhal split)" ]; then echo run; fi
 		if BROKEN=1 narwhal split | grep -q .; then echo run; fi
 		set +e; narwhal split; echo next

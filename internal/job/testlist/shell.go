@@ -106,6 +106,28 @@ func readsParameter(stmt *syntax.Stmt, name string) (found bool) {
 	return found
 }
 
+// actsOnStatus reports whether the first statement reads an exit status from the named parameter, and the script does
+// more than print it or store it.
+func actsOnStatus(stmts []*syntax.Stmt, parameter string) bool {
+	if !readsParameter(stmts[0], parameter) || isCallOf(stmts[0], noOps...) {
+		return false
+	}
+	variable, _ := assignment(stmts[0])
+	if variable == "" {
+		return true
+	}
+
+	used := false
+	syntax.Walk(&syntax.Block{Stmts: stmts[1:]}, func(node syntax.Node) bool {
+		if name, ok := node.(*syntax.Lit); ok && name.Value == variable { // arithmetic needs no "$"
+			used = true
+		}
+		stmt, isStmt := node.(*syntax.Stmt)
+		return !isStmt || !isCallOf(stmt, noOps...)
+	})
+	return used
+}
+
 // noOps are the commands that at most print their arguments.
 var noOps = []string{":", "true", "echo", "printf"}
 

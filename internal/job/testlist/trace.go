@@ -50,7 +50,7 @@ const maxExpansions = 10_000
 type tracer struct {
 	matches func(call) bool
 	read    func(name string) string
-	noTests bool // the list was empty; a test for empty output handles no other failure
+	noTests bool // the list was empty; only a test of the exit status handles any other failure
 
 	options    options
 	functions  map[string]*syntax.Stmt
@@ -67,7 +67,7 @@ func (t *tracer) list(stmts []*syntax.Stmt, p position) {
 
 	for i, stmt := range stmts {
 		at, rest := p, stmts[i+1:]
-		at.pipeStatus = len(rest) > 0 && readsParameter(rest[0], "PIPESTATUS")
+		at.pipeStatus = len(rest) > 0 && actsOnStatus(rest, "PIPESTATUS")
 		binary, ok := stmt.Cmd.(*syntax.BinaryCmd)
 		isAndList := ok && binary.Op == syntax.AndStmt
 
@@ -75,7 +75,7 @@ func (t *tracer) list(stmts []*syntax.Stmt, p position) {
 		case t.options.errexit && !p.noErrexit && !isAndList && !at.pipeStatus:
 			at.status = p.exit
 		case len(rest) == 0:
-		case at.pipeStatus || readsParameter(rest[0], "?"):
+		case at.pipeStatus || actsOnStatus(rest, "?"):
 			at.status = t.handler(&syntax.Block{Stmts: rest}, p)
 		default:
 			at.status = discarded
@@ -212,7 +212,7 @@ func (t *tracer) call(c call) {
 	case t.matches(c) && t.functions[name] != nil:
 		t.wrapper(name, c.position)
 	case t.matches(c):
-		if c.ignored {
+		if c.ignored && t.noTests { // "|| true" may be meant for another command of the pipe
 			c.status = checked
 		}
 		t.found |= c.status

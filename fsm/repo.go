@@ -38,7 +38,7 @@ type Repo struct {
 	Link *ForgeLink `json:"link,omitempty"`
 	// AwaitsWebhook is true if no verified webhook has arrived since Link was created or its WebhookURL was replaced.
 	AwaitsWebhook bool `json:"awaits_webhook,omitempty"`
-	// Replaced is true if the forge's API last reported another ID than ForgeID for CloneURL.
+	// Replaced is true if the forge's API last reported another ID than ForgeID for CloneURL, or denied access.
 	Replaced bool `json:"replaced,omitempty"`
 	// ComparedAt is when that comparison was recorded.
 	ComparedAt time.Time `json:"compared_at,omitzero"`

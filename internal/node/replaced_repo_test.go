@@ -117,4 +117,7 @@ func TestLastIdentityCountsDuringOutage(t *testing.T) {
 	fx.Rename(t, "acme/moved", fx.api)
 	start(nil, fsm.Passed)
 	start(outage, fsm.Passed)
+
+	start(func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) }, fsm.Errored)
+	start(outage, fsm.Errored)
 }

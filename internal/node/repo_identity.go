@@ -56,9 +56,9 @@ func (n *node) checkIdentity(ctx context.Context, repo string) error {
 	defer cancel()
 	err := connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(requestCtx, s, r)
 
-	replaced := errors.Is(err, origin.ErrReplaced)
+	replaced := err != nil
 	_, _, connected := s.ConnectedForge(r.CloneURL)
-	compared := connected && (err == nil || replaced)
+	compared := connected && ctx.Err() == nil && !errors.Is(err, connector.ErrOutage)
 	isNew := replaced != r.Replaced || origin.ComparisonDue(r, time.Now())
 	if compared && isNew && s.Version() >= stateversion.SafeDefaults {
 		observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, Replaced: &replaced}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 const (
@@ -22,10 +23,10 @@ func ComparisonDue(r *fsm.Repo, now time.Time) bool {
 }
 
 // CheckLastComparison returns nil if the forge has recently confirmed the ID of r. It returns ErrReplaced if the forge
-// last reported another one.
+// last reported another one, or denied access.
 func CheckLastComparison(r *fsm.Repo, now time.Time) error {
 	if r.Replaced {
-		return fmt.Errorf("%s %w, according to its last response", r.Name, ErrReplaced)
+		return errmark.With(fmt.Errorf("the forge's last response did not confirm the ID of %s", r.Name), ErrReplaced)
 	}
 	if now.Sub(r.ComparedAt).Abs() >= comparisonLasts {
 		return fmt.Errorf("the forge has not confirmed the ID of %s in the last day; retry when its API responds", r.Name)

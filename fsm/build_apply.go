@@ -203,6 +203,7 @@ func (tx *txn) cancelBuild(c *CancelBuild) error {
 	if c.Force {
 		tx.stopSurvivors(b, c.By)
 	}
+	tx.abandonDeployments(b.ID.key())
 	return nil
 }
 

@@ -41,6 +41,8 @@ type Job struct {
 	// CanceledAlone is true if a user canceled this job and not its build. The job then ends as canceled even if its
 	// attempt passes before the node has stopped it, so that its dependents do not run.
 	CanceledAlone bool `json:"canceled_alone,omitempty"`
+	// Abandoned is true if a user has canceled a deployment that would otherwise wait; see AwaitsSilentNode.
+	Abandoned bool `json:"abandoned,omitempty"`
 	// FailedSibling is the name of the job whose failure canceled this one through fail_fast, if any.
 	FailedSibling string `json:"failed_sibling,omitempty"`
 	// ReplacedBy is the newer build in the same concurrency group that canceled the job, if any.

@@ -27,6 +27,7 @@ func (tx *txn) cancelJob(c *CancelJob) error {
 	case j.Status.Terminal():
 		return ErrJobEnded
 	case j.CanceledBy != "":
+		tx.abandonDeployments(j.ID.key())
 		return nil // a duplicate is not an error
 	case j.ID.Seq == 0:
 		return tx.cancelBuild(&CancelBuild{Build: j.ID.Build, By: c.By})
@@ -37,6 +38,7 @@ func (tx *txn) cancelJob(c *CancelJob) error {
 	next := *j
 	next.CanceledAlone = true
 	tx.stopJob(&next, c.By, 0)
+	tx.abandonDeployments(j.ID.key())
 	return nil
 }
 

@@ -33,21 +33,34 @@ func (j *Job) FailsOnNodeLoss() bool {
 // in a concurrency group: it may still be running, so the group's next job must not start. A user ends the wait by
 // canceling the job.
 func (j *Job) AwaitsSilentNode() bool {
-	if j.Exclusive() || !j.FailsOnNodeLoss() {
+	if !j.StartsOnce || j.Abandoned || j.Exclusive() || j.movesOnNodeLoss() {
 		return false
 	}
 
 	_, grouped := j.Group()
-	if w := j.workflow(); w != nil && len(w.Groups) > 0 {
-		grouped = true
+	w := j.workflow()
+	return grouped || w != nil && len(w.Groups) > 0
+}
+
+// abandonDeployments sets Abandoned for the jobs that a user cancels. prefix is the key of a job or a build.
+func (tx *txn) abandonDeployments(prefix []byte) {
+	for _, j := range collect(tx.jobs, prefix) {
+		if j.Status.Placed() && j.CanceledBy != "" && j.AwaitsSilentNode() {
+			next := *j
+			next.Abandoned = true
+			tx.putJob(&next)
+		}
 	}
-	canceledByUser := j.CanceledBy != "" && j.ReplacedBy == 0 && j.Overtaken == "" && j.FailedSibling == ""
-	return grouped && !canceledByUser
+}
+
+// movesOnNodeLoss reports whether the job's file has on_node_loss: rerun or resume.
+func (j *Job) movesOnNodeLoss() bool {
+	return j.Spec.ExplicitRerun || j.Spec.OnNodeLoss == pipeline.NodeLossResume
 }
 
 // asksForRerun reports whether the job's file asks for another attempt after this kind of failure.
 func (j *Job) asksForRerun(cause Cause, exitCode int) bool {
-	if cause == CauseNodeLost && (j.Spec.ExplicitRerun || j.Spec.OnNodeLoss == pipeline.NodeLossResume) {
+	if cause == CauseNodeLost && j.movesOnNodeLoss() {
 		return true
 	}
 

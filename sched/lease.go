@@ -197,15 +197,13 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	for _, id := range l.silentFor(l.lost, now) {
 		n := l.nodes[id]
 		silent, mayRun := now.Sub(n.lastSeen), now.Sub(n.renewed) < l.lost || now.Before(n.stoppedBy)
-		exited := n.hostSeen.After(n.lastSeen) // the host is up, but narwhal is not
-		restarting := silent < l.restart && exited && now.Before(l.hostDeadline(n))
-
+		restarting := silent < l.restart && n.hostSeen.After(n.lastSeen) && now.Before(l.hostDeadline(n))
 		for j := range s.Placed(id) {
 			a, _ := j.Current()
 			if j.Exclusive() && mayRun || !j.Exclusive() && restarting && survivesRestart(s, j, a) {
 				continue
 			}
-			if j.AwaitsSilentNode() && (!exited || runsContainers(s, id)) {
+			if j.AwaitsSilentNode() {
 				continue
 			}
 			out = append(out, fsm.LoseAttempt{Ref: j.Ref(a), Message: lossMessage(s, id, silent)})
@@ -227,14 +225,8 @@ func lossMessage(s *fsm.State, id fsm.NodeID, silent time.Duration) string {
 // survivesRestart reports whether an attempt keeps running, and is still wanted, while the narwhal process on its
 // node is down.
 func survivesRestart(s *fsm.State, j *fsm.Job, a fsm.Attempt) bool {
-	wanted := j.CanceledBy == "" && a.Moved == ""
-	return runsContainers(s, a.Node) && j.Kind == fsm.KindRun && !a.StartedAt.IsZero() && wanted
-}
-
-// runsContainers reports whether a node's jobs outlast its narwhal process.
-func runsContainers(s *fsm.State, id fsm.NodeID) bool {
-	n, ok := s.Node(id)
-	return ok && n.Executor == "docker"
+	n, ok := s.Node(a.Node)
+	return ok && n.Executor == "docker" && j.Kind == fsm.KindRun && !a.StartedAt.IsZero() && j.CanceledBy == "" && a.Moved == ""
 }
 
 // Next returns the earliest time at which a node becomes suspect or lost, or zero if there is none.

@@ -33,7 +33,7 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed 
 		return []fsm.Reason{r}
 	}
 	if r, waiting := groupReason(sel, now, j); waiting {
-		r.Message += silentDeploymentsNote(s, fleet, j.Repo)
+		r.Message += silentHoldersNote(s, fleet, j)
 		return []fsm.Reason{r}
 	}
 	if b, ok := s.Build(j.ID.Build); ok && s.Refusal(b, j) != "" { // the rules have changed since the job was queued

@@ -17,26 +17,41 @@ func silentNodeNote(s *fsm.State, fleet Fleet, j *fsm.Job) string {
 		return ""
 	}
 
-	fix := "narwhal cancel " + j.ID.String()
-	if j.CanceledBy != "" { // a second cancellation has no effect
-		fix = "narwhal nodes rm " + fsm.ShellQuote(n.Name)
-	}
-	return fmt.Sprintf("; node %s does not respond, and job %s may still be deploying there; if that host is down, run `%s`",
-		n.Name, j.ID, fix)
+	return fmt.Sprintf("; node %s does not respond, and job %s may still be deploying there; "+
+		"if that host is down, run `narwhal cancel %[2]s`", n.Name, j.ID)
 }
 
-// silentDeploymentsNote is silentNodeNote for all jobs of a repository.
-func silentDeploymentsNote(s *fsm.State, fleet Fleet, repo string) string {
+// silentHoldersNote is silentNodeNote for the jobs that share a group with a waiting job.
+func silentHoldersNote(s *fsm.State, fleet Fleet, waiting *fsm.Job) string {
 	var notes strings.Builder
 	for n := range s.Nodes() {
 		if n.Placed == 0 || fleet[n.ID].Connected {
 			continue
 		}
 		for j := range s.Placed(n.ID) {
-			if j.Repo == repo {
+			if shareGroup(waiting, j) {
 				notes.WriteString(silentNodeNote(s, fleet, j))
 			}
 		}
 	}
 	return notes.String()
+}
+
+func shareGroup(a, b *fsm.Job) bool {
+	if group, ok := a.Group(); ok {
+		other, ok := b.Group()
+		return ok && other.Group == group.Group
+	}
+	if a.Repo != b.Repo || b.Spec == nil || b.Spec.Workflow == nil {
+		return false
+	}
+
+	for _, group := range a.Spec.Workflow.Groups { // without a group of narwhal.yml, only a workflow's job waits
+		for _, other := range b.Spec.Workflow.Groups {
+			if strings.EqualFold(group.Name, other.Name) {
+				return true
+			}
+		}
+	}
+	return false
 }

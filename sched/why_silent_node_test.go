@@ -13,7 +13,7 @@ import (
 var firstDeployment, secondDeployment = fsm.JobID{Build: 1, Seq: 1}, fsm.JobID{Build: 2, Seq: 1}
 
 // deployTwice returns a state in which firstDeployment is on node n1, and secondDeployment is queued.
-func deployTwice(t *testing.T, spec pipeline.Job, executor string, then ...fsm.Command) *fsm.State {
+func deployTwice(t *testing.T, spec pipeline.Job, then ...fsm.Command) *fsm.State {
 	t.Helper()
 	s := fsm.New()
 	apply := func(c fsm.Command) fsm.Result {
@@ -39,7 +39,7 @@ func deployTwice(t *testing.T, spec pipeline.Job, executor string, then ...fsm.C
 
 	spec.Name, spec.Environment = "deploy", "production"
 	apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
-	apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Name: "rack-1", Incarnation: 1, Executor: executor}}})
+	apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Name: "rack-1", Incarnation: 1, Executor: "process"}}})
 	push("a")
 	assign(firstDeployment)
 	push("b")
@@ -60,23 +60,24 @@ func TestDeploymentKeepsItsGroupOnASilentNode(t *testing.T) {
 	cancel := []fsm.Command{{CancelJob: &fsm.CancelJob{Job: firstDeployment, By: "ann"}}}
 
 	for name, c := range map[string]struct {
-		spec     pipeline.Job
-		executor string
-		exited   bool
-		then     []fsm.Command
-		fix      string // empty if the job is lost
+		spec   pipeline.Job
+		exited bool
+		then   []fsm.Command
+		fix    string // empty if the job is lost
 	}{
-		"group":                 {spec: pipeline.Job{Concurrency: group}, fix: "cancel 1.1"},
-		"workflow":              {spec: workflow(false), fix: "cancel 1.1"},
-		"replaced":              {spec: workflow(true), fix: "nodes rm rack-1"},
-		"container after crash": {spec: workflow(false), executor: "docker", exited: true, fix: "cancel 1.1"},
-		"process after crash":   {spec: workflow(false), executor: "process", exited: true},
-		"canceled":              {spec: workflow(false), then: cancel},
-		"no group":              {},
-		"safe to repeat":        {spec: pipeline.Job{Concurrency: group, ExplicitRerun: true}},
-		"stopped by its lease":  {spec: pipeline.Job{Concurrency: group, OnNodeLoss: pipeline.NodeLossFail}},
+		"group":                {spec: pipeline.Job{Concurrency: group}, fix: "cancel 1.1"},
+		"workflow":             {spec: workflow(false), fix: "cancel 1.1"},
+		"replaced":             {spec: workflow(true), fix: "cancel 1.1"},
+		"narwhal has crashed":  {spec: workflow(false), exited: true, fix: "cancel 1.1"},
+		"with retries":         {spec: pipeline.Job{Concurrency: group, Retry: &pipeline.Retry{Max: 1}}, fix: "cancel 1.1"},
+		"replaced, canceled":   {spec: workflow(true), then: cancel},
+		"build canceled":       {spec: workflow(true), then: []fsm.Command{{CancelBuild: &fsm.CancelBuild{Build: 1, By: "ann"}}}},
+		"canceled":             {spec: workflow(false), then: cancel},
+		"no group":             {},
+		"safe to repeat":       {spec: pipeline.Job{Concurrency: group, ExplicitRerun: true}},
+		"stopped by its lease": {spec: pipeline.Job{Concurrency: group, OnNodeLoss: pipeline.NodeLossFail}},
 	} {
-		s := deployTwice(t, c.spec, c.executor, c.then...)
+		s := deployTwice(t, c.spec, c.then...)
 		start := time.Unix(1, 0)
 		now := start.Add(10 * time.Minute)
 		leases := NewLeases(s, time.Second, 10*time.Second, start)

@@ -80,7 +80,7 @@ func (tx *txn) notifyJobs(id BuildID) {
 
 // startsJobStatuses reports whether a build that has sent no job statuses yet may send them.
 func (tx *txn) startsJobStatuses(forge *NotificationTarget, b *Build) bool {
-	return tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b)
+	return tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b) && !tx.leavesStatusToOriginal(b)
 }
 
 // reportedJobs returns the jobs of b with the results that a forge gets. unapproved reports whether a job keeps its

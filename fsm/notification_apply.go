@@ -33,6 +33,10 @@ func (b *Build) isSilent() bool { return b.Commit.Activity != nil && b.StatusWit
 
 // notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {
+	if tx.leavesStatusToOriginal(b) {
+		return
+	}
+
 	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported && !b.StatusWithheld && !tx.yieldsStatus(forge, b) {
 		reported := tx.reportedBuild(forge, b)
 		tx.notifyTarget(forge, reported)

@@ -36,10 +36,34 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 }
 
 func (tx *txn) confirmRestore(c *ConfirmRestore) {
-	if tx.restoreUnconfirmed {
-		tx.restoreUnconfirmed = false
-		tx.audit(AuditEvent{Did: AuditRestoreConfirmed, By: c.By})
+	if !tx.restoreUnconfirmed {
+		return
 	}
+
+	unreported := slices.DeleteFunc(collect(tx.builds, nil), func(b *Build) bool {
+		endedEarlier := b.Status.Terminal() && b.EndedAt.Before(tx.resumedAt)
+		return endedEarlier || !tx.leavesStatusToOriginal(b)
+	})
+	tx.restoreUnconfirmed = false
+	tx.audit(AuditEvent{Did: AuditRestoreConfirmed, By: c.By})
+
+	for _, b := range unreported {
+		tx.notifyForge(b)
+		tx.notifyJobs(b.ID)
+	}
+}
+
+// leavesStatusToOriginal reports whether a build of an unconfirmed cluster sends no commit status now. The original may
+// have reported a failed deployment, which neither a pending status nor a success without that job may replace.
+func (tx *txn) leavesStatusToOriginal(b *Build) bool {
+	if !tx.restoreUnconfirmed || !b.Interrupted || severity(b.Result()) >= severity(Failed) {
+		return false
+	}
+
+	isPending := !b.Status.Terminal() && b.Verdict == ""
+	return isPending || slices.ContainsFunc(collect(tx.jobs, b.ID.key()), func(j *Job) bool {
+		return j.Interrupted && j.Environment() != "" && !j.CountsAsPassed() && j.RejectedBy == ""
+	})
 }
 
 // dropDerivedFiles deletes the caches, the checkpoints and the reusable results with artifacts. Jobs can create them

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
@@ -61,7 +62,7 @@ func TestCopyRepeatsNoDeployment(t *testing.T) {
 		"webhook":        {want: Queued},
 		"confirmed poll": {missed: true, confirmed: true, want: Queued},
 	} {
-		env := newGrantEnv(t)
+		env, forge := newStatusEnv(t)
 		env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
 		env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/api", Name: "staging"}})
 		env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
@@ -70,8 +71,19 @@ func TestCopyRepeatsNoDeployment(t *testing.T) {
 		}
 
 		push := request(EventPush, mainRef, func(a *AddBuild) { a.Missed = c.missed })
-		if _, j := env.plan(push, atHead, pipeline.Job{Name: "deploy", Environment: "staging"}); j.Status != c.want {
-			t.Errorf("%s: the deployment is %s, want %s", name, j.Status, c.want)
+		_, j := env.plan(push, atHead, pipeline.Job{Name: "deploy", Environment: "staging"})
+		statuses := slices.Collect(env.Notifications(forge))
+		if j.Status != c.want || (len(statuses) == 0) != (c.want == Held) {
+			t.Errorf("%s: the deployment is %s, with %d commit statuses; want %s", name, j.Status, len(statuses), c.want)
+		}
+
+		if c.want == Held {
+			env.must(Command{DecideJob: &DecideJob{Job: j.ID, Approve: true, By: "ann"}})
+		}
+		env.run(j.ID, Passed)
+		statuses = slices.Collect(env.Notifications(forge))
+		if len(statuses) != 2 || statuses[0].Build.Status != Passed {
+			t.Errorf("%s: got the statuses %+v, want a success of the build and of its job", name, statuses)
 		}
 	}
 }

@@ -24,7 +24,8 @@ var ErrNoKeys = errors.New("the file is a download from the API, which has no ke
 	"restore it into the data directory of a node of that cluster, or add --accept-lost-secrets and set them again")
 
 // ConfirmationNotice tells the operator of a restore or recovery about fsm.ConfirmRestore.
-const ConfirmationNotice = "pools, scheduled backups and deletions in the bucket are paused; " +
+const ConfirmationNotice = "pools, scheduled backups and deletions in the bucket are paused, " +
+	"and deployments from schedules, polls and catch-up need an approval; " +
 	"unless this is a test copy, run `narwhal snapshot confirm --yes` after the node has started"
 
 // LostBuildsError is returned when a backup lacks archived builds that the caller has not accepted to lose.

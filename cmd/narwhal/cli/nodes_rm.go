@@ -23,9 +23,10 @@ func nodesRemoveCommand() *cobra.Command {
 		Long: `Remove a dead node from the cluster permanently. Run the command on any other
 node. NODE is a node name or ID; a name selects the dead node of that name.
 
-The node loses its vote, its jobs run again elsewhere, and its logs and
-artifacts are replicated again from their other copies. Without --yes, the
-command only shows these effects, and lists the files that have no other copy.
+The node loses its vote, its jobs run again elsewhere unless they deploy, and
+its logs and artifacts are replicated again from their other copies. Without
+--yes, the command only shows these effects, and lists the files that have no
+other copy.
 
 To remove a node that is running, use "narwhal leave" on that node.
 
@@ -68,7 +69,7 @@ narwhal nodes rm rack-2 --yes`,
 func printRemoval(w io.Writer, r *api.NodeRemoval) {
 	terminal.Row(w, "node", fmt.Sprintf("%s (%s)", r.Node.Name, r.Node.ID))
 	terminal.Row(w, "role", role(r.Node))
-	terminal.Row(w, "jobs", display.Count(len(r.Jobs), "job")+" to run again on other nodes")
+	terminal.Row(w, "jobs", display.Count(len(r.Jobs), "job")+" to run again on other nodes, except deployments")
 	if r.Node.Worker != nil { // it has no vote and no files
 		return
 	}

@@ -17,7 +17,8 @@ func snapshotConfirm() *cobra.Command {
 		Use:   "confirm",
 		Short: "Confirm that a restored cluster has replaced its original",
 		Long: `Resume pools, scheduled backups and deletions in the bucket, which are paused
-after "narwhal snapshot restore" and "narwhal recover".
+after "narwhal snapshot restore" and "narwhal recover". Schedules, polls and
+catch-up deploy without an approval again. Held jobs stay held.
 
 The cluster then destroys the original's machines, and deletes old backups and
 the bucket objects that it does not need. Never confirm a test copy.`,
@@ -36,7 +37,7 @@ the bucket objects that it does not need. Never confirm a test copy.`,
 			return err
 		}
 
-		r.infof("confirmed; pools, scheduled backups and deletions in the bucket are not paused")
+		r.infof("confirmed; nothing is paused; `narwhal approvals` lists any deployments that are still held")
 		return nil
 	})
 }

@@ -184,7 +184,7 @@ func workerTokenRemove() *cobra.Command {
 		Use:   "rm NAME",
 		Short: "Revoke a worker token",
 		Long: `Revoke a worker token by name or ID. Its workers are disconnected, and their
-jobs run again elsewhere.`,
+jobs run again elsewhere unless they deploy.`,
 		Example: `narwhal workers token rm office`,
 		Args:    cobra.ExactArgs(1),
 	}

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -118,6 +119,14 @@ func TestLastIdentityCountsDuringOutage(t *testing.T) {
 	start(nil, fsm.Passed)
 	start(outage, fsm.Passed)
 
-	start(func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) }, fsm.Errored)
-	start(outage, fsm.Errored)
+	// A denial counts too. The plan job's second attempt meets the outage.
+	fx.Override(func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) })
+	b, err := fx.c.CreateBuild(testnode.Context(t), api.NewBuild{Repo: fx.api}, client.NewKey())
+	must(t, err)
+	testnode.Await(t, "the denied attempt", func(ctx context.Context) (bool, error) {
+		got, err := fx.c.Build(ctx, b.ID)
+		return err == nil && len(got.Jobs[0].Attempts) > 0 && got.Jobs[0].Attempts[0].Status == fsm.Errored, err
+	})
+	fx.Override(outage)
+	wantStatus(t, waitBuild(t, fx.c, b.ID), fsm.Errored)
 }

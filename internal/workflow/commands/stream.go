@@ -100,8 +100,8 @@ func (s *Stream) Write(p []byte) {
 
 // hasNoCommand is a quick test that lines end the current line, and need no processing. It holds for most output.
 func (s *Stream) hasNoCommand(lines []byte) bool {
-	isHeld := s.mode != passing && len(s.line) > 0
-	if len(lines) == 0 || isHeld || s.job.hasMatchers() {
+	mayBeCommand := len(s.line) > 0 && (s.mode != passing || classify(s.line) == holding)
+	if len(lines) == 0 || mayBeCommand || s.job.hasMatchers() {
 		return false
 	}
 
@@ -148,6 +148,14 @@ func classify(start []byte) lineMode {
 // isTrace reports whether a line starts like one of `set -x`, which shows the arguments of a command before it runs.
 func isTrace(line []byte) bool { return bytes.HasPrefix(bytes.TrimLeft(line, "+"), []byte(" ")) }
 
+// mayStartMask reports whether a held line may become an add-mask, or its trace.
+func mayStartMask(line []byte) bool {
+	const want = "add-mask"
+	name := bytes.TrimLeft(bytes.TrimLeft(line, " \t\r"), ":#[")
+	n := min(len(name), len(want))
+	return line[0] == '+' || bytes.EqualFold(name[:n], []byte(want[:n]))
+}
+
 // consume adds text without a line feed to the current line.
 func (s *Stream) consume(text []byte) {
 	switch s.mode {
@@ -164,6 +172,9 @@ func (s *Stream) consume(text []byte) {
 	s.line = append(s.line, text...)
 	if s.mode == undecided {
 		s.mode = classify(s.line)
+	}
+	if s.mode == holding && s.masksOnly && !mayStartMask(s.line) {
+		s.mode = passing
 	}
 	if s.mode == holding && len(s.line) > maxCommand {
 		s.mode = passing
@@ -207,6 +218,9 @@ func (s *Stream) endLine(ending string) {
 	case mode == dropping, mode != passing && s.run(string(line)):
 		return
 	case mode == passing:
+		if s.masksOnly && classify(line) == holding && !mayStartMask(line) {
+			s.run(string(line)) // it may stop or resume commands
+		}
 		s.Log.Write([]byte(ending))
 	case hasInnerMask(line):
 		s.pass(line)

@@ -145,3 +145,29 @@ func TestMaskStreamChangesOnlyMasks(t *testing.T) {
 		}
 	})
 }
+
+func TestMaskStreamShowsUnfinishedLines(t *testing.T) {
+	for start, shown := range map[string]bool{
+		":: Proceed? ": true, "::gro": true, "##[section": true, "::add-": false, " ::Add-Mask::x": false, "##[add-mask]x": false,
+	} {
+		j := newJob(t, nil)
+		log := &maskedLog{mask: j.mask.Stream()}
+		MaskStream(log, j.AddMask).Write([]byte(start))
+
+		if (string(log.text) == start) != shown {
+			t.Errorf("after %q, the log has %q", start, log.text)
+		}
+	}
+}
+
+func TestMaskStreamResumesCommands(t *testing.T) {
+	const stopped = "::stop-commands::off\n::add-mask::quoted\n::off::\n"
+	for size := 1; size <= len(stopped); size++ {
+		j := newJob(t, nil)
+		j.masksOnly = true
+
+		if log, _ := feed(j, stopped+"::add-mask::hunter2\nhunter2\n", size); log != stopped+"***\n" {
+			t.Errorf("in chunks of %d: %q", size, log)
+		}
+	}
+}

@@ -180,6 +180,12 @@ func (p *process) run(ctx context.Context, failed <-chan error) (err error) {
 			}
 		}
 	}
+
+	hasNoNextStart := err != nil || p.client.currentIdentity().Spent
+	if docker, ok := p.worker.Docker(); ok && hasNoNextStart {
+		docker.BeginShutdown(cleanupTimeout) // the first call sets the limit
+	}
+
 	if err != nil || p.cfg.OnStop != tunnel.Keep {
 		stop(link.ErrRefused) // no restart will adopt the jobs
 	}

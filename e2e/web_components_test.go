@@ -110,14 +110,14 @@ func capacityBars(t *testing.T, tc *testcluster.Cluster, b *browserTab, base str
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#nodes"))
 	memory := fmt.Sprintf(`document.querySelector("#node-%s .bars > div:nth-child(2)")`, node.ID)
 	const width = `.querySelector("dd:not(.busy) .part").getAttribute("width")`
-	b.await("a node with no reservations", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
+	b.await("a node with no reservations", memory+`?.textContent.includes("0 bytes of ") && `+memory+width+` === "0"`)
 	b.await("the host's memory usage from the leader", memory+`.querySelector(".busy")?.textContent.includes("iB used")`)
 	created := trigger(t, c, r, commit(t, r, "resources: {cpu: 100m, memory: 1Gi}\nlabels: {node: "+node.Name+"}\nsteps: [{command: sleep 600}]\n"))
 	awaitRunning(t, c, created.ID, "build")
-	b.await("the job's reservation", memory+`?.textContent.includes("1.0 of ") && Number(`+memory+width+`) > 0`)
+	b.await("the job's reservation", memory+`?.textContent.includes("1 GiB of ") && Number(`+memory+width+`) > 0`)
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b.await("the reservation to be released", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
+	b.await("the reservation to be released", memory+`?.textContent.includes("0 bytes of ") && `+memory+width+` === "0"`)
 }
 
 // tryAPI sends a read and a write from the API page.

@@ -18,13 +18,15 @@ func (tx *txn) withholdsStatus(c *Commit) bool {
 }
 
 // reportedBuild returns the build whose result a forge gets for b. That is b, unless b has no new result: nothing runs
-// in it, or it ends without its held jobs. The status then stays that of the build that had a result last.
+// in it, it ends without its held jobs, or a restore holds them. The status then stays that of the build that had a result
+// last.
 func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if tx.version < stateversion.Outcomes || b.Jobs < 2 {
 		return b
 	}
 	activeAt, idle := tx.lastActivity(b), tx.isIdle(b)
-	repeated := b.Status.Terminal() && activeAt.Before(tx.now)
+	heldByRestore := tx.version >= stateversion.SafeDefaults && b.Interrupted && b.Verdict != ""
+	repeated := (b.Status.Terminal() || heldByRestore) && activeAt.Before(tx.now)
 	if !idle && !repeated {
 		return b
 	}

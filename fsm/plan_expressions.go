@@ -29,7 +29,10 @@ func (s *State) pipelineNeeds(j *Job) (state jobspec.States, results []jobspec.R
 			name = generator.Spec.DeclaredName()
 		}
 		if own.GeneratedBy != "" {
-			name = strings.TrimPrefix(name, own.GeneratedBy+"/")
+			var inSameFile bool
+			if name, inSameFile = strings.CutPrefix(name, own.GeneratedBy+"/"); !inSameFile {
+				continue // the generator may have the name of one of its jobs
+			}
 		}
 		result := jobspec.Result{Key: name, Result: need.needsResult(), Outputs: need.Outputs}
 		switch {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 const (
@@ -26,7 +25,7 @@ func ComparisonDue(r *fsm.Repo, now time.Time) bool {
 // last reported another one, or denied access.
 func CheckLastComparison(r *fsm.Repo, now time.Time) error {
 	if r.Replaced {
-		return errmark.With(fmt.Errorf("the forge's last response did not confirm the ID of %s", r.Name), ErrReplaced)
+		return fmt.Errorf("%s is inaccessible or %w, according to its last response", r.Name, ErrReplaced)
 	}
 	if now.Sub(r.ComparedAt).Abs() >= comparisonLasts {
 		return fmt.Errorf("the forge has not confirmed the ID of %s in the last day; retry when its API responds", r.Name)

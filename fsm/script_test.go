@@ -374,7 +374,7 @@ func (env *scriptEnv) command(f []string) Command {
 	case "epoch": // epoch to=N: raises the epoch
 		return Command{RaiseEpoch: &RaiseEpoch{Epoch: opt.num(env, "to", 0)}}
 	case "confirm": // confirm: confirms a restore
-		return Command{ConfirmRestore: &ConfirmRestore{By: "somebody"}}
+		return Command{ConfirmRestore: &ConfirmRestore{By: "admin"}}
 	case "raise": // raise [to=VERSION]: raises the state version, by default to the current one
 		return Command{RaiseVersion: &RaiseVersion{Version: uint(opt.num(env, "to", StateVersion))}}
 	case "empty": // a command with no operation set

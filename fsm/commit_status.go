@@ -52,7 +52,16 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 
 // isIdle reports whether nothing has run in a planned build, and nothing will without an approval.
 func (tx *txn) isIdle(b *Build) bool {
-	return b.Result() == Skipped || severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b)
+	if b.Result() == Skipped {
+		return true
+	}
+	return severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b) && !tx.retriesFailedJob(b)
+}
+
+// retriesFailedJob reports whether a failed job of b was reopened, and has no new result yet.
+func (tx *txn) retriesFailedJob(b *Build) bool {
+	isRetried := func(j *Job) bool { return !j.Status.Terminal() && j.previousRun().hasFailed() }
+	return tx.version >= stateversion.SafeDefaults && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), isRetried)
 }
 
 // isObsolete reports whether one of the idle builds has replaced the result that b had at the given time. A new event,

@@ -89,7 +89,10 @@ jobs:
 	must(t, err)
 	ended := awaitEnd(t, c, id)
 	attempt, last := ended.Jobs[2].Attempts[0], path.Jobs[2]
-	waited := attempt.Steps[1].StartedAt.Sub(attempt.Steps[0].EndedAt)
+
+	// The first step can end before the leader records the attempt's start.
+	approvedAt := attempt.Steps[1].StartedAt
+	waited := min(approvedAt.Sub(attempt.Steps[0].EndedAt), approvedAt.Sub(attempt.StartedAt))
 	if want := attempt.EndedAt.Sub(attempt.StartedAt) - waited; last.Run != want || last.Approval <= waited {
 		t.Errorf("ship: %+v, want a run time of %s, and a wait of more than %s", last, want, waited)
 	}

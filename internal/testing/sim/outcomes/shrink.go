@@ -70,7 +70,7 @@ func shrinkWorkflows(ctx context.Context, s *workflowScenario) *workflowScenario
 }
 
 type anyScenario interface {
-	scenario | trustScenario | workflowScenario
+	scenario | trustScenario | workflowScenario | propertyScenario
 }
 
 // trySimplifications offers each simplification of s to keep. It continues from those for which keep returns true.

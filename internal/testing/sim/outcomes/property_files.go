@@ -1,0 +1,237 @@
+package outcomes
+
+// This file writes the jobs of a propertyScenario in either syntax.
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+const (
+	renamedSuffix = "_x"
+	review        = "review" // an environment with approvers, for jobs that deploy no service
+	commandStep   = "work"
+	hourly        = `cron: "0 * * * *"`
+	labelActions  = "[opened, synchronize, reopened, labeled, unlabeled]"
+)
+
+// revision is one version of a repository's CI files.
+type revision struct {
+	renamed, removed []string
+	hasExtra         bool
+
+	jobs  propertyJobs
+	files map[string]string
+}
+
+// revise returns the revision of the commit that e creates on top of old.
+func (s *propertyScenario) revise(old *revision, e *propertyEvent) *revision {
+	if old.files != nil && e.Rename+e.Remove == "" && !e.Add {
+		return old
+	}
+
+	r := &revision{
+		renamed:  append(slices.Clip(old.renamed), e.Rename),
+		removed:  append(slices.Clip(old.removed), e.Remove),
+		hasExtra: old.hasExtra || e.Add,
+	}
+	r.jobs = s.jobsOf(r)
+	if len(r.jobs) == 0 {
+		return old
+	}
+
+	if s.Workflows {
+		r.files = r.workflowFiles()
+	} else {
+		r.files = map[string]string{"narwhal.yml": r.pipelineFile()}
+	}
+	return r
+}
+
+// nameOf returns the name that a job has in the files.
+func (r *revision) nameOf(job string) string {
+	name := job
+	for _, renamed := range r.renamed {
+		if renamed == job {
+			name += renamedSuffix
+		}
+	}
+	return name
+}
+
+func (j *propertyJob) environment() string {
+	switch deploys := j.role() == roleDeploy; {
+	case j.Gate == gateEnvironment && deploys:
+		return production
+	case j.Gate == gateEnvironment:
+		return review
+	case deploys && !j.Trigger:
+		return staging
+	}
+	return ""
+}
+
+// groupName returns the name of the job's concurrency group. refVariable expands to the build's ref.
+func (j *propertyJob) groupName(refVariable string) string {
+	switch j.role() {
+	case roleDeploy:
+		return j.Name
+	case roleCleanup:
+		return rolePreview + "-" + refVariable
+	}
+	return j.Name + "-" + refVariable
+}
+
+func needsSchedule(j propertyJob) bool { return j.For == forSchedule || j.Partial }
+
+func (r *revision) pipelineFile() string {
+	text := "jobs:\n"
+	for i := range r.jobs {
+		text += fmt.Sprintf("  %s: %s\n", r.nameOf(r.jobs[i].Name), r.pipelineJob(&r.jobs[i]))
+	}
+
+	if slices.ContainsFunc(r.jobs, needsSchedule) {
+		text += "schedule: [{" + hourly + ", branch: main}]\n"
+	}
+	return text
+}
+
+func (r *revision) pipelineJob(j *propertyJob) (f fields) {
+	var when fields
+	if j.events() != "" {
+		when = fields{map[string]string{
+			forChanges:  "event: [push, pull_request]",
+			forBranches: "event: push, branch: [main, dev]",
+			forMain:     "event: push, branch: main",
+			forTags:     `tag: "` + j.dir() + `-*"`,
+			forSchedule: "event: schedule",
+			forPulls:    "event: pull_request",
+			forLabel:    "event: pull_request, action: " + labelActions + ", label: " + labelReady,
+			forNoHold:   "event: pull_request, action: " + labelActions + `, label: "!` + labelHold + `"`,
+			forClosed:   "event: pull_request, action: closed",
+		}[j.events()]}
+	}
+	when.add(j.Filter, "path", `"`+j.dir()+`/**"`)
+	when.add(j.Gate == gateJob, "manual", "true")
+	f.add(when != nil, "when", when.String())
+
+	var needs []string
+	for _, name := range j.Needs {
+		needs = append(needs, fmt.Sprintf("{job: %s, optional: %t}", r.nameOf(name), j.Optional))
+	}
+	f.add(needs != nil, "needs", list(needs))
+
+	condition := j.If
+	if j.Partial {
+		condition = conjunction(j.If, "(matrix.n == 1 || github.event_name == 'schedule')")
+	}
+	f.add(condition != "", "if", strconv.Quote(condition))
+	f.add(j.Matrix, "matrix", "{n: [1, 2]}")
+	f.add(j.environment() != "", "environment", j.environment())
+	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel_in_progress: %t}", j.groupName("${NARWHAL_REF}"), j.Cancel))
+
+	step := fields{"name: " + commandStep, "command: make"}
+	step.add(j.Gate == gateStep, "when", "manual")
+	f.add(!j.Trigger, "steps", "["+step.String()+"]")
+	f.add(j.Trigger, "trigger", fmt.Sprintf(
+		`{repo: %s, ref: main, inputs: {service: %s, commit: "${NARWHAL_COMMIT}"}, wait: %t}`, downstreamRepo, j.dir(), !j.NoWait))
+	return f
+}
+
+func conjunction(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + " && " + b
+}
+
+func (r *revision) workflowFiles() map[string]string {
+	files := make(map[string]string)
+	for i := range r.jobs {
+		j := &r.jobs[i]
+		path := ".github/workflows/" + j.workflow() + ".yml"
+		if files[path] == "" {
+			files[path] = fmt.Sprintf("name: %s\non: %s\njobs:\n", j.workflow(), r.workflowEvents(j))
+		}
+		files[path] += fmt.Sprintf("  %s: %s\n", r.nameOf(j.Name), r.workflowJob(j))
+	}
+	return files
+}
+
+// workflowEvents returns the value of "on" for the workflow of j.
+func (r *revision) workflowEvents(j *propertyJob) fields {
+	switch j.workflow() {
+	case forClosed:
+		return fields{"pull_request: {types: [closed]}"}
+	case forLabel:
+		return fields{"pull_request: {types: " + labelActions + "}"}
+	}
+
+	var filter fields
+	filter.add(j.Filter, "paths", `["`+j.dir()+`/**"]`)
+	on := fields{"push: " + filter.String(), "pull_request: " + filter.String(), "workflow_dispatch: {}"}
+
+	isScheduled := func(o propertyJob) bool { return needsSchedule(o) && o.workflow() == j.workflow() }
+	on.add(slices.ContainsFunc(r.jobs, isScheduled), "schedule", "[{"+hourly+"}]")
+	return on
+}
+
+func (r *revision) workflowJob(j *propertyJob) fields {
+	const isPush, hasLabel = "github.event_name == 'push' && ", "contains(github.event.pull_request.labels.*.name, '%s')"
+	condition := conjunction(j.If, map[string]string{
+		forChanges:  "(" + isPush + "github.ref_type == 'branch' || github.event_name == 'pull_request')",
+		forBranches: isPush + "(github.ref_name == 'main' || github.ref_name == 'dev')",
+		forMain:     isPush + "github.ref_name == 'main'",
+		forTags:     "startsWith(github.ref, 'refs/tags/" + j.dir() + "-')",
+		forSchedule: "github.event_name == 'schedule'",
+		forPulls:    "github.event_name == 'pull_request'",
+		forLabel:    fmt.Sprintf(hasLabel, labelReady),
+		forNoHold:   "!" + fmt.Sprintf(hasLabel, labelHold),
+	}[j.events()])
+
+	var needs []string
+	for _, name := range j.Needs {
+		needs = append(needs, r.nameOf(name))
+	}
+
+	f := fields{"runs-on: ubuntu-latest", "steps: [{run: make}]"}
+	f.add(needs != nil, "needs", list(needs))
+	f.add(condition != "", "if", strconv.Quote(condition))
+	f.add(j.Matrix, "strategy", "{matrix: {n: [1, 2]}}")
+	f.add(j.environment() != "", "environment", j.environment())
+	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel-in-progress: %t}", j.groupName("${{ github.ref }}"), j.Cancel))
+	return f
+}
+
+// deploymentRevision returns the files of downstreamRepo. It deploys the service and the commit that its inputs name.
+func deploymentRevision() *revision {
+	text := "inputs: {service: {default: none}, commit: {default: none}}\nenv: {SERVICE: \"${inputs.service}\"}\njobs:\n"
+	for dir := range strings.SplitSeq(serviceDirs, "") {
+		text += fmt.Sprintf("  %s-%s: {when: {env: {SERVICE: %[2]s}}, environment: %s, concurrency: live-%[2]s, %[4]s}\n",
+			roleDeploy, dir, staging, "steps: [{command: make}]")
+	}
+	return &revision{files: map[string]string{"narwhal.yml": text}}
+}
+
+// revisionCheckout is a checkout in which each commit has a revision.
+type revisionCheckout struct {
+	*checkout
+	revisions map[*commit]*revision
+}
+
+func (co *revisionCheckout) ReadFile(_ context.Context, c fsm.Commit, path string) ([]byte, error) {
+	if text, ok := co.revisions[co.commit(c)].files[path]; ok {
+		return []byte(text), nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+func (co *revisionCheckout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {
+	return listFiles(co.revisions[co.commit(c)].files, dir)
+}

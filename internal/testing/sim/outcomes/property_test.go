@@ -1,0 +1,118 @@
+package outcomes
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+var (
+	propertyHistories = flag.Uint64("properties", 400, "number of histories that TestProperties checks")
+	keepGoing         = flag.Bool("keep-going", false, "TestProperties ignores -failures, and counts all violations")
+	shownKinds        = flag.String("show", "", "TestProperties shrinks only the kinds of violation that match this expression")
+)
+
+const workflowsSuffix = "-in-workflows"
+
+// TestProperties checks what a user can rely on in generated histories. It shrinks the first violation of each kind.
+func TestProperties(t *testing.T) {
+	var (
+		wg      sync.WaitGroup
+		next    atomic.Uint64
+		failed  atomic.Int64
+		mu      sync.Mutex
+		seeds   = map[string][]uint64{} // by the kind of violation
+		excused = map[string]int{}
+		passes  = map[string]int{} // by role
+	)
+	record := func(seed uint64, s *propertyScenario, seen *observer) {
+		mu.Lock()
+		defer mu.Unlock()
+
+		for _, kind := range seen.violations {
+			if s.Workflows {
+				kind += workflowsSuffix
+			}
+			seeds[kind] = append(seeds[kind], seed)
+			failed.Add(1)
+		}
+		for _, exception := range seen.excused {
+			excused[exception]++
+		}
+		for _, x := range seen.executions {
+			if x.passed() {
+				passes[x.job.role()]++
+			}
+		}
+	}
+
+	for range runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			for n := next.Add(1); n <= *propertyHistories && (*keepGoing || failed.Load() < *failures); n = next.Add(1) {
+				seed := *first + n - 1
+				s, seen := exploreProperties(t.Context(), seed)
+				record(seed, s, seen)
+			}
+		})
+	}
+	wg.Wait()
+
+	t.Logf("passed commands: %v\nhistories that needed an exception: %v", passes, excused)
+	reportViolations(t, seeds)
+	for _, role := range []string{roleTest, roleDeploy, rolePreview, roleCleanup, roleExtra} {
+		if passes[role] == 0 && !t.Failed() && *propertyHistories >= 400 {
+			t.Errorf("no job with the role %s has passed", role)
+		}
+	}
+}
+
+func reportViolations(t *testing.T, seeds map[string][]uint64) {
+	var summary strings.Builder
+	shown := regexp.MustCompile(*shownKinds)
+	for _, kind := range slices.Sorted(maps.Keys(seeds)) {
+		seed := slices.Min(seeds[kind])
+		fmt.Fprintf(&summary, "%-55s %6d, first with seed %d\n", kind, len(seeds[kind]), seed)
+		if !shown.MatchString(kind) {
+			continue
+		}
+
+		s, _ := exploreProperties(t.Context(), seed)
+		s = shrinkProperties(t.Context(), s, strings.TrimSuffix(kind, workflowsSuffix))
+		if err := os.WriteFile(filepath.Join(t.ArtifactDir(), kind+".yml"), encodeScenario(s), 0o644); err != nil {
+			t.Error(err)
+		}
+		t.Errorf("seed %d: %s\n%sto keep this scenario as a test, save it in testdata/properties/:\n%s",
+			seed, kind, checkProperties(t.Context(), s), encodeScenario(s))
+	}
+
+	if len(seeds) > 0 {
+		t.Errorf("histories with each kind of violation:\n%s", &summary)
+	}
+}
+
+// TestSavedProperties runs the scenarios that have violated a property.
+func TestSavedProperties(t *testing.T) {
+	paths, err := filepath.Glob("testdata/properties/*.yml")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no scenarios: %v", err)
+	}
+
+	for _, path := range paths {
+		t.Run(strings.TrimSuffix(filepath.Base(path), ".yml"), func(t *testing.T) {
+			seen := checkProperties(t.Context(), readScenario[propertyScenario](t, path))
+			t.Logf("\n%s", seen)
+			if len(seen.violations) > 0 || len(seen.builds) == 0 {
+				t.Errorf("%d builds, with the violations %v", len(seen.builds), seen.violations)
+			}
+		})
+	}
+}

@@ -71,7 +71,7 @@ func (tx *txn) workflowStatusGroups(forge *NotificationTarget, b *Build) (groups
 			index[strings.ToLower(name)], groups = len(groups), append(groups, statusGroup{name: name})
 		}
 		position[j.ID.Seq] = index[strings.ToLower(name)]
-		if j.needsResult() == "" {
+		if j.needsResult() == "" || j.leftToForge() {
 			continue
 		}
 		if j.Status == Skipped && j.Cause == CauseNeeds { // a success would satisfy a required check
@@ -82,6 +82,12 @@ func (tx *txn) workflowStatusGroups(forge *NotificationTarget, b *Build) (groups
 			if g := &groups[position[seq]]; !slices.Contains(g.jobs, j) {
 				g.jobs = append(g.jobs, j)
 			}
+		}
+	}
+
+	for i, g := range groups { // no result might follow a pending status
+		if !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.mayAddNoStatus() }) {
+			groups[i].jobs = nil
 		}
 	}
 	return groups, unapproved

@@ -36,6 +36,15 @@ type Spec struct {
 	// errored without being placed, and does not trigger fail-fast.
 	Failure string `json:"failure,omitempty"`
 
+	// NotRun, if set, is the reason why the job is not run here if it is reached. It never has a commit status.
+	NotRun string `json:"not_run,omitempty" since:"12"`
+	// MayNotRun is true for a placeholder whose jobs may have NotRun.
+	MayNotRun bool `json:"may_not_run,omitempty" since:"12" optional:"true"`
+	// RunsRegardless lets the job run although it needs one that is not run here.
+	RunsRegardless bool `json:"runs_regardless,omitempty" since:"12" optional:"true"`
+	// SkippedActions names the actions for GitHub's services without which the job continues.
+	SkippedActions []string `json:"skipped_actions,omitempty" since:"12" optional:"true"`
+
 	Program  string `json:"program,omitempty"`  // a workflow.Program
 	Contexts string `json:"contexts,omitempty"` // an object with the contexts matrix, strategy and inputs
 

@@ -6,6 +6,10 @@ type Runners struct {
 	Labels []string `json:"labels,omitempty"`
 	// AMD64 is true if the cluster has an amd64 node. Labels such as ubuntu-latest then select that architecture.
 	AMD64 bool `json:"amd64,omitempty"`
+	// NotRunHere is true if the cluster's state version has Spec.NotRun.
+	NotRunHere bool `json:"not_run_here,omitempty"`
+	// SkipsUnsupported is that field of the build's repository.
+	SkipsUnsupported bool `json:"skips_unsupported,omitempty"`
 }
 
 // RaiseAdvice says how to give a job more of a resource, such as "memory". A workflow has no key for that.

@@ -246,8 +246,10 @@ func (o *observer) showBadge(r ref, shown color, linked *seenBuild) {
 	}
 
 	before := badge.color
+	isOfHead := linked == nil || linked.commit == head // until the head has a result, it shows that of an older commit
 	o.show(badge, shown, func(x *execution) bool {
-		return x.build.ref == r && x.build.commit == head && (x.build.event == doPush || x.build == linked)
+		b := x.build
+		return isOfHead && b.ref == r && b.commit == head && (b.event == doPush || b == linked)
 	})
 	if shown != before {
 		o.checkBadge(badge, linked)

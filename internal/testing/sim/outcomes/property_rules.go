@@ -175,7 +175,7 @@ func (o *observer) checkHasRun(j *propertyJob, r ref) {
 	}
 
 	kind := "2-not-run"
-	if !j.Partial && jobs.anyUpstream(j, func(u *propertyJob) bool { return u.Partial }) {
+	if jobs.anyUpstream(j, func(u *propertyJob) bool { return u != j && u.Partial }) {
 		kind += "-after-matrix"
 	}
 	o.violate(kind, "%s is green, but %s has no result for its files", r.branch(), j.Name)

@@ -131,6 +131,7 @@ sim: HISTORIES ?= 100000
 sim: SCENARIOS ?= 50000
 sim:
 	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run TestHistories -v -histories $(HISTORIES)
+	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run 'TestProperties$$' -v -properties $(HISTORIES)
 	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run TestWorkflowHistories -workflows $(SCENARIOS)
 	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run TestTrust -scenarios $(SCENARIOS)
 	go test -count=1 -timeout 0 ./internal/testing/sim -run TestSeeds -seeds $(SEEDS)

@@ -17,5 +17,8 @@
 // repository, unless trust_rules.go lists an exception. Sign-in, commit statuses and the check of a repository's ID use
 // a fake forge on loopback. A compromised worker acts through the real package permit.
 //
-// Start reading at check (check.go), checkWorkflows (workflow_check.go) or checkTrust (trust_world.go).
+// The files property_*.go have no model. They check properties of what users see, which property_rules.go lists.
+//
+// Start reading at check (check.go), checkWorkflows (workflow_check.go), checkTrust (trust_world.go) or checkProperties
+// (property_world.go).
 package outcomes

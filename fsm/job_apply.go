@@ -29,12 +29,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if !n.Fits(j.Request()) && (j.Kind != KindPlan || tx.version < stateversion.Replacement) {
 		return ErrNoRoom
 	}
-	if c, ok := j.Group(); ok {
-		if taken := slots(tx.groups.Root(), c.Group, tx.builds.Get); !taken.Admits(j) {
-			return ErrGroupFull
-		}
-	}
-	if _, waits := tx.buildOf(j).nextGate(j); waits {
+	if tx.waitsForGroup(j) {
 		return ErrGroupFull
 	}
 	next := *j

@@ -22,10 +22,8 @@ func (tx *txn) triggerBuild(c *TriggerBuild) Result {
 	case c.Cause == "" && c.Commit.Repo != j.Spec.Trigger.Repo:
 		return Result{Err: fmt.Errorf("%w: job %s does not trigger %s", ErrInvalid, j.ID, c.Commit.Repo)}
 	}
-	if group, ok := j.Group(); ok {
-		if taken := slots(tx.groups.Root(), group.Group, tx.builds.Get); !taken.Admits(j) {
-			return Result{Err: ErrGroupFull}
-		}
+	if tx.waitsForGroup(j) {
+		return Result{Err: ErrGroupFull}
 	}
 	id, failure := tx.addDownstream(j, c)
 	j, _ = tx.jobs.Get(c.Job.key())

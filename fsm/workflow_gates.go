@@ -154,38 +154,6 @@ func (c contender) blockers(all []contender) []contender {
 	return slices.DeleteFunc(slices.Clone(all), func(other contender) bool { return !other.Granted || !other.affects(c) })
 }
 
-// WorkflowWait returns the reason why a concurrency group or max-parallel delays a queued job of a workflow, or "".
-func (s *State) WorkflowWait(j *Job) string {
-	if j.workflow() == nil {
-		return ""
-	}
-	b, _ := s.Build(j.ID.Build)
-	g, waits := b.nextGate(j)
-	switch {
-	case !waits:
-		return ""
-	case g.limit > 0:
-		return fmt.Sprintf("waiting for another job of %s, which has max-parallel: %d", g.name, g.limit)
-	}
-	reason := "waiting for concurrency group " + g.name
-	if blockers := s.blockersOf(b, g); len(blockers) > 0 {
-		c := blockers[0]
-		reason += fmt.Sprintf(": in use by %s of build %d", c.Holder, c.build.ID)
-		if c.build.Outcome() == AwaitingApproval {
-			reason += ", which awaits approval"
-		}
-	}
-	return reason
-}
-
-func (s *State) blockersOf(b *Build, g gate) []contender {
-	i := b.claimIndex(g)
-	if i < 0 {
-		return nil
-	}
-	return contender{b.Claims[i], b}.blockers(contenders(s.groups.Root(), s.builds.Get, b.Commit.Repo, g.name))
-}
-
 // verifyGates checks the claims of all builds. It returns the number of entries that workflows have in the group index.
 func (s *State) verifyGates() (indexed int, err error) {
 	for b := range s.Builds(0) {
@@ -208,7 +176,7 @@ func (s *State) verifyGates() (indexed int, err error) {
 			sameLevel := func(other contender) bool { return other.Level == c.Level }
 			if !used[i] {
 				err = errors.Join(err, fmt.Errorf("build %d claims %q, but no job of %s competes", b.ID, c.Name, c.Holder))
-			} else if c.Granted && !c.Matrix && slices.ContainsFunc(s.blockersOf(b, gate{name: c.Name, holder: c.Holder}), sameLevel) {
+			} else if c.Granted && !c.Matrix && slices.ContainsFunc(s.groupView().blockersOf(b, gate{name: c.Name, holder: c.Holder}), sameLevel) {
 				err = errors.Join(err, fmt.Errorf("group %q has another holder besides build %d", c.Name, b.ID))
 			}
 		}
@@ -222,7 +190,7 @@ func (s *State) verifyGate(b *Build, j *Job) error {
 	case !waits || j.Status == Held:
 	case j.Status != Queued:
 		return fmt.Errorf("job %s is %s, but has not passed %q", j.ID, j.Status, g.name)
-	case g.limit > 0 && len(b.matrixHolders(g)) != g.limit, g.limit == 0 && len(s.blockersOf(b, g)) == 0:
+	case g.limit > 0 && len(b.matrixHolders(g)) != g.limit, g.limit == 0 && len(s.groupView().blockersOf(b, g)) == 0:
 		return fmt.Errorf("job %s waits for %q without a reason", j.ID, g.name)
 	}
 	return nil

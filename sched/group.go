@@ -8,32 +8,70 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// groupSlots holds each concurrency group's slots during one round: those that are occupied, and those reserved for
-// queued jobs.
-type groupSlots map[string]*fsm.Slots
+// groupSlots holds the concurrency groups during one round. The zero value is ready to use.
+type groupSlots struct {
+	slots    map[string]*fsm.Slots   // those that are occupied, and those reserved for queued jobs
+	admitted map[fileKind][]*fsm.Job // the queued jobs that have a group and may start
+}
+
+// fileKind identifies either the workflows of a repository, or its pipeline files.
+type fileKind struct {
+	repo      string
+	workflows bool
+}
 
 // admit reports whether a job gets a slot in its concurrency group, and reserves the slot if so. Call it for the
 // oldest job first. A job keeps its slot even if no node has room for it yet.
 //
 // A job reserves no slot if no node can ever run it, if it is not queued yet, or if it is waiting for a retry. An
 // older commit whose earlier jobs took longer can therefore run after a newer one.
-func (g groupSlots) admit(sel *selector, j *fsm.Job) bool {
+func (g *groupSlots) admit(sel *selector, j *fsm.Job) bool {
 	s := sel.state
-	c, ok := j.Group()
-	if !ok {
-		return s.WorkflowWait(j) == ""
-	}
-	slots := g[c.Group]
-	if slots == nil {
-		taken := s.Slots(c.Group)
-		slots = &taken
-		g[c.Group] = slots
-	}
-	if !slots.Admits(j) || !sel.fitsSomeNode(j) {
+	c, takesSlot := j.Group()
+	switch {
+	case !takesSlot && (j.Spec == nil || j.Spec.Workflow == nil):
+		return true
+	case s.WorkflowWait(j) != "":
 		return false
+	case !hasGroup(j):
+		return true
+	case g.ahead(s, j) != nil:
+		return false
+	case !sel.fitsSomeNode(j):
+		return !takesSlot
 	}
-	slots.Add(j)
+
+	if g.slots == nil {
+		g.slots = make(map[string]*fsm.Slots)
+		g.admitted = make(map[fileKind][]*fsm.Job)
+	}
+	if takesSlot {
+		if g.slots[c.Group] == nil {
+			g.slots[c.Group] = new(s.Slots(c.Group))
+		}
+		if !g.slots[c.Group].Admits(j) {
+			return false
+		}
+		g.slots[c.Group].Add(j)
+	}
+
+	kind := fileKind{j.Repo, j.Spec.Workflow != nil}
+	g.admitted[kind] = append(g.admitted[kind], j)
 	return true
+}
+
+func hasGroup(j *fsm.Job) bool {
+	return j.Spec != nil && (j.Spec.Concurrency != nil || j.Spec.Workflow != nil && len(j.Spec.Workflow.Groups) > 0)
+}
+
+// ahead returns an admitted job of the other kind of file that is about to take a group of j, or nil.
+func (g *groupSlots) ahead(s *fsm.State, j *fsm.Job) *fsm.Job {
+	for _, other := range g.admitted[fileKind{j.Repo, j.Spec.Workflow == nil}] {
+		if s.SharesGroup(other, j) {
+			return other
+		}
+	}
+	return nil
 }
 
 // groupReason returns the reason for a queued job that is waiting for a slot in its concurrency group. It returns
@@ -43,30 +81,33 @@ func groupReason(sel *selector, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	if message := s.WorkflowWait(j); message != "" {
 		return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
 	}
-	c, ok := j.Group()
-	if !ok || !sel.fitsSomeNode(j) {
+	if !hasGroup(j) || !sel.fitsSomeNode(j) {
 		return fsm.Reason{}, false
 	}
-	groups := make(groupSlots)
+
+	var groups groupSlots
 	for o := range s.Queued() {
-		if inBackoff(o, now) {
-			continue
-		}
-		oc, grouped := o.Group()
-		if !grouped || oc.Group != c.Group {
-			continue
-		}
-		if admitted := groups.admit(sel, o); o.ID == j.ID {
-			if admitted {
-				return fsm.Reason{}, false
-			}
+		if o.ID == j.ID {
 			break
 		}
+		competes := hasGroup(o) && (o.Spec.Workflow == nil || j.Spec.Workflow == nil) // claims order two workflows
+		if competes && !inBackoff(o, now) && s.SharesGroup(o, j) {
+			groups.admit(sel, o)
+		}
 	}
+	if other := groups.ahead(s, j); other != nil {
+		message := "waiting for its concurrency group: queued behind " + other.ID.String()
+		return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
+	}
+	if groups.admit(sel, j) {
+		return fsm.Reason{}, false
+	}
+
+	c, _ := j.Group()
 	taken := s.Slots(c.Group)
 	message := fmt.Sprintf("waiting for concurrency group %s: %d of %d slots in use by %s", c.Group, len(taken.Holders),
 		c.Limit, firstJobIDs(taken.Holders))
-	if older := groups[c.Group].Holders[len(taken.Holders):]; len(older) > 0 {
+	if older := groups.slots[c.Group].Holders[len(taken.Holders):]; len(older) > 0 {
 		message = fmt.Sprintf("waiting for concurrency group %s: %d of %d slots in use, queued behind %s", c.Group,
 			len(taken.Holders), c.Limit, firstJobIDs(older))
 	}

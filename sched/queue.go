@@ -20,7 +20,7 @@ type queue struct {
 // the slots.
 func readQueue(sel *selector, now time.Time) (q queue, due time.Time) {
 	q.jobs = make([]*fsm.Job, 0, sel.state.QueuedCount())
-	groups := make(groupSlots)
+	var groups groupSlots
 	for j := range sel.state.Queued() {
 		if inBackoff(j, now) {
 			due = earliest(due, j.NotBefore)

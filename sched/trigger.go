@@ -18,7 +18,8 @@ func Triggers(s *fsm.State) (jobs []*fsm.Job) {
 		return nil
 	}
 	jobs = jobs[:0]
-	groups, sel := make(groupSlots), newSelector(s)
+	var groups groupSlots
+	sel := newSelector(s)
 	for j := range s.Queued() {
 		if !inBackoff(j, s.Now()) && groups.admit(sel, j) && j.IsTrigger() {
 			jobs = append(jobs, j)

@@ -29,29 +29,10 @@ func silentHoldersNote(s *fsm.State, fleet Fleet, waiting *fsm.Job) string {
 			continue
 		}
 		for j := range s.Placed(n.ID) {
-			if shareGroup(waiting, j) {
+			if s.SharesGroup(j, waiting) {
 				notes.WriteString(silentNodeNote(s, fleet, j))
 			}
 		}
 	}
 	return notes.String()
-}
-
-func shareGroup(a, b *fsm.Job) bool {
-	if group, ok := a.Group(); ok {
-		other, ok := b.Group()
-		return ok && other.Group == group.Group
-	}
-	if a.Repo != b.Repo || b.Spec == nil || b.Spec.Workflow == nil {
-		return false
-	}
-
-	for _, group := range a.Spec.Workflow.Groups { // without a group of narwhal.yml, only a workflow's job waits
-		for _, other := range b.Spec.Workflow.Groups {
-			if strings.EqualFold(group.Name, other.Name) {
-				return true
-			}
-		}
-	}
-	return false
 }

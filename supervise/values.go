@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -45,9 +46,9 @@ type stepValues struct {
 	literal      []string // as in fsm.Outcome.LiteralOutputs
 	testLists    []string // the digests of the lists that `narwhal split` has divided
 
-	// ownOutputs and path come from GITHUB_OUTPUT and GITHUB_PATH. These outputs are not masked, and stay in the job.
+	// ownOutputs has the outputs from both GITHUB_OUTPUT and NARWHAL_OUTPUT. They are not masked, and stay in the job.
 	ownOutputs map[string]string
-	path       []string // newest first
+	path       []string // from GITHUB_PATH, newest first
 }
 
 func newJobValues(r *run) *jobValues {
@@ -69,7 +70,10 @@ func (v *jobValues) collect(i int, files valueFiles, testLists []string, effects
 	if err != nil {
 		return err
 	}
-	outputs, literal, err := v.readOutputs(files)
+
+	written, err := files.assignments(outputFileVariable, pipeline.CheckOutputName)
+	outputs, literal, maskErr := v.maskOutputs(written)
+	err = cmp.Or(maskErr, err)
 	if err != nil || len(env)+len(outputs) == 0 {
 		return err
 	}
@@ -77,6 +81,11 @@ func (v *jobValues) collect(i int, files valueFiles, testLists []string, effects
 	if err := v.checkTotals(); err != nil {
 		v.steps[i].env, v.steps[i].outputs = nil, nil
 		return err
+	}
+
+	if len(written) > 0 {
+		maps.Copy(written, effects.Outputs)
+		v.steps[i].ownOutputs = written
 	}
 	return nil
 }
@@ -115,8 +124,9 @@ func (v *jobValues) reserved(name string) bool {
 	return slices.ContainsFunc(v.task.Steps, func(s Step) bool { return slices.Contains(s.Secrets, name) })
 }
 
-func (v *jobValues) readOutputs(files valueFiles) (outputs map[string]string, literal []string, err error) {
-	outputs, err = files.assignments(outputFileVariable, pipeline.CheckOutputName)
+// maskOutputs returns the outputs of a step as other jobs receive them.
+func (v *jobValues) maskOutputs(written map[string]string) (outputs map[string]string, literal []string, err error) {
+	outputs = maps.Clone(written)
 	for _, name := range slices.Sorted(maps.Keys(outputs)) {
 		// A secret that has an "=" can span the name and the value, and masking either by itself would miss it.
 		if !strings.HasPrefix(v.mask.String(name+"="+outputs[name]), name+"=") {
@@ -129,7 +139,7 @@ func (v *jobValues) readOutputs(files valueFiles) (outputs map[string]string, li
 			literal = append(literal, name)
 		}
 	}
-	return outputs, literal, err
+	return outputs, literal, nil
 }
 
 // readSummary returns the step's summary. A summary is only informative, so a problem with it does not fail the step.

@@ -130,6 +130,7 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 		}
 		tx.addJob(b, j)
 	}
+	tx.skipAfterMatrices(b.ID)
 }
 
 // addJob stores a job and advances it as far as its dependencies allow. The caller must already have counted the job

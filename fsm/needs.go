@@ -37,6 +37,41 @@ func dependencies(get jobLookup, j *Job, version uint) iter.Seq[*Job] {
 	}
 }
 
+// visibleNeeds yields the dependencies that have a result for the expressions of j. Only a job's condition, which a
+// follow-up plan job evaluates, sees indirect ones.
+func (s *State) visibleNeeds(j *Job) iter.Seq[*Job] {
+	return func(yield func(*Job) bool) {
+		for need := range s.Dependencies(j) {
+			switch {
+			case need == nil || need.Spec == nil || need.needsResult() == "":
+			case !j.IsFollowUp() && !j.needs(need.ID.Seq), !yield(need):
+				return
+			}
+		}
+	}
+}
+
+// findDependency returns a direct or indirect dependency of j that matches, or nil. A job in between may have passed.
+func findDependency(get jobLookup, j *Job, match func(*Job) bool) *Job {
+	var seen seqSet
+	for queue := []*Job{j}; len(queue) > 0; queue = queue[1:] {
+		for _, seq := range queue[0].Needs {
+			if !seen.add(seq) {
+				continue
+			}
+			need, ok := get(JobID{Build: j.ID.Build, Seq: seq}.key())
+			if !ok {
+				continue
+			}
+			if match(need) {
+				return need
+			}
+			queue = append(queue, need)
+		}
+	}
+	return nil
+}
+
 // passesOnNeeds reports whether the dependents of j also depend on the jobs that j needs. A skipped or canceled job can
 // end before those jobs do, and its status says nothing about their results. In a workflow, the status functions
 // describe all indirect dependencies.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -64,31 +65,61 @@ func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
 	if j.workflow() != nil {
 		return checkWorkflowNeeds(get, j, version)
 	}
-	open := false
-	for need := range dependencies(get, j, version) {
-		switch {
-		case need == nil || !need.Status.Terminal():
-			open = true
-		case j.Spec.When.On == pipeline.OnSuccess && !j.satisfiedBy(need):
-			return unrunnable, unmetNeedOutcome(need, version)
-		}
-	}
+
+	unmet, open := unmetNeed(get, j, j.Spec.When.On, version)
 	switch {
+	case unmet != nil:
+		return unrunnable, unmetNeedOutcome(unmet, version)
 	case open:
 		return needsPending, Outcome{}
-	case j.Spec.When.On == pipeline.OnFailure && !anyFailed(get, j, make(map[uint32]bool)):
+	case j.Spec.When.On == pipeline.OnFailure && !anyFailed(get, j):
 		return unrunnable, Outcome{Status: Skipped, Message: msgNoDependencyFailed.format(version)}
+	}
+
+	if except := j.declared().Spec.When.Except; except != 0 {
+		if need, state := canceledNeed(get, j, version); state&except != 0 {
+			return unrunnable, unmetNeedOutcome(need, version)
+		}
 	}
 	return runnable, Outcome{}
 }
 
-// satisfiedBy reports whether an ended dependency lets a job run that requires success. An inherited dependency is
-// optional.
-func (j *Job) satisfiedBy(need *Job) bool {
-	if need.Status == Skipped {
-		return j.Spec.NeedOf(need.Spec).Optional || !j.needs(need.ID.Seq)
+// unmetNeed returns a dependency that keeps a job of narwhal.yml from running, if on requires success. Otherwise it
+// reports whether a dependency is still open. An inherited dependency is optional.
+func unmetNeed(get jobLookup, j *Job, on pipeline.RunOn, version uint) (unmet *Job, open bool) {
+	checked := "" // the last matrix that was found to have other jobs than skipped ones
+	for need := range dependencies(get, j, version) {
+		switch {
+		case need == nil || !need.Status.Terminal():
+			open = true
+		case on != pipeline.OnSuccess, need.CountsAsPassed():
+		case need.Status == Skipped && (j.Spec.NeedOf(need.Spec).Optional || !j.needs(need.ID.Seq)):
+		case version < stateversion.SafeDefaults || !need.isSkippedCombination():
+			return need, false
+		case need.declared().Spec.Of != checked:
+			checked = need.declared().Spec.Of
+			if skipsWholeMatrix(get, j, checked) {
+				return need, false
+			}
+		}
 	}
-	return need.CountsAsPassed()
+	return nil, open
+}
+
+// canceledNeed returns a dependency that makes cancelled() true for a job of narwhal.yml, and the resulting state. That
+// is one that was canceled, rejected or replaced, and not only stopped by another job's result. It returns nil and 0 if
+// there is none.
+func canceledNeed(get jobLookup, j *Job, version uint) (*Job, jobspec.States) {
+	need := findDependency(get, j, func(need *Job) bool {
+		return need.Status == Canceled && need.Cause != CauseNeeds && need.Cause != CauseFailFast
+	})
+	switch {
+	case need == nil || version < stateversion.SafeDefaults:
+		return nil, 0
+	case anyFailed(get, j):
+		return need, jobspec.CanceledAndFailed
+	}
+	return need, jobspec.Canceled
 }
 
 // block makes a job wait for its dependencies again.
@@ -110,22 +141,7 @@ func unmetNeedOutcome(need *Job, version uint) Outcome {
 
 // anyFailed reports whether any direct or transitive dependency of j failed. A job in between may have been canceled
 // because of that failure, or may have passed despite it.
-func anyFailed(get jobLookup, j *Job, seen map[uint32]bool) bool {
-	for _, seq := range j.Needs {
-		if seen[seq] {
-			continue
-		}
-		seen[seq] = true
-		need, ok := get(JobID{Build: j.ID.Build, Seq: seq}.key())
-		if !ok {
-			continue
-		}
-		if need.hasFailed() || anyFailed(get, need, seen) {
-			return true
-		}
-	}
-	return false
-}
+func anyFailed(get jobLookup, j *Job) bool { return findDependency(get, j, (*Job).hasFailed) != nil }
 
 // NeedFailed reports whether one of the job's direct or indirect dependencies has failed.
-func (s *State) NeedFailed(j *Job) bool { return anyFailed(s.jobs.Get, j, make(map[uint32]bool)) }
+func (s *State) NeedFailed(j *Job) bool { return anyFailed(s.jobs.Get, j) }

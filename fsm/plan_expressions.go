@@ -10,16 +10,12 @@ import (
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // pipelineNeeds is WorkflowNeeds for a job of narwhal.yml. The results are in the order of their jobs' matrices.
 func (s *State) pipelineNeeds(j *Job) (state jobspec.States, results []jobspec.Result) {
-	var needs []*Job
-	for _, seq := range j.Needs {
-		if need, ok := s.Job(JobID{Build: j.ID.Build, Seq: seq}); ok && need.Spec != nil && need.needsResult() != "" {
-			needs = append(needs, need)
-		}
-	}
+	needs := slices.Collect(s.visibleNeeds(j))
 	// The jobs that replace placeholders are appended in any order, so their position is that of the placeholder.
 	slices.SortStableFunc(needs, func(a, b *Job) int { return cmp.Compare(cmp.Or(a.Parent, a.ID.Seq), cmp.Or(b.Parent, b.ID.Seq)) })
 	own := j.declared().Spec
@@ -34,7 +30,10 @@ func (s *State) pipelineNeeds(j *Job) (state jobspec.States, results []jobspec.R
 				continue // the generator may have the name of one of its jobs
 			}
 		}
-		result := jobspec.Result{Key: name, Result: need.needsResult(), Outputs: need.Outputs}
+		result := jobspec.Result{Key: name, Result: need.needsResult(), Indirect: !j.needs(need.ID.Seq)}
+		if !result.Indirect {
+			result.Outputs = need.Outputs
+		}
 		switch {
 		case need.Cause == CauseNeeds:
 			result.Result = resultSkipped
@@ -43,15 +42,21 @@ func (s *State) pipelineNeeds(j *Job) (state jobspec.States, results []jobspec.R
 		}
 		results = append(results, result)
 	}
+	return s.pipelineState(j), results
+}
+
+// pipelineState returns the state of the dependencies of a job of narwhal.yml.
+func (s *State) pipelineState(j *Job) jobspec.States {
+	if need, state := canceledNeed(s.jobs.Get, j, s.version); need != nil {
+		return state
+	}
 	if s.NeedFailed(j) {
-		return jobspec.Failed, results
+		return jobspec.Failed
 	}
-	for need := range s.Dependencies(j) {
-		if need != nil && !j.satisfiedBy(need) {
-			return jobspec.Skipped, results
-		}
+	if unmet, _ := unmetNeed(s.jobs.Get, j, pipeline.OnSuccess, s.version); unmet != nil {
+		return jobspec.Skipped
 	}
-	return jobspec.Succeeded, results
+	return jobspec.Succeeded
 }
 
 // grantSecretNames tells a plan job which secrets the jobs of b would get.

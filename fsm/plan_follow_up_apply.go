@@ -172,6 +172,7 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 		}
 		tx.addJob(&b, j)
 	}
+	tx.skipAfterMatrices(b.ID)
 }
 
 // generatedInvalidFile reports whether the file that j generated could not be planned. Only running j again can

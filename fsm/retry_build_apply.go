@@ -70,6 +70,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 			FromStep: fromStep, Checkpoints: checkpointsBefore(src.Checkpoints, fromStep), EarlierRuns: earlier,
 		})
 	}
+	tx.skipAfterMatrices(b.ID)
 	tx.enterGroups(b.ID)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 	return true

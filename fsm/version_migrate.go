@@ -22,7 +22,7 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 	}
 	if reaches(stateversion.Outcomes) {
 		tx.addSkippedToChats()
-		tx.applyInheritedNeeds()
+		tx.recheckNeeds()
 		tx.migrateLinks()
 	}
 	if reaches(stateversion.Repos) {
@@ -36,6 +36,7 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 		tx.resizeQueued()
 		tx.migrateGrants()
 		tx.migrateComparisons()
+		tx.recheckNeeds()
 	}
 }
 
@@ -116,9 +117,9 @@ func (tx *txn) addSkippedToChats() {
 	}
 }
 
-// applyInheritedNeeds applies inherited dependencies to the jobs that are waiting when the state version is raised.
+// recheckNeeds applies a new state version's rules for dependencies to the jobs that are waiting.
 // Jobs that are already queued or running continue.
-func (tx *txn) applyInheritedNeeds() {
+func (tx *txn) recheckNeeds() {
 	var waiting []JobID
 	tx.eachLive(func(b *Build) bool {
 		for _, j := range collect(tx.jobs, b.ID.key())[1:] {

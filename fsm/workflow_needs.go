@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -58,21 +59,24 @@ func (j *Job) needsResult() string {
 }
 
 // WorkflowNeeds returns the state of a workflow job's dependencies, and the results of its direct ones in the order in
-// which they ended. They must all have ended. It also accepts a job of narwhal.yml.
+// which they ended. They must all have ended. A follow-up plan job also gets the results of the indirect ones, which
+// its condition can read. It also accepts a job of narwhal.yml.
 func (s *State) WorkflowNeeds(j *Job) (jobspec.States, []jobspec.Result) {
 	if j.workflow() == nil {
 		return s.pipelineNeeds(j)
 	}
 	var needs []*Job
-	for _, seq := range j.Needs {
-		if need, ok := s.Job(JobID{Build: j.ID.Build, Seq: seq}); ok && need.workflow() != nil && need.needsResult() != "" {
+	for need := range s.visibleNeeds(j) {
+		if need.workflow() != nil {
 			needs = append(needs, need)
 		}
 	}
 	slices.SortStableFunc(needs, func(a, b *Job) int { return a.EndedAt.Compare(b.EndedAt) })
 	var results []jobspec.Result
 	for _, need := range needs {
-		results = append(results, jobspec.Result{Key: need.workflow().Key, Result: need.needsResult(), Outputs: need.Outputs})
+		results = append(results, jobspec.Result{
+			Key: need.workflow().Key, Result: need.needsResult(), Outputs: need.Outputs, Indirect: !j.needs(need.ID.Seq),
+		})
 	}
 	levels, _ := needLevels(s.jobs.Get, j, s.version)
 	return levels[len(levels)-1].state(j.RunCanceled != nil), results
@@ -84,6 +88,8 @@ type needLevel struct {
 	// results has an entry for each job of that level's file. A matrix or a call has the merged result of its jobs.
 	results map[string]string
 	jobs    []*Job
+	// canceled is true if one of the results makes cancelled() true. A matrix that fail-fast has stopped is a failure.
+	canceled bool
 }
 
 // needLevels returns the levels of a workflow job, outermost first. ended is false if a dependency is still open.
@@ -107,6 +113,14 @@ func needLevels(get jobLookup, j *Job, version uint) (levels []needLevel, ended 
 		}
 		l.results[other[n]], l.jobs = jobspec.MergeResults(l.results[other[n]], need.needsResult()), append(l.jobs, need)
 	}
+
+	for i, l := range levels {
+		for _, result := range l.results {
+			if result == resultCanceled && version >= stateversion.SafeDefaults {
+				levels[i].canceled = true
+			}
+		}
+	}
 	return levels, true
 }
 
@@ -123,10 +137,11 @@ func (l needLevel) worst() string {
 }
 
 func (l needLevel) state(runCanceled bool) jobspec.States {
+	canceled := runCanceled || l.canceled
 	switch worst := l.worst(); {
-	case runCanceled && worst == resultFailure:
+	case canceled && worst == resultFailure:
 		return jobspec.CanceledAndFailed
-	case runCanceled:
+	case canceled:
 		return jobspec.Canceled
 	case worst == resultFailure:
 		return jobspec.Failed

@@ -22,20 +22,37 @@ var refKinds = []struct {
 	{"tag", "tags", []string{"NARWHAL_TAG"}},
 }
 
-// warnSharedGroup reports a group with cancel_in_progress that is meant for one ref, and that different refs share for
-// some event of the job.
+// warnSharedGroup reports a group that more builds share than its name suggests.
 func (r *reader) warnSharedGroup(job *Job, f *File, decl *jobDecl) {
-	if !r.scope.static || job.Concurrency == nil || !job.Concurrency.CancelInProgress {
+	if !r.scope.static || job.Concurrency == nil {
 		return
 	}
+
 	setting, _ := findEntry(slices.Concat(decl.settings, f.top.settings), "concurrency")
-	group, ok := findEntry(quietEntries(setting.value), "group")
-	if !ok || r.warnedGroups[group.value] {
-		return
+	options, name := quietEntries(setting.value), setting.value
+	if group, ok := findEntry(options, "group"); ok {
+		name = group.value
 	}
 	used := make(map[string]bool)
-	collectVariables(group.value.Value, r.scope.env, nil, used, make(map[*variable]bool))
-	isUsed := func(name string) bool { return used[name] }
+	collectVariables(name.Value, r.scope.env, nil, used, make(map[*variable]bool))
+
+	if job.Concurrency.CancelInProgress && !r.warnedGroups[name] {
+		r.warnSharedByRefs(name, used, f, decl)
+	}
+
+	literal, _, _ := strings.Cut(name.Value, "${")
+	hasOwner := used["NARWHAL_REPO"] || used["NARWHAL_BUILD"] || used["NARWHAL_COMMIT"] ||
+		strings.Contains(literal, "/") || strings.Contains(job.Concurrency.Group, "/")
+	if !hasOwner && !hasEntry(options, "limit") {
+		r.warnf(name, "concurrency: all repositories that use this name share the group and wait for each other; "+
+			`start it with "${NARWHAL_REPO}/", or set "limit" if you mean to share it`)
+	}
+}
+
+// warnSharedByRefs reports a group with cancel_in_progress that is meant for one ref, and that different refs share for
+// some event of the job. used has the variables in its name.
+func (r *reader) warnSharedByRefs(name *yaml.Node, used map[string]bool, f *File, decl *jobDecl) {
+	isUsed := func(variable string) bool { return used[variable] }
 	first := slices.IndexFunc(refVariables, isUsed)
 	if first < 0 || used["NARWHAL_REF"] || used["NARWHAL_COMMIT"] || used["NARWHAL_BUILD"] {
 		return
@@ -52,8 +69,8 @@ func (r *reader) warnSharedGroup(job *Job, f *File, decl *jobDecl) {
 	if r.warnedGroups == nil {
 		r.warnedGroups = make(map[*yaml.Node]bool)
 	}
-	r.warnedGroups[group.value] = true
-	r.warnf(group.value, "concurrency.group: ${%s} is the same for different %s, so their builds share the group and "+
+	r.warnedGroups[name] = true
+	r.warnf(name, "concurrency.group: ${%s} is the same for different %s, so their builds share the group and "+
 		"cancel or delay each other; use ${NARWHAL_REF}", refVariables[first], strings.Join(shared, " and "))
 }
 

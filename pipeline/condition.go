@@ -13,7 +13,6 @@ import (
 
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/expr"
-	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // ifCondition is a valid "if".
@@ -23,12 +22,11 @@ type ifCondition struct {
 	text string
 }
 
-// The states of the dependencies that the status functions can tell apart.
+// The states of earlier steps that the status functions can tell apart.
 var (
 	afterSuccess = expr.Status{Success: true}
 	afterFailure = expr.Status{Failure: true}
-	afterCancel  = expr.Status{Cancelled: true} // only for a step
-	afterSkip    = expr.Status{}                // only for a job: none failed, but one was skipped or canceled
+	afterCancel  = expr.Status{Cancelled: true}
 )
 
 // readIf reads the "if" among all, which has no ${…} references. when is the "when" beside it, or nil.
@@ -223,7 +221,7 @@ func (r *reader) jobIf(job *Job, f *File, decl *jobDecl) {
 		return
 	}
 	scope := r.planScope(c)
-	scope.Contexts = scope.Contexts.With("env", env)
+	scope.Contexts = scope.Contexts.With("env", env).With("needs", r.withInheritedFailures(scope.Contexts.Get("needs")))
 	known := func(operand *expr.Template) bool {
 		return !slices.ContainsFunc(operand.References(), func(ref expr.Reference) bool {
 			return ref[0] == "env" && slices.Contains(pending, ref[len(ref)-1]) || ref[0] != "env" && !r.isPlanned(ref)
@@ -239,39 +237,6 @@ func (r *reader) jobIf(job *Job, f *File, decl *jobDecl) {
 	})
 }
 
-// decideJob sets the When and the Skip of a job from the value of its condition in each state of its dependencies.
-func (r *reader) decideJob(job *Job, c ifCondition, decide func(expr.Status) expr.Truth) {
-	o, given := r.scope.outputs, r.scope.expressions.given()
-	states := []expr.Status{afterSuccess, afterFailure, afterSkip}
-	if !c.CallsStatus() || len(o.decl.needs) == 0 {
-		states = states[:1]
-	}
-	var possible []expr.Status
-	for _, state := range states {
-		truth := decide(state)
-		if truth != expr.False {
-			possible = append(possible, state)
-		}
-		if truth == expr.Unknown || o.values != nil {
-			r.useNeeds(c.References())
-		}
-	}
-	if o.values != nil && given != nil && len(possible) < len(states) { // the state is known now
-		actual := expr.Status{Success: given.State == jobspec.Succeeded, Failure: given.State == jobspec.Failed}
-		possible = slices.DeleteFunc(possible, func(state expr.Status) bool { return state != actual })
-	}
-	switch {
-	case len(possible) == 0:
-		job.Skip = c.skipReason()
-	case !c.CallsStatus():
-	case len(possible) == 1 && possible[0] != afterSkip:
-		job.When.On = runOn(possible[0].Success, possible[0].Failure)
-	default: // Always also runs in the states that are not possible, so a follow-up plan must check for those
-		job.When.On = Always
-		o.awaitsResults = o.awaitsResults || len(possible) < len(states)
-	}
-}
-
 // checkJobCondition reports the parts of a job's condition that cannot work before the job has a node.
 func (r *reader) checkJobCondition(c ifCondition, decl *jobDecl) {
 	if c.ValueReferences().Reads("secrets") {
@@ -284,7 +249,7 @@ func (r *reader) checkJobCondition(c ifCondition, decl *jobDecl) {
 		}
 	}
 	if text := strings.ToLower(strings.ReplaceAll(c.text, " ", "")); c.Calls("cancelled") && !strings.Contains(text, "!cancelled(") {
-		r.warnf(c.at, "if: cancelled() is false for a job, because no job starts after a cancellation; use it in a step")
+		r.warnf(c.at, "if: no job starts in a canceled build, so cancelled() tests only its dependencies; clean up in a step")
 	}
 	if truth, _ := (expr.Scope{Status: afterSuccess}).Decide(c.Template, isStatusCall); truth == expr.False && len(decl.needs) == 0 {
 		r.warnf(c.at, `if: job %s never runs, because it runs only after a failure and has no "needs"`, quote(decl.name))

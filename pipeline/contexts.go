@@ -147,7 +147,8 @@ func (r *reader) needsContext(refs expr.References) expr.Value {
 	for _, need := range x.decl.needs {
 		name, result, outputs := x.decl.localName(need.text), "", make(map[string]string)
 		for _, ended := range x.given().Needs {
-			if rest, ok := strings.CutPrefix(ended.Key, need.text); !ok || rest != "" && rest[0] != '/' && rest[0] != ' ' {
+			rest, ok := strings.CutPrefix(ended.Key, need.text)
+			if !ok || ended.Indirect || rest != "" && rest[0] != '/' && rest[0] != ' ' {
 				continue // it is neither the job, nor one that it has generated
 			}
 			result = jobspec.MergeResults(result, ended.Result)
@@ -159,6 +160,24 @@ func (r *reader) needsContext(refs expr.References) expr.Value {
 		}
 		if refs.Reads("needs", name) { // a matrix without jobs has no result, and counts as passed
 			needs = needs.With(name, expr.Map().With("result", expr.Str(cmp.Or(result, "success"))).With("outputs", expr.Strings(outputs)))
+		}
+	}
+	return needs
+}
+
+// withInheritedFailures returns the needs context of a job's condition. It also has the failed and canceled jobs behind
+// a dependency that did not run, so that needs.*.result does not lose them.
+func (r *reader) withInheritedFailures(needs expr.Value) expr.Value {
+	x := r.scope.expressions
+	if x.given() == nil {
+		return needs
+	}
+
+	for _, ended := range x.given().Needs {
+		if ended.Indirect && (ended.Result == "failure" || ended.Result == "cancelled") {
+			name := x.decl.localName(ended.Key)
+			result := jobspec.MergeResults(needs.Get(name, "result").String(), ended.Result)
+			needs = needs.With(name, expr.Map().With("result", expr.Str(result)).With("outputs", expr.Map()))
 		}
 	}
 	return needs

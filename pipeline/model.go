@@ -168,6 +168,8 @@ type When struct {
 	Manual bool `json:"manual,omitempty"`
 	// Cleanup lets a step run although its job is being stopped. It is zero for a job.
 	Cleanup Cleanup `json:"cleanup,omitempty,omitzero" since:"9"`
+	// Except has the states with a canceled or rejected dependency in which a job's "if" is false. It is zero for a step.
+	Except jobspec.States `json:"except,omitempty" since:"12" optional:"true"`
 }
 
 // RunOn selects the results of the dependencies after which a job or step runs.

@@ -38,7 +38,7 @@ func expectWarnings(t *testing.T, want string, files memoryTree) {
 
 func TestIncludedTopLevelKeys(t *testing.T) {
 	for _, setting := range []string{
-		"when: {event: tag}", "image: node", "env: {A: b}", "secrets: [A]", "concurrency: a", "timeout: 1m",
+		"when: {event: tag}", "image: node", "env: {A: b}", "secrets: [A]", "concurrency: acme/a", "timeout: 1m",
 		"services: [{name: a, image: a}]", "clone: {skip: true}", "labels: {a: b}", "resources: auto", "retry: {max: 1}",
 	} {
 		const own, main = "\njobs: {own: {STEPS}}", "include: a.yml\njobs: {test: {%sSTEPS}}"
@@ -154,12 +154,22 @@ func TestSharedConcurrencyGroups(t *testing.T) {
 		if test.shared != "" {
 			mark = "▸"
 		}
-		group := fmt.Sprintf("concurrency: {group: %s'%s', cancel_in_progress: true}", mark, test.group)
+		group := fmt.Sprintf("concurrency: {group: %s'%s', cancel_in_progress: true, limit: 1}", mark, test.group)
 		for _, text := range []string{group + "\njobs: {a: {STEPS}, b: {STEPS}}", "jobs: {a: {" + group + ", STEPS}}"} {
 			expectWarnings(t, "different "+test.shared+",", memoryTree{"narwhal.yml": test.more + "\n" + text})
 		}
 	}
-	expectWarnings(t, "", memoryTree{"narwhal.yml": "concurrency: {group: 'x${NARWHAL_BRANCH}'}\nSTEPS"})
+	expectWarnings(t, "", memoryTree{"narwhal.yml": "concurrency: {group: 'x/${NARWHAL_BRANCH}'}\nSTEPS"})
+}
+
+func TestGroupOfAllRepositories(t *testing.T) {
+	for _, group := range []string{
+		"▸production", "{group: ▸'ci-${NARWHAL_REF}', cancel_in_progress: true}", "▸'${NARWHAL_REF}/ci'",
+		"'${NARWHAL_REPO}/production'", "'${G}'", "acme/production", "{group: lab, limit: 1}",
+	} {
+		text := "env: {G: '${NARWHAL_REPO}'}\nconcurrency: " + group + "\njobs: {a: {STEPS}, b: {STEPS}}"
+		expectWarnings(t, "all repositories", memoryTree{"narwhal.yml": text})
+	}
 }
 
 func TestIgnoredLister(t *testing.T) {

@@ -159,6 +159,9 @@ func (w When) String() string {
 	if w.Cleanup != (Cleanup{}) {
 		s = strings.Join(w.statuses(), " or ")
 	}
+	if w.Except != 0 {
+		s += ", unless a dependency is canceled"
+	}
 	if w.Manual {
 		s = strings.TrimPrefix(s+", manual", ", ")
 	}

@@ -15,6 +15,7 @@ type condition struct {
 	env                           []envCondition
 	success, failure              bool // results of the dependencies that allow a run
 	manual                        bool
+	always                        bool // it is the keyword, which makes a step a cleanup step
 	cleanup                       Cleanup
 	activityFilter
 }
@@ -80,7 +81,13 @@ func (r *reader) when(n *yaml.Node, facts *Facts) whenResult {
 		automatic := slices.ContainsFunc(conditions, func(c condition) bool { return !c.manual })
 		return whenResult{When: When{Manual: !automatic}}
 	}
-	return r.evaluate(conditions, *facts)
+
+	result := r.evaluate(conditions, *facts)
+	olderNodes := facts.Expressions != nil && facts.Expressions.Unsupported // they may lack cleanup steps
+	if !olderNodes && slices.ContainsFunc(conditions, func(c condition) bool { return c.always }) {
+		result.Cleanup = Cleanup{Canceled: true, Timeout: true}
+	}
+	return result
 }
 
 // conditions reads the alternatives of a "when". ok is false if any is invalid.
@@ -131,6 +138,7 @@ func mixesApproval(all []condition) bool {
 func (c condition) overlaps(other condition) bool {
 	for _, cond := range []*condition{&c, &other} {
 		cond.success, cond.failure, cond.manual = false, false, false
+		cond.always = false
 	}
 	return reflect.DeepEqual(c, other) || reflect.DeepEqual(c, condition{}) || reflect.DeepEqual(other, condition{})
 }
@@ -280,6 +288,7 @@ func (r *reader) conditionKeyword(n *yaml.Node) condition {
 		success: s != string(OnFailure),
 		failure: s == string(OnFailure) || s == string(Always),
 		manual:  s == onManual,
+		always:  s == string(Always),
 	}
 }
 

@@ -11,7 +11,7 @@ type Assignment struct {
 	VerifiedSecrets map[string]bool `json:"verified_secrets,omitempty"`
 
 	// State and Needs are set for a job of a workflow, and for a follow-up plan job. Needs has all jobs that it depends
-	// on directly, in the order in which they ended.
+	// on directly, in the order in which they ended. A follow-up plan job also gets indirect ones, for the condition.
 	State States   `json:"state,omitempty"`
 	Needs []Result `json:"needs,omitempty"`
 	// Placeholder is the job that a follow-up plan job replaces.
@@ -41,4 +41,6 @@ type Result struct {
 	Key     string            `json:"key"`    // Spec.Key
 	Result  string            `json:"result"` // success, failure, cancelled or skipped
 	Outputs map[string]string `json:"outputs,omitempty"`
+	// Indirect is true if the job is only a dependency of a dependency.
+	Indirect bool `json:"indirect,omitempty"`
 }

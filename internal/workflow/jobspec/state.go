@@ -1,5 +1,11 @@
 package jobspec
 
+import (
+	"iter"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
+)
+
 // States is a set of the states that a job's status functions can tell apart. A single state is a set with one member.
 type States uint8
 
@@ -7,10 +13,26 @@ type States uint8
 const (
 	Succeeded States = 1 << iota // all succeeded
 	Failed                       // at least one failed
-	Skipped                      // none failed, but at least one was skipped or canceled
-	// Canceled and CanceledAndFailed replace the others once the workflow's run is canceled.
+	Skipped                      // none failed, but at least one was skipped
+	// Canceled and CanceledAndFailed replace the others once one of those jobs, or the workflow's run, is canceled.
 	Canceled
 	CanceledAndFailed
 
 	AllStates = Succeeded | Failed | Skipped | Canceled | CanceledAndFailed
 )
+
+// Statuses yields each state of the set, with the results of the status functions in it.
+func (s States) Statuses() iter.Seq2[States, expr.Status] {
+	return func(yield func(States, expr.Status) bool) {
+		for state := Succeeded; state <= CanceledAndFailed; state <<= 1 {
+			status := expr.Status{
+				Success:   state == Succeeded,
+				Failure:   state == Failed || state == CanceledAndFailed,
+				Cancelled: state == Canceled || state == CanceledAndFailed,
+			}
+			if s&state != 0 && !yield(state, status) {
+				return
+			}
+		}
+	}
+}

@@ -25,6 +25,11 @@ type decl struct {
 	scope expr.Scope // github, vars and inputs, and needs if ended is set
 	ended bool       // its dependencies have ended, or it has none
 
+	// indirect has the indirect dependencies that its condition reads, and indirectContext their part of "needs" once
+	// they have ended.
+	indirect        []workflow.Need
+	indirectContext expr.Value
+
 	shared *jobspec.Spec // the program and the secrets, once the first job of the matrix has them
 }
 
@@ -89,18 +94,6 @@ func (d *decl) falseCondition() string {
 	return fmt.Sprintf("the condition %q is false", display.Line(strings.Join(strings.Fields(d.job.If), " "), 200))
 }
 
-// statuses holds the results of the status functions in each state.
-var statuses = []struct {
-	state jobspec.States
-	expr.Status
-}{
-	{jobspec.Succeeded, expr.Status{Success: true}},
-	{jobspec.Failed, expr.Status{Failure: true}},
-	{jobspec.Skipped, expr.Status{}},
-	{jobspec.Canceled, expr.Status{Cancelled: true}},
-	{jobspec.CanceledAndFailed, expr.Status{Cancelled: true, Failure: true}},
-}
-
 // runsIf returns the states in which the job's condition holds, may hold, or cannot be evaluated.
 func (d *decl) runsIf() (states jobspec.States, failure error) {
 	condition, err := expr.ParseCondition(d.job.If, nil)
@@ -113,10 +106,12 @@ func (d *decl) runsIf() (states jobspec.States, failure error) {
 	default:
 		return jobspec.Succeeded, nil
 	}
-	for _, s := range statuses {
-		holds, err := expr.Scope{Contexts: d.scope.Contexts, Status: s.Status}.Condition(d.job.If)
+
+	contexts := d.scope.Contexts.With("needs", d.scope.Contexts.Get("needs").Merge(d.indirectContext))
+	for state, status := range jobspec.AllStates.Statuses() {
+		holds, err := expr.Scope{Contexts: contexts, Status: status}.Condition(d.job.If)
 		if holds || err != nil {
-			states |= s.state
+			states |= state
 		}
 		failure = cmp.Or(failure, err)
 	}

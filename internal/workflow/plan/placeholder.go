@@ -19,6 +19,8 @@ type deferred struct {
 	Level level           `json:"level"`
 	Job   string          `json:"job"`
 	Needs []workflow.Need `json:"needs"`
+	// Indirect has the further dependencies that only the condition sees.
+	Indirect []workflow.Need `json:"indirect,omitempty"`
 	// Access lists the permissions on the host that its jobs may ask for.
 	Access []string `json:"access,omitempty"`
 }
@@ -35,6 +37,30 @@ func (d *decl) planReferences() expr.References {
 	return refs
 }
 
+// indirectNeeds returns the indirect dependencies that the job's condition reads. parts has all its dependencies. At
+// GitHub, "needs" has them in a job's "if" and nowhere else, although its manual says that it never does.
+func (d *decl) indirectNeeds(parts map[string]part) (needs []workflow.Need) {
+	condition, err := expr.ParseCondition(d.job.If, nil)
+	if err != nil || !condition.References().Reads("needs") {
+		return nil
+	}
+
+	refs := condition.References()
+	all := slices.Clone(d.job.Needs)
+	for i := 0; i < len(all); i++ {
+		for _, id := range d.file.Job(all[i]).Needs {
+			if slices.Contains(all, id) {
+				continue
+			}
+			all = append(all, id)
+			if refs.Reads("needs", id) {
+				needs = append(needs, parts[id].need)
+			}
+		}
+	}
+	return needs
+}
+
 // placeholder returns a job that stands for the declaration until its dependencies have ended. A trial without their
 // results finds the secrets, environments and host access that its jobs can have.
 func (d *decl) placeholder(runsIf jobspec.States) part {
@@ -47,7 +73,7 @@ func (d *decl) placeholder(runsIf jobspec.States) part {
 	}
 	job := d.single(runsIf)
 	job.Deferred = &pipeline.Deferred{Job: job.Name}
-	state := deferred{Level: d.level, Job: d.job.ID, Needs: d.needs}
+	state := deferred{Level: d.level, Job: d.job.ID, Needs: d.needs, Indirect: d.indirect}
 	for i := range tried.jobs {
 		state.Access = addAccess(&job, &tried.jobs[i], state.Access)
 	}
@@ -144,7 +170,7 @@ func FollowUp(in Input) (pipeline.Pipeline, error) {
 	if job == nil {
 		return pipeline.Pipeline{}, fmt.Errorf("%s no longer has the job %s; retry the whole build", w.Path, state.Job)
 	}
-	jobs := p.declare(state.Level, w, job).replace(state.Needs, a)
+	jobs := p.declare(state.Level, w, job).replace(&state, a)
 	for i := range jobs {
 		checkAccess(&jobs[i], a.Placeholder, state.Access)
 	}
@@ -152,12 +178,15 @@ func FollowUp(in Input) (pipeline.Pipeline, error) {
 }
 
 // replace expands a declaration whose dependencies have ended.
-func (d *decl) replace(needs []workflow.Need, a *jobspec.Assignment) []pipeline.Job {
-	context, err := workflow.NeedsContext(needs, a.Needs, d.contexts)
+func (d *decl) replace(state *deferred, a *jobspec.Assignment) []pipeline.Job {
+	context, err := workflow.NeedsContext(state.Needs, a.Needs, d.contexts)
+	if err == nil {
+		d.indirectContext, err = workflow.NeedsContext(state.Indirect, a.Needs, d.contexts)
+	}
 	if err != nil {
 		return d.failed(jobspec.AllStates, d.position("needs", err.Error())).jobs
 	}
-	d.needs, d.ended, d.scope.Contexts = needs, true, d.scope.Contexts.With("needs", context)
+	d.needs, d.ended, d.scope.Contexts = state.Needs, true, d.scope.Contexts.With("needs", context)
 	if runsIf, _ := d.runsIf(); runsIf&a.State == 0 { // expand reports the error
 		return d.skipped(d.falseCondition()).jobs
 	}

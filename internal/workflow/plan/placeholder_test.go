@@ -124,3 +124,11 @@ func TestImageFromOutputKeepsItsAccess(t *testing.T) {
 		equal(t, job.Capabilities(), []pipeline.Capability{pipeline.CapPrivileged})
 	}
 }
+
+func TestOnlyTheConditionSeesIndirectNeeds(t *testing.T) {
+	in := ci("a: {RUNS}", "b: {needs: a, RUNS}",
+		`c: {needs: b, if: "needs.a.outputs.x == 1", name: "c${{ needs.a.outputs.x }}", RUNS}`)
+	job := followUp(t, in, runnable(t, in)[2], jobspec.Succeeded, passed("a", "x", "1"), passed("b", "x", "2"))[0]
+	equal(t, []string{job.Skip, job.Workflow.Title}, []string{"", "c"})
+	equal(t, len(programOf(t, job).Needs), 1)
+}

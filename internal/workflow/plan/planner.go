@@ -148,6 +148,7 @@ func (p *planner) expandOnce(
 	if len(job.Needs) == 0 {
 		d.after = after
 	}
+	d.indirect = d.indirectNeeds(parts)
 	parts[job.ID] = p.expand(d)
 	return parts[job.ID]
 }

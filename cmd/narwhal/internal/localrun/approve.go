@@ -47,7 +47,7 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 			j.Skip = "it " + a.requiresApproval(j.Name)
 			notes = append(notes, "skipping job "+j.Name+", which "+a.requiresApproval(j.Name))
 		case a.job != "" || j.When.Manual:
-			j.When = pipeline.When{On: j.When.On}
+			j.When.Manual = false
 			if a.job != "" {
 				j.Skip = ""
 			}
@@ -127,12 +127,14 @@ func (a localApprover) skipDependents(jobs []pipeline.Job, held []string, incomp
 				if direct {
 					blocker = need
 				}
-				if blocker == "" || behind[j.Name] != "" || j.Skip == "" && j.When.On != pipeline.OnSuccess {
+				runsAnyway := j.When.On != pipeline.OnSuccess && j.When.Except == 0 // also after a rejection
+				if blocker == "" || behind[j.Name] != "" || j.Skip == "" && runsAnyway {
 					continue
 				}
 				behind[j.Name], changed = blocker, true
+				inheritsSkip := j.When.On == pipeline.OnSuccess && byName[need].Of == "" && !j.NeedOf(byName[need]).Optional
 				switch step := incomplete[blocker]; {
-				case j.Skip != "" || !direct && !j.NeedOf(byName[need]).Optional:
+				case j.Skip != "" || !direct && inheritsSkip:
 				case step == "":
 					j.Skip = fmt.Sprintf("it needs %s, which %s", blocker, a.requiresApproval(blocker))
 				default:

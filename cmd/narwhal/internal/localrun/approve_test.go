@@ -211,3 +211,14 @@ jobs:
 		}
 	}
 }
+
+func TestUnapprovedJobStartsNoDeployment(t *testing.T) {
+	runs, _, err := resolveAll(t, `
+jobs:
+  gate: {matrix: {n: [1, 2]}, when: manual, steps: [{name: gate, command: x}]}
+  deploy: {needs: [gate], steps: [{name: deploy, command: x}]}
+  publish: {needs: [gate], if: "!failure() && !cancelled()", steps: [{name: publish, command: x}]}`, "gate (1)")
+	if want := "gate, gate (2) skipped, deploy skipped, publish skipped"; err != nil || strings.Join(runs, ", ") != want {
+		t.Errorf("runs %q; want %s (%v)", runs, want, err)
+	}
+}

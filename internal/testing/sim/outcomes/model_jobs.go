@@ -78,7 +78,7 @@ func (j *job) readiness() status {
 		switch n := all[i]; {
 		case n.status.open():
 			ready = blocked
-		case j.after == "" && n.status == skipped && !n.optional:
+		case j.after == "" && n.status == skipped && !n.optional && j.lacksAllOf(n.job):
 			return skipped
 		case j.after == "" && n.status != skipped && !n.succeeded():
 			return canceled
@@ -91,7 +91,19 @@ func (j *job) readiness() status {
 	if ready == queued && j.after == onFailure && !j.dependsOn((*job).hasFailed) {
 		return skipped
 	}
+	if ready == queued && j.refusesCancel() {
+		return canceled
+	}
 	return ready
+}
+
+// lacksAllOf reports whether the other combinations of a skipped dependency are skipped too. That is known only when all
+// needs of j are in its build.
+func (j *job) lacksAllOf(one *job) bool {
+	return one.suffix == "" || !slices.ContainsFunc(j.needs, func(n need) bool {
+		mayRun := n.status != skipped && !(n.isPlan() && n.status == passed)
+		return !slices.Contains(j.jobs, n.job) || n.declared == one.declared && mayRun
+	})
 }
 
 // advance ends, holds or queues a blocked job if its dependencies allow that.

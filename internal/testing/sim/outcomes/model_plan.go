@@ -296,4 +296,10 @@ func (m *model) add(b *build, jobs []*job) {
 			m.advance(j)
 		}
 	}
+
+	for _, j := range b.jobs { // see lacksAllOf
+		if j.status == blocked && j.readiness() == skipped {
+			m.advance(j)
+		}
+	}
 }

@@ -22,6 +22,7 @@ const (
 type facts struct {
 	success, failure, cancelled, flag bool
 	need                              string
+	anySkipped                        bool // among the direct and indirect needs
 }
 
 // eventConditions depend only on the event. Like every condition without a status function, they imply success().
@@ -50,6 +51,9 @@ var conditions = map[string]func(f facts) bool{
 	"always() && NEED.result == 'skipped'":     func(f facts) bool { return f.need == resultSkipped },
 	"always() && NEED.result == 'cancelled'":   func(f facts) bool { return f.need == resultCanceled },
 	"!cancelled() && NEED.result != 'failure'": func(f facts) bool { return !f.cancelled && f.need != resultFailure },
+
+	"!cancelled() && !contains(needs.*.result, 'failure')": func(f facts) bool { return !f.cancelled && !f.failure },
+	"always() && contains(needs.*.result, 'skipped')":      func(f facts) bool { return f.anySkipped },
 }
 
 var (
@@ -192,7 +196,8 @@ func (e *entry) anyAncestor(match func(*entry) bool) bool {
 
 // holds evaluates the entry's condition.
 func (e *entry) holds(cancelled bool) bool {
-	f := facts{cancelled: cancelled}
+	f := facts{cancelled: cancelled || e.anyAncestor(func(a *entry) bool { return a.result() == resultCanceled })}
+	f.anySkipped = e.anyAncestor(func(a *entry) bool { return a.result() == resultSkipped })
 	f.success = !cancelled && !e.anyAncestor(func(a *entry) bool { return a.result() != resultSuccess })
 	f.failure = e.anyAncestor(func(a *entry) bool { return a.result() == resultFailure })
 	if len(e.needs) > 0 {

@@ -92,7 +92,7 @@ func validJobs(jobs []workflowJob, called bool) (valid []workflowJob) {
 		if len(j.Needs) == 0 {
 			j.Dynamic = false
 		}
-		if len(j.Needs) == 0 && strings.Contains(j.If, "NEED") {
+		if len(j.Needs) == 0 && strings.Contains(strings.ToUpper(j.If), "NEED") {
 			j.If = ""
 		}
 		if called && i == 0 {

@@ -146,7 +146,7 @@ func (e *encoder) job(j *Job) node {
 	clone := mapOf(number(j.Clone.Depth).as("depth"), flag(j.Clone.Submodules).as("submodules"),
 		flag(j.Clone.LFS).as("lfs"), flag(j.Clone.Merge).as("merge"), flag(j.Clone.Skip).as("skip"))
 	return mapOf(slices.Concat([]node{
-		listOf(j.Needs, e.need).as("needs"), e.when(j.When).as("when"), e.expression(j.If).as("if"),
+		listOf(j.Needs, e.need).as("needs"), e.when(j.When, e.condition).as("when"), e.expression(j.If).as("if"),
 		e.matrix(j.Matrix).as("matrix"),
 		number(j.Parallel).as("parallel"), flag(j.FailFast).as("fail_fast"),
 		e.boolean(j.AllowFailure).as("allow_failure"), environment.as("environment"),
@@ -209,7 +209,7 @@ func (e *encoder) step(s *Step) node {
 		commands = commands.single().as("command")
 	}
 	step := mapOf(slices.Concat([]node{
-		e.literal(s.Name).as("name"), e.literal(s.ID).as("id"), needs.as("needs"), e.when(s.When).as("when"),
+		e.literal(s.Name).as("name"), e.literal(s.ID).as("id"), needs.as("needs"), e.stepWhen(s.When).as("when"),
 		e.expression(s.If).as("if"), e.boolean(s.AllowFailure).as("allow_failure"),
 	}, e.container(s.Container), []node{
 		listOf(s.Secrets, e.literal).as("secrets"), duration(s.Timeout).as("timeout"), e.retry(s.Retry).as("retry"),
@@ -252,12 +252,22 @@ func (e *encoder) need(n Need) node {
 	return mapOf(e.literal(n.Job).as("job"), flag(n.Optional).as("optional"), artifacts.as("artifacts")).single()
 }
 
-func (e *encoder) when(all []Condition) node {
-	when := listOf(all, e.condition).inBlock().single()
+func (e *encoder) when(all []Condition, encode func(Condition) node) node {
+	when := listOf(all, encode).inBlock().single()
 	if when.text == "on_success" {
 		return node{}
 	}
 	return when
+}
+
+// stepWhen avoids the keyword "always", with which a step also runs after a cancellation.
+func (e *encoder) stepWhen(all []Condition) node {
+	return e.when(all, func(c Condition) node {
+		if n := e.condition(c); n.text != "always" {
+			return n
+		}
+		return mapOf(listOf(c.Status, e.literal).as("status"))
+	})
 }
 
 func (e *encoder) condition(c Condition) node {

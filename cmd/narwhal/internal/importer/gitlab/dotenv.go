@@ -61,6 +61,22 @@ func hasKey(n *source.Node, key string) bool {
 // setByDotenv reports whether a command appears to write a variable to a dotenv report.
 func (c *converter) setByDotenv(name string) bool { return c.hasDotenv && c.root.Mentions(name+"=") }
 
+// afterDotenv returns a scope without the file's defaults for the variables that a dotenv report may set.
+func (s *scope) afterDotenv() *scope {
+	if !s.hasDotenv {
+		return s
+	}
+
+	loaded := *s
+	loaded.expanded = map[string]draft.Text{}
+	for _, n := range s.variables {
+		if s.setByDotenv(n.Key) {
+			loaded.expanded[n.Key] = draft.Ref(external + n.Key)
+		}
+	}
+	return &loaded
+}
+
 // mayNeedDotenv reports whether a scalar has a variable that a dotenv report may set. value is the expanded scalar.
 func (c *converter) mayNeedDotenv(n *source.Node, value draft.Text) bool {
 	for _, name := range source.Variables(n.Text()) {

@@ -40,7 +40,8 @@ type converter struct {
 	defaults      []*source.Node
 	workflow      []variant
 	jobs          []*job
-	hasDotenv     bool // a job has a dotenv report
+	hasDotenv     bool     // a job has a dotenv report
+	tested        []string // the variables that conditions read
 	// shellRunners has the runners that are known to have the shell executor, and foundShellRunners those that this
 	// pass has detected. See host.go.
 	shellRunners, foundShellRunners []string
@@ -72,6 +73,7 @@ func convertFiles(repo fs.FS, files []source.File, shellRunners []string) (*conv
 		c.root = merge(c.root, doc)
 	}
 	c.hasDotenv = hasKey(c.root, "dotenv")
+	c.tested = testedVariables(c.root, false)
 	for _, n := range c.globalKeys() {
 		if strings.HasPrefix(n.Key, ".") {
 			continue

@@ -13,6 +13,9 @@ import (
 // emptyComparison matches a comparison of a variable with "" or null, in either order.
 var emptyComparison = lazyregexp.New(`\$(\w+)\s*[=!]=\s*(?:""|''|null\b)|(?:""|''|\bnull)\s*[=!]=\s*\$(\w+)`)
 
+// nullComparison matches a comparison that does not depend on the value of a defined variable.
+var nullComparison = lazyregexp.New(`\$\w+\s*[=!]=\s*null\b`)
+
 // neverEmpty matches the predefined variables that are undefined in the builds to which they do not apply.
 var neverEmpty = lazyregexp.New(
 	`^CI_(COMMIT_(TAG|BRANCH)|OPEN_MERGE_REQUESTS|MERGE_REQUEST_(I?ID|(SOURCE|TARGET)_BRANCH_NAME))$`)

@@ -215,6 +215,9 @@ func (s *scope) conditionValue(at draft.Pos, e condition.Event, name string) dra
 	case slices.Contains(s.axes, name):
 		return draft.Ref(name)
 	}
+	if _, isFixed := s.value(at, name).Literal(); isFixed && s.definition(name) != nil {
+		s.Note(at, "the rule uses the file's value of "+name+"; if a CI/CD variable overrides it, change the condition")
+	}
 	return s.settle(at, s.value(at, name).Map(draft.Lit, func(ref string) draft.Text {
 		if name, ok := strings.CutPrefix(ref, external); ok && draft.LooksSecret(name) {
 			return condition.Secret(name)

@@ -23,6 +23,13 @@ func (j *job) defineVariables() {
 			j.define(name, j.value(j.out.Pos, name))
 		}
 	}
+
+	loaded := j.afterDotenv()
+	for _, name := range names {
+		if value := loaded.value(j.out.Pos, name); value != j.value(j.out.Pos, name) && !j.setByDotenv(name) {
+			j.define(name, value)
+		}
+	}
 }
 
 // define sets a variable in "env". If it depends on a variable that only the shell has, a command sets it.

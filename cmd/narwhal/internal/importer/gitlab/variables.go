@@ -90,6 +90,7 @@ func (s *scope) value(at draft.Pos, name string) draft.Text {
 		return s.predefined(at, name)
 	}
 	s.expanded[name] = draft.Ref(external + name) // the value within its own definition
+	isDefault := s.isTestedDefault(n)
 	expand := true
 	if n.Is(source.Map) {
 		f := s.Fields(n)
@@ -104,8 +105,32 @@ func (s *scope) value(at draft.Pos, name string) draft.Text {
 	if expand {
 		value = s.expand(n, s.value)
 	}
+	if text, ok := value.Literal(); ok && isDefault && !strings.HasPrefix(text, "/") && !strings.Contains(text, "\n") {
+		value = s.values.Add(name, `printf %s "${`+draft.Lit(name)+"-"+value.DoubleQuoted()+`}"`)
+	}
 	s.expanded[name] = value
 	return value
+}
+
+// isTestedDefault reports whether n defines a global variable that a condition reads. A setting overrides it, as a
+// variable of the project does in GitLab. That is not possible for a regular expression or for several lines.
+func (c *converter) isTestedDefault(n *source.Node) bool {
+	global := c.root.Get("variables").Get(n.Key)
+	return global != nil && global.Pos == n.Pos && slices.Contains(c.tested, n.Key)
+}
+
+// testedVariables returns the variables in the conditions below n.
+func testedVariables(n *source.Node, inCondition bool) (names []string) {
+	inCondition = inCondition || n.Key == "if" || n.Key == "only" || n.Key == "except"
+	if inCondition {
+		for _, name := range source.Variables(nullComparison.ReplaceAllString(n.Value, "")) {
+			names = append(names, name)
+		}
+	}
+	for _, item := range n.Items {
+		names = append(names, testedVariables(item, inCondition)...)
+	}
+	return names
 }
 
 // expand replaces $NAME and ${NAME} in a scalar. $$ is a literal $.
@@ -141,7 +166,7 @@ func (s *scope) expand(n *source.Node, value func(draft.Pos, string) draft.Text)
 // text returns a scalar that no shell reads, with its variables expanded.
 func (s *scope) text(n *source.Node) draft.Text {
 	value := s.expand(n, s.value)
-	if s.mayNeedDotenv(n, value) {
+	if s.mayNeedDotenv(n, s.expand(n, s.afterDotenv().value)) {
 		s.Problem(n.At(), draft.Quote(n.Value)+" may need a dotenv report, whose variables only commands can read",
 			"pass the value through $NARWHAL_OUTPUT")
 		return draft.Lit(n.Value)

@@ -80,6 +80,8 @@ func (l *loader) parse(f *sourceFile) *yaml.Node {
 	if size.Bytes = max(size.Bytes, len(f.data)); !l.grow(root, size) {
 		return nil
 	}
+
+	l.warnIgnoredJobs(root)
 	return root
 }
 

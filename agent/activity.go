@@ -49,6 +49,7 @@ func (a forgeActivity) event(c fsm.Commit) parsedEvent {
 	case c.Event == activity.IssueComment:
 		a.Subjects = []string{oneLine(strings.TrimSpace(a.comment), activity.MaxNameLen)}
 	case a.Merged:
+		a.Head = c.SHA
 		c.SHA = cmp.Or(a.mergeSHA, c.SHA)
 	}
 	return parsedEvent{commit: c}
@@ -193,6 +194,10 @@ func checkActivity(c fsm.Commit) error {
 	}
 	err := cmp.Or(checkNames("subjects", a.Subjects), checkText("activity.id", a.ID, maxDeliveryID),
 		checkText("activity.author", a.Author, maxAuthor), checkText("activity.unconfirmed", a.Unconfirmed, 0))
+	if a.Head != "" {
+		err = cmp.Or(err, checkSHA(a.Head))
+	}
+
 	switch {
 	case c.Event == fsm.EventPullRequest:
 		return cmp.Or(err, checkSHA(c.SHA), checkRef("ref", c.Ref))

@@ -32,11 +32,12 @@ type giteaEvent struct {
 	Action string `json:"action"`
 	Number int    `json:"number"`
 	Pull   struct {
-		Title  string      `json:"title"`
-		User   giteaUser   `json:"user"`
-		Head   giteaBranch `json:"head"`
-		Base   giteaBranch `json:"base"`
-		Merged bool        `json:"merged"`
+		Title     string      `json:"title"`
+		User      giteaUser   `json:"user"`
+		Head      giteaBranch `json:"head"`
+		Base      giteaBranch `json:"base"`
+		Merged    bool        `json:"merged"`
+		MergeBase string      `json:"merge_base"`
 	} `json:"pull_request"`
 	Changes struct {
 		Base struct {
@@ -99,7 +100,7 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 func (e *giteaEvent) pullRequest() fsm.Commit {
 	p := &e.Pull
 	if p.Merged { // the base is now the result of the merge, so it would show no changed files
-		p.Base.SHA = ""
+		p.Base.SHA = validSHA(p.MergeBase)
 	}
 	return fsm.Commit{
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: p.Head.SHA, Event: fsm.EventPullRequest,

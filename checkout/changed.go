@@ -16,12 +16,14 @@ import (
 // compared with c.Before, and a pull request with its merge base. known is false if there is
 // nothing to compare with, such as for a branch's first push, or a force push over a commit that
 // is gone. It is also false for more than 20,000 paths.
+//
+// A submodule is listed twice: by its path, and with a slash at the end, which stands for its files.
 func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error) {
 	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
-	from, store, err := m.comparisonBase(ctx, c)
+	from, to, store, err := m.comparedCommits(ctx, c)
 	if err != nil {
 		return nil, false, fmt.Errorf("list changed files: %w", err)
 	}
@@ -29,7 +31,7 @@ func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, kn
 		return nil, false, nil
 	}
 	diff := treeDiff{store: store, oidSize: len(c.SHA) / 2}
-	err = diff.compare(ctx, "", from+"^{tree}", c.SHA+"^{tree}")
+	err = diff.compare(ctx, "", from+"^{tree}", to+"^{tree}")
 	if errors.Is(err, errDiffTooLarge) || errors.Is(err, errTooBig) {
 		return nil, false, nil
 	}
@@ -40,11 +42,54 @@ func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, kn
 	return diff.paths, true, nil
 }
 
+// comparedCommits returns the commits that differ by the changes of c, and the store that has both. from is "" if they
+// are not known.
+func (m *mirror) comparedCommits(ctx context.Context, c fsm.Commit) (from, to string, store *mirror, err error) {
+	if c.Activity != nil && c.Activity.Merged {
+		return m.mergedCommits(ctx, c)
+	}
+
+	from, store, err = m.comparisonBase(ctx, c)
+	return from, c.SHA, store, err
+}
+
+// mergedCommits is comparedCommits for a merged pull request, whose base branch already has the changes.
+func (m *mirror) mergedCommits(ctx context.Context, c fsm.Commit) (from, to string, store *mirror, err error) {
+	head := c.Activity.Head
+	if head == "" { // an earlier release has received the webhook
+		return "", "", nil, nil
+	}
+
+	parents, err := m.storeWith(ctx, c.SHA).parents(ctx, c.SHA)
+	if err != nil {
+		return "", "", nil, err
+	}
+
+	// After a rebase or a fast-forward, the first parent may be a commit of the pull request itself.
+	base := c.Before
+	isMergeCommit := len(parents) == 2 && parents[1] == head
+	if isMergeCommit || base == "" && c.SHA != head && len(parents) > 0 {
+		base = parents[0]
+	}
+	if base == "" {
+		return "", "", nil, nil
+	}
+
+	for _, c.Before = range []string{head, base} {
+		if err := checkSHA(c.Before); err != nil {
+			return "", "", nil, err
+		}
+		if store, err = m.ensureBefore(ctx, c); store == nil || err != nil {
+			return "", "", nil, err
+		}
+	}
+
+	from, store, err = m.mergeBase(ctx, withSHA(c, head), withSHA(c, base))
+	return from, head, store, err
+}
+
 // comparisonBase returns the commit that c is compared with, or "" if there is none, and the store that has both.
 func (m *mirror) comparisonBase(ctx context.Context, c fsm.Commit) (base string, store *mirror, err error) {
-	if c.Activity != nil && c.Activity.Merged {
-		return "", nil, nil // the base that the forge reports may already contain the changes
-	}
 	isPull := c.Event == fsm.EventPullRequest
 	// The base branch comes first: GitLab sends no base commit, and GitHub's can be out of date.
 	if isPull && checkRef("refs/heads/"+c.Base) == nil {

@@ -110,14 +110,7 @@ func (s *Mirrors) IsAncestor(ctx context.Context, c fsm.Commit, head string) (bo
 
 // Message returns the full message of a commit that Ensure has fetched. The text is not sanitized.
 func (s *Mirrors) Message(ctx context.Context, c fsm.Commit) (string, error) {
-	m, err := s.mirrorFor(ctx, c)
-	if err != nil {
-		return "", err
-	}
-	_, object, err := m.storeWith(ctx, c.SHA).contents(ctx, c.SHA)
-	if err != nil {
-		return "", fmt.Errorf("read commit %s: %w", shortSHA(c.SHA), err)
-	}
-	_, message, _ := strings.Cut(string(object), "\n\n")
-	return message, nil
+	object, err := s.CommitObject(ctx, c)
+	_, message, _ := strings.Cut(object, "\n\n")
+	return message, err
 }

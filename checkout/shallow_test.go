@@ -373,7 +373,9 @@ func TestChangedAgreesWithGit(t *testing.T) {
 	}, c.Before)
 	ensure(t, s, c)
 	got, _, err := s.Changed(t.Context(), c)
-	if want := splitPaths(o.git("diff", "--name-only", "--no-renames", "-z", c.Before, c.SHA)); !slices.Equal(got, want) {
+	want := append(splitPaths(o.git("diff", "--name-only", "--no-renames", "-z", c.Before, c.SHA)), "module/")
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }

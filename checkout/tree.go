@@ -14,6 +14,8 @@ type treeItem struct{ mode, oid string }
 
 func (i treeItem) isTree() bool { return strings.TrimLeft(i.mode, "0") == "40000" }
 
+func (i treeItem) isSubmodule() bool { return i.mode == "160000" }
+
 // parseTree returns the entries of a tree object by name. oidSize is in bytes.
 func parseTree(tree []byte, oidSize int) (map[string]treeItem, error) {
 	items := map[string]treeItem{}
@@ -82,6 +84,10 @@ func (d *treeDiff) add(ctx context.Context, path string, before, after treeItem)
 	}
 	if isFile {
 		d.paths, d.bytes = append(d.paths, path), d.bytes+len(path)
+	}
+	if before.isSubmodule() || after.isSubmodule() {
+		d.paths = append(d.paths, path+"/")
+		d.bytes += len(path)
 	}
 	if len(d.paths) > maxChanged || d.bytes > maxDiffBytes {
 		return errDiffTooLarge

@@ -155,43 +155,59 @@ func (f *File) neededJobs(facts Facts) map[string]bool {
 
 // mismatch is like reader.mismatch, for the keys of c.
 func (c activityFilter) mismatch(f Facts) string {
-	actions, labels := []string{f.Action}, f.Labels
+	actions := []string{f.Action}
 	if f.Activity == nil && f.Event == eventPullRequest {
 		actions = activity.PullRequestActions(f.Action)
 	}
-	if (f.Action == activity.Labeled || f.Action == activity.Unlabeled) && f.Activity.Subject() != "" {
-		labels = f.Activity.Subjects
-	}
+	labels, labelsMatch := matchLabels(c.labels, f)
 	listed := func(action string) bool { return slices.Contains(c.actions, action) }
 	values := f.eventVariables()
 	comment, workflow, conclusion := values[commentVariable], values[workflowVariable], values[conclusionVariable]
 	switch {
 	case c.actions != nil && !slices.ContainsFunc(actions, listed):
 		return fmt.Sprintf("action is %s; requires %s", quoteIfNeeded(f.Action), describeGlobs(c.actions))
-	case !matchLabels(c.labels, labels):
+	case !labelsMatch:
 		return fmt.Sprintf("labels are %s; requires %s", quote(strings.Join(labels, ", ")), describeGlobs(c.labels))
-	case !matchGlobs(c.comments, comment):
+	case !matchText(c.comments, comment):
 		return fmt.Sprintf("comment is %s; requires %s", quote(comment), describeGlobs(c.comments))
-	case !matchGlobs(c.workflows, workflow):
+	case !matchText(c.workflows, workflow):
 		return fmt.Sprintf("workflow is %s; requires %s", quoteIfNeeded(workflow), describeGlobs(c.workflows))
-	case !matchGlobs(c.conclusions, conclusion):
+	case !matchText(c.conclusions, conclusion):
 		return fmt.Sprintf("conclusion is %s; requires %s", quoteIfNeeded(conclusion), describeGlobs(c.conclusions))
 	}
 	return ""
 }
 
-// matchLabels reports whether no label matches a glob with "!", and some label matches one without, if there is one.
-func matchLabels(globs, labels []string) bool {
-	required, found := false, false
+// matchLabels evaluates when.label, and returns the labels that have decided. No current label may match a glob with
+// "!". If there are other globs, one must match a label. If the event has changed labels, it must match one of those,
+// unless the event has removed an excluded label.
+func matchLabels(globs []string, f Facts) (labels []string, ok bool) {
+	var required, excluded []string
 	for _, g := range globs {
-		glob, excluded := strings.CutPrefix(g, "!")
-		present := slices.ContainsFunc(labels, func(label string) bool { return matchGlob(glob, label) })
-		if excluded && present {
-			return false
+		if glob, negated := strings.CutPrefix(g, "!"); negated {
+			excluded = append(excluded, glob)
+		} else {
+			required = append(required, glob)
 		}
-		required, found = required || !excluded, found || present
 	}
-	return found || !required
+	if anyMatches(excluded, f.Labels) {
+		return f.Labels, false
+	}
+
+	labels = f.Labels
+	if (f.Action == activity.Labeled || f.Action == activity.Unlabeled) && f.Activity.Subject() != "" {
+		labels = f.Activity.Subjects
+		if anyMatches(excluded, labels) {
+			labels = f.Labels
+		}
+	}
+	return labels, required == nil || anyMatches(required, labels)
+}
+
+func anyMatches(globs, labels []string) bool {
+	return slices.ContainsFunc(globs, func(glob string) bool {
+		return slices.ContainsFunc(labels, func(label string) bool { return matchGlob(glob, label) })
+	})
 }
 
 const (

@@ -1,6 +1,9 @@
 package pipeline
 
-import "unicode/utf8"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 // globPart is a literal character or a wildcard in a glob.
 type globPart struct {
@@ -46,7 +49,10 @@ func parseGlob(glob string) []globPart {
 
 // matchGlob reports whether glob matches all of s, in O(len(glob)*len(s)) time. * and ? do not match a slash; **
 // does.
-func matchGlob(glob, s string) bool {
+func matchGlob(glob, s string) bool { return scanGlob(glob, s, false) }
+
+// scanGlob implements matchGlob. With asPrefix, it reports whether glob matches some text that starts with s.
+func scanGlob(glob, s string, asPrefix bool) bool {
 	text := []rune(s)
 	reached := make([]bool, len(text)+1) // offsets at which a match of the parts so far can end
 	next := make([]bool, len(text)+1)
@@ -76,14 +82,36 @@ func matchGlob(glob, s string) bool {
 		if !reachable {
 			return false
 		}
+		if asPrefix && next[len(text)] {
+			return true
+		}
 		reached, next = next, reached
 	}
 	return reached[len(text)]
 }
 
-// matchGlobs matches s against a list of globs. The last matching glob decides, and one that starts with ! excludes.
+// matchGlobs is like matchText, for a name or a changed path. A path that ends in a slash is a submodule, whose files
+// are not known. It matches if one of them may match.
+func matchGlobs(globs []string, path string) bool {
+	submodule, ok := strings.CutSuffix(path, "/")
+	if !ok || len(globs) == 0 {
+		return matchText(globs, path)
+	}
+
+	matched := isExclusion(globs[0])
+	for _, g := range globs {
+		glob, excluded := strings.CutPrefix(g, "!")
+		coversAll := matchGlob(glob, submodule) || matchGlob(glob, path) && matchGlob(glob, path+"/")
+		if coversAll || !excluded && scanGlob(glob, path, true) {
+			matched = !excluded
+		}
+	}
+	return matched
+}
+
+// matchText matches s against a list of globs. The last matching glob decides, and one that starts with ! excludes.
 // If no glob matches, the result is true only if the list is empty or starts with an exclusion.
-func matchGlobs(globs []string, s string) bool {
+func matchText(globs []string, s string) bool {
 	matched := len(globs) == 0 || globs[0][0] == '!'
 	for _, g := range globs {
 		negative := g[0] == '!'

@@ -210,7 +210,7 @@ func (r *reader) mismatch(c condition, f Facts) string {
 		return "no changed path matches " + describeGlobs(c.paths)
 	}
 	for _, envCond := range c.env {
-		if !matchGlobs(envCond.globs, envCond.value) {
+		if !matchText(envCond.globs, envCond.value) {
 			return fmt.Sprintf("%s is %s; requires %s", envCond.name, quote(envCond.value), describeGlobs(envCond.globs))
 		}
 	}

@@ -112,6 +112,8 @@ type Activity struct {
 	Subjects []string `json:"subjects,omitempty"`
 	// Merged is true if the pull request was closed by a merge. The build is then of the resulting commit.
 	Merged bool `json:"merged,omitempty"`
+	// Head is the last commit of a pull request that is Merged.
+	Head string `json:"head,omitempty" since:"12" optional:"true"`
 	// Closed is true if the pull request is not open, whichever the action is.
 	Closed bool `json:"closed,omitempty"`
 

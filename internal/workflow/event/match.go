@@ -158,9 +158,9 @@ func (f filters) has(kind string) bool {
 // rejecting returns the key of the filter that excludes a name, or "".
 func (f filters) rejecting(kind, name string) string {
 	switch {
-	case f.lists[kind] != nil && !f.lists[kind].Match(name):
+	case f.lists[kind] != nil && !f.lists[kind].MatchSome(name):
 		return "on." + f.on.Name + "." + kind
-	case f.lists[kind+ignoreSuffix].Match(name):
+	case f.lists[kind+ignoreSuffix].MatchAll(name):
 		return "on." + f.on.Name + "." + kind + ignoreSuffix
 	}
 	return ""

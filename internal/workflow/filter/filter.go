@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
@@ -61,6 +62,7 @@ type List []entry
 type entry struct {
 	matcher *regexp.Regexp
 	negated bool
+	parents func() (*regexp.Regexp, error) // see compileParents
 }
 
 // Compile parses the patterns of a filter.
@@ -76,6 +78,7 @@ func Compile(patterns []string) (List, error) {
 			return nil, fmt.Errorf("invalid pattern %.100q: %w", pattern, err)
 		}
 		list[i].negated = negated
+		list[i].parents = sync.OnceValues(func() (*regexp.Regexp, error) { return compileParents(text) })
 	}
 	return list, nil
 }

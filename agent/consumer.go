@@ -133,7 +133,6 @@ func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch
 	for i := range batch {
 		m, err := decodeMessage(batch[i].Body)
 		if err == nil {
-			m.dropUnusedPayload(c.State)
 			queue = append(queue, pending{m, &batch[i]})
 		} else if err := c.reject(ch, &batch[i], err); err != nil {
 			return err

@@ -186,7 +186,6 @@ func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Rec
 	if request.CheckOnly {
 		return Receipt{}, request.checkQueue(h.State)
 	}
-	request.dropUnusedPayload(h.State)
 	if request.FromBroker {
 		return queue.propose(ctx, request.brokerCommand().AddBuild)
 	}

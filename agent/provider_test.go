@@ -43,8 +43,11 @@ func forgeEvents(kind, host string) map[string]struct {
 		Repo: "acme/api", CloneURL: "https://" + host + "/acme/api.git", SHA: pushedSHA, Ref: "refs/heads/main", Event: fsm.EventPush,
 		Message: "cache: forget entries by age", Author: "Otter", Forge: kind, Before: beforeSHA, Previous: beforeSHA,
 		Delivery: map[string]string{"gitlab": gitlabDelivery, "gitea": giteaDelivery}[kind],
-		Facts:    fsm.RepoFacts{ID: map[string]string{"gitlab": "15", "gitea": "7"}[kind], DefaultBranch: "main"},
-		Pusher:   map[string]string{"gitlab": "otter", "gitea": "heron"}[kind],
+		Facts: map[string]fsm.RepoFacts{
+			"gitlab": {ID: "15", DefaultBranch: "main", Private: "true"},
+			"gitea":  {ID: "7", DefaultBranch: "main", Fork: "false", Private: "false"},
+		}[kind],
+		Pusher: map[string]string{"gitlab": "otter", "gitea": "heron"}[kind],
 	}
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before, tagged.Previous = "refs/tags/v1.2.0", fsm.EventTag, "", zeroSHA

@@ -24,7 +24,7 @@ type Overrides struct {
 	Forks                                *bool
 	// ApproveForks is true if the commits of forks wait for an approval.
 	ApproveForks bool
-	// OmitPayload is true if the repository runs no workflows, which would read the webhook's body.
+	// OmitPayload leaves the webhook's body out of the commit. Conditions that need it then fail.
 	OmitPayload bool
 	// Stale is true if no leader has confirmed the settings, so that a recent change may be missing.
 	Stale bool

@@ -35,9 +35,15 @@ func (q LeaderQueue) Move(ctx context.Context, move MoveRequest) error {
 type forgeRepo struct {
 	ID            int64  `json:"id"`
 	DefaultBranch string `json:"default_branch"`
-	CloneURL      string `json:"clone_url"`    // GitHub and Gitea
-	HTTPURL       string `json:"git_http_url"` // GitLab
+	CloneURL      string `json:"clone_url"`        // GitHub and Gitea
+	HTTPURL       string `json:"git_http_url"`     // GitLab
+	Fork          *bool  `json:"fork"`             // GitHub and Gitea
+	Private       *bool  `json:"private"`          // GitHub and Gitea
+	Visibility    *int   `json:"visibility_level"` // GitLab
 }
+
+// gitlabPublic is the visibility level of a public project.
+const gitlabPublic = 20
 
 // describedRepo returns the repository that a delivery describes. The facts are those that are valid.
 func (h *Hooks) describedRepo(forge *provider, d *inbox.Delivery, body []byte,
@@ -61,6 +67,17 @@ func (h *Hooks) describedRepo(forge *provider, d *inbox.Delivery, body []byte,
 	if checkRef("default_branch", "refs/heads/"+repo.DefaultBranch) == nil {
 		facts.DefaultBranch = repo.DefaultBranch
 	}
+
+	if repo.Fork != nil {
+		facts.Fork = strconv.FormatBool(*repo.Fork)
+	}
+	if repo.Visibility != nil {
+		repo.Private = new(*repo.Visibility != gitlabPublic)
+	}
+	if repo.Private != nil {
+		facts.Private = strconv.FormatBool(*repo.Private)
+	}
+
 	claim.Name = oneLine(forge.repo(text), maxRepo)
 	if checkRepo(claim.Name) == nil && checkURL(repo.CloneURL, knownProtocols) == nil {
 		claim.CloneURL, claim.ForgeID = repo.CloneURL, facts.ID
@@ -76,6 +93,11 @@ func checkFacts(f fsm.RepoFacts) error {
 	if f.DefaultBranch != "" {
 		if err := checkRef("default_branch", "refs/heads/"+f.DefaultBranch); err != nil {
 			return err
+		}
+	}
+	for _, flag := range []string{f.Fork, f.Private} {
+		if flag != "" && flag != "true" && flag != "false" {
+			return invalidField("repo_facts", flag, "want true or false")
 		}
 	}
 	return checkText("repo_facts.id", f.ID, maxDeliveryID)

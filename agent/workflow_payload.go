@@ -1,7 +1,6 @@
 package agent
 
-// This file keeps a webhook's body for workflows. A standalone agent does not know which repositories run workflows, so
-// it sends the body of every webhook, and the leader drops those that are not needed.
+// This file keeps a webhook's body, from which conditions and actions read the event.
 
 import (
 	"fmt"
@@ -24,15 +23,4 @@ func checkWorkflowFields(c fsm.Commit) error {
 		return fmt.Errorf("%w: payload has more than %d bytes", ErrBadCommit, workflowpayload.MaxPacked)
 	}
 	return checkText("workflow", c.Workflow, maxRef)
-}
-
-// dropUnusedPayload keeps a payload that Apply would drop out of the Raft log. state may be nil.
-func (m *message) dropUnusedPayload(state func() *fsm.State) {
-	if state == nil || m.Commit.Payload == nil {
-		return
-	}
-	s := state()
-	if resolved := s.Resolved(m.command().AddBuild); !s.RunsWorkflows(resolved.Commit.Repo) {
-		m.Commit.Payload = nil
-	}
 }

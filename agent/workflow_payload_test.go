@@ -10,7 +10,7 @@ import (
 	workflowpayload "github.com/codepr/narwhal/internal/workflow/payload"
 )
 
-func TestWebhookKeepsItsPayloadUnlessWorkflowsAreOff(t *testing.T) {
+func TestWebhookKeepsItsPayloadUnlessOmitted(t *testing.T) {
 	for _, omit := range []bool{false, true} {
 		config := testConfig()
 		config.Overrides = func(context.Context, string) (Overrides, error) { return Overrides{OmitPayload: omit}, nil }
@@ -36,7 +36,7 @@ func TestLargestPayloadFitsAMessage(t *testing.T) {
 	}
 }
 
-func TestLeaderProposesAPayloadOnlyForWorkflows(t *testing.T) {
+func TestLeaderProposesThePayloadWithAnySettings(t *testing.T) {
 	raftLog := newFakeLog()
 	for i, cmd := range []fsm.Command{
 		{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
@@ -50,7 +50,7 @@ func TestLeaderProposesAPayloadOnlyForWorkflows(t *testing.T) {
 		if _, err := leaderQueueFor(raftLog).Publish(t.Context(), c, ""); err != nil {
 			t.Fatal(err)
 		}
-		if got := raftLog.commands[len(raftLog.commands)-1].AddBuild.Commit.Payload; (got != nil) != (cmd.ChangeSettings != nil) {
+		if got := raftLog.commands[len(raftLog.commands)-1].AddBuild.Commit.Payload; string(got) != "body" {
 			t.Errorf("after command %d, the proposed payload is %q", i, got)
 		}
 	}

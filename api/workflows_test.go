@@ -75,7 +75,7 @@ func TestPayloadStaysWithItsBuild(t *testing.T) {
 		b, _ := n.State().Build(id)
 		return b
 	}
-	if c := add("off").Commit; c.Payload != nil || c.Workflow+c.Cron != "" {
+	if c := add("off").Commit; !bytes.Equal(c.Payload, body) || c.Workflow+c.Cron != "" {
 		t.Errorf("with workflows off, the commit is %+v", c)
 	}
 	turnOnWorkflows(w)

@@ -84,8 +84,8 @@ type Commit struct {
 	Workflow string `json:"workflow,omitempty" since:"11"`
 	// Cron is the expression of that schedule.
 	Cron string `json:"cron,omitempty" since:"11"`
-	// Payload is the compressed body of the forge's webhook; see package internal/workflow/payload. Apply keeps it only
-	// if the repository runs workflows. Its text is not trusted, and only the build's jobs receive it.
+	// Payload is the compressed body of the forge's webhook; see package internal/workflow/payload. The plan job may
+	// complete or drop it. Its text is not trusted, and only the build's jobs receive it.
 	Payload []byte `json:"payload,omitempty" since:"11" optional:"true"`
 	// RepoUnconfirmed is true if the repository is linked, and the webhook did not have its ID. Apply sets it. The plan
 	// job then asks the forge whether the clone URL still leads to that repository.
@@ -106,6 +106,9 @@ type Commit struct {
 type RepoFacts struct {
 	ID            string `json:"id,omitempty"` // the forge's ID, which survives a rename or transfer
 	DefaultBranch string `json:"default_branch,omitempty"`
+	// Fork and Private are "true" or "false". Only conditions and actions read them.
+	Fork    string `json:"fork,omitempty" since:"12" optional:"true"`
+	Private string `json:"private,omitempty" since:"12" optional:"true"`
 }
 
 // Merge is the result of merging a pull request into its base branch. The commit is not on the remote. Each node

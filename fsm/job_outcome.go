@@ -70,6 +70,8 @@ type Outcome struct {
 	Warnings pipeline.Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// Text is the commit's message and author. A plan job sets it if the push did not include them.
 	Text *CommitText `json:"text,omitempty" since:"2"`
+	// Payload replaces Commit.Payload. A plan job sets it to add facts from git, or empties it if nothing reads it.
+	Payload *[]byte `json:"payload,omitzero" since:"12" optional:"true"`
 
 	// Ref is the remote's response, if the plan job had to check the build's ref.
 	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`

@@ -37,6 +37,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	}
 	if o.Plan != nil {
 		tx.setCommitText(tx.buildOf(j), o.Text)
+		tx.setPayload(tx.buildOf(j), o.Payload)
 	}
 	switch {
 	case skip:

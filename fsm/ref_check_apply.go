@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // applyRefCheck sets the RefState of an unchecked build. check is nil if the remote did not respond.
@@ -125,6 +127,9 @@ func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 	c.SHA, c.Previous, c.Delivery, c.Reopened, c.Unverified, c.ReceivedAt = sha, "", "", false, false, time.Time{}
 	if c.Event != EventPullRequest {
 		c.Before, c.Message, c.Author = "", "", "" // the plan job reads the message and the author
+		if tx.version >= stateversion.SafeDefaults {
+			c.Payload = nil // it describes the other push
+		}
 	}
 	if i >= 0 {
 		switch known := history[i]; {

@@ -27,6 +27,9 @@ type Repo struct {
 	DefaultBranch string `json:"default_branch,omitempty"`
 	// ProtectedBranch is the default branch of an added repository according to git. Webhooks do not change it.
 	ProtectedBranch string `json:"protected_branch,omitempty"`
+	// Fork and Private are the latest RepoFacts of these names.
+	Fork    string `json:"fork,omitempty"`
+	Private string `json:"private,omitempty"`
 	// Environments is ordered by name.
 	Environments []*Environment `json:"environments,omitempty"`
 	// AddedBy is the user who added the repository or set its URL or name. If it is not empty, all builds use CloneURL.

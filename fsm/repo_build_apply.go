@@ -146,7 +146,13 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 	if facts.ID != "" && facts.ID != r.ForgeID && tx.findRepo(hasID) == nil {
 		r.ForgeID = facts.ID
 	}
-	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {
+	if tx.version >= stateversion.SafeDefaults {
+		r.Fork = cmp.Or(facts.Fork, r.Fork)
+		r.Private = cmp.Or(facts.Private, r.Private)
+	}
+
+	hasNewFlags := r.Fork != old.Fork || r.Private != old.Private
+	if hasNewFlags || r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {
 		tx.updateRepo(&r)
 	}
 }

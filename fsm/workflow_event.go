@@ -1,6 +1,6 @@
 package fsm
 
-// This file has the parts of a build's event that only workflows use.
+// This file has the parts of a build's event that only workflows and expressions use.
 
 import (
 	"strings"
@@ -35,7 +35,21 @@ func (tx *txn) dropWorkflowFields(c *Commit) {
 	if c.Event != EventSchedule && c.Event != EventManual { // otherwise a push could pass with only one of its workflows
 		c.Workflow = ""
 	}
-	if c.Payload != nil && !isTrue(tx.setting(c.Repo, settingWorkflows)) {
+	if tx.version < stateversion.SafeDefaults && !isTrue(tx.setting(c.Repo, settingWorkflows)) {
 		c.Payload = nil
 	}
+}
+
+// setPayload applies the Outcome.Payload of a build's plan job.
+func (tx *txn) setPayload(b *Build, payload *[]byte) {
+	if payload == nil || tx.version < stateversion.SafeDefaults {
+		return
+	}
+
+	next := *b
+	next.Commit.Payload = nil
+	if len(*payload) > 0 {
+		next.Commit.Payload = *payload
+	}
+	tx.putBuild(&next)
 }

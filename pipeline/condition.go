@@ -52,7 +52,6 @@ func (r *reader) readIf(all []entry, when *yaml.Node, names *expr.Names) (c ifCo
 	case t.CallsStatus() && r.selectsStatus(when):
 		r.errorf(c.at, `if: "when" also selects a status; remove either that or the status function`)
 	default:
-		r.warnDroppedWebhook(c.at, t.References())
 		return c, true
 	}
 	return c, false

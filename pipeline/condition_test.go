@@ -218,23 +218,6 @@ steps: [{if: "github.event.inputs.dry == 'true' && inputs.dry == true", run: "ec
 	}
 }
 
-func TestBuildWarnsOfFieldsOfDroppedWebhook(t *testing.T) {
-	pull := expr.Map().With("number", expr.Num(7)).With("draft", expr.Boolean(false))
-	for field, warns := range map[string]bool{
-		"pull_request.draft": true, "pull_request.html_url": true, "pull_request.number": false, "release.name": false,
-	} {
-		for _, dropped := range []bool{true, false} {
-			facts := withContexts()
-			facts.Expressions.WebhookDropped = dropped
-			facts.Expressions.Contexts = expr.Map().With("github", expr.Map().With("event", expr.Map().With("pull_request", pull)))
-			p := planWith(t, "steps: [{if: github.event."+field+", command: a}]", facts)
-			if (len(p.Warnings) == 1) != (warns && dropped) {
-				t.Errorf("%s, dropped %t: warnings = %v", field, dropped, p.Warnings)
-			}
-		}
-	}
-}
-
 // The supervisor does not get a secret that is restricted to plugins.
 func TestLateConditionKeepsWhetherSecretIsSet(t *testing.T) {
 	scope := expr.Scope{Contexts: expr.Map().With("env", expr.Strings(map[string]string{"A": "1"})).

@@ -25,36 +25,6 @@ func (r *reader) workflowNames(extra ...expr.Reference) *jobspec.Spec {
 	return spec
 }
 
-// guessedEventFields lists the members of github.event that have a default, or only a part of their value, without the
-// webhook.
-var guessedEventFields = []string{"commits", "forced", "head_commit.message", "pull_request.body", "pull_request.draft"}
-
-// warnDroppedWebhook warns the build of each reference to a part of github.event that only the webhook had.
-func (r *reader) warnDroppedWebhook(at *yaml.Node, refs expr.References) {
-	given := r.scope.expressions.given()
-	for _, ref := range refs {
-		if given == nil || !given.WebhookDropped || !needsWebhook(given.Contexts, ref) {
-			continue
-		}
-		message := short(strings.Join(ref, ".")) + " may be wrong or empty, because the webhook's body is not stored; " +
-			"turn on the setting workflows to store it"
-		repeats := func(e Error) bool { return strings.HasPrefix(e.Message, message) }
-		if len(r.buildWarnings) < maxErrors && !slices.ContainsFunc(r.buildWarnings, repeats) {
-			r.buildWarnings = append(r.buildWarnings, r.files.errorAt(at, message))
-		}
-	}
-}
-
-// needsWebhook reports whether a reference is to a missing or guessed member of an object that the event has.
-func needsWebhook(contexts expr.Value, ref expr.Reference) bool {
-	if len(ref) < 3 || ref[0] != "github" || ref[1] != "event" || contexts.Get(ref[:3]...).IsNull() {
-		return false
-	}
-	path := strings.Join(ref[2:], ".") + "."
-	return contexts.Get(ref...).IsNull() ||
-		slices.ContainsFunc(guessedEventFields, func(field string) bool { return strings.HasPrefix(path, field+".") })
-}
-
 // ownContexts returns the contexts matrix, inputs and needs. Of the last two, it has only the parts that refs read.
 func (r *reader) ownContexts(refs expr.References) expr.Value {
 	var inputs []expr.Field

@@ -64,6 +64,8 @@ func (r *reader) checkSupport(n *yaml.Node, keyPath string) {
 
 // checkExpression reports the errors in the result of parsing text, which is a part of the value of n.
 func (r *reader) checkExpression(n *yaml.Node, keyPath, text string, t *expr.Template, err error) bool {
+	r.usesEvent = true
+
 	r.checkSupport(n, keyPath)
 	if failure, ok := errors.AsType[*expr.Error](err); ok {
 		r.errorf(r.positionOf(n, text, failure.Offset), "%s: %s", keyPath, failure.Message)

@@ -19,6 +19,8 @@ type File struct {
 	Warnings Errors
 	// WantsPaths is true if the file uses when.path. Otherwise the caller need not compute Facts.Changed.
 	WantsPaths bool
+	// WantsEvent is true if the file has a condition or an expression, which may read github.event.
+	WantsEvent bool
 
 	files fileSet
 	root  *yaml.Node // after includes and "extends"; nil for a directory

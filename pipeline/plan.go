@@ -37,6 +37,7 @@ func (r *reader) check(f *File) {
 		r.warnStepDependencies(decl)
 	}
 	f.WantsPaths, f.subscriptions = r.usesPaths, r.subscriptions
+	f.WantsEvent = r.usesEvent
 }
 
 // Plan returns the jobs for a commit. A job or step whose "when" does not match is included with Skip set, so that
@@ -58,7 +59,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if r.checkPlanSize(f, p, func(limit int) int { return limit }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}
-	p.Warnings, p.Subscriptions = firstWarnings(slices.Concat(r.buildWarnings, f.Warnings)), f.subscriptions
+	p.Warnings, p.Subscriptions = firstWarnings(slices.Clone(f.Warnings)), f.subscriptions
 	return p, nil
 }
 
@@ -221,7 +222,6 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	if decl.steps.value != nil {
 		job.Steps = r.steps(decl.steps.value, defaults, facts)
 		r.jobRuntime(job)
-		r.warnDroppedWebhook(decl.entry.at, r.scope.expressions.refs)
 	}
 	r.checkUploads(job, decl)
 	r.checkReuse(job, f, decl)

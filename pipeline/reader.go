@@ -31,8 +31,6 @@ type reader struct {
 	errs     Errors
 	seenErrs map[Error]bool // the contents of errs, as a set
 	warnings Errors
-	// buildWarnings holds the warnings that depend on the commit. Plan ignores the others, because Read has found them.
-	buildWarnings Errors
 	// anchors holds the expanded size of every anchored node in the file.
 	anchors map[*yaml.Node]yamldoc.Size
 	// scope holds the names that ${…} can refer to at the current position. It is nil if references are not allowed
@@ -43,6 +41,7 @@ type reader struct {
 	globWork     int        // work spent on matching changed paths
 	refDepth     int        // number of variables being resolved recursively
 	usesPaths    bool       // the file uses when.path
+	usesEvent    bool       // see File.WantsEvent
 	anyEventWhen *yaml.Node // the job's "when", if it has a branch but no event
 
 	filters pathFilters // of the job that is being planned

@@ -14,13 +14,16 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 	run := jobspec.Run{
 		ID: uint64(first), Attempt: 1, TriggeringActor: b.By, Protected: s.OnProtectedRef(b.Commit),
 		Forge: string(site.Kind), ServerURL: site.WebURL, APIURL: site.APIURL, Repository: site.Path,
-		SentByApp: b.IsPush() && !b.Missed && s.SentByApp(&b.Commit),
+		SentByApp: pushedByJob(s, b),
 	}
+	run.Loops = run.SentByApp && b.Jobs == 1 && pushChain(s, b) > jobspec.MaxPushChain
 	if original, ok := s.Build(first); ok {
 		run.Actor = original.By
 	}
 	if repo, ok := s.Repo(b.Commit.Repo); ok {
 		run.RepositoryID = repo.ForgeID
+		run.Fork = repo.Fork
+		run.Private = repo.Private
 	}
 	for other := range s.Builds(b.ID + 1) {
 		if other.ID <= first {

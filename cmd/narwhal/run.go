@@ -116,6 +116,7 @@ func addSimulationFlags(cmd *cobra.Command, s *localrun.Simulation) {
 	f := cmd.Flags()
 	f.StringVar((*string)(&s.Event), "event", "",
 		"`name` of the event to simulate: push, tag, pull_request, manual, schedule, release, workflow_dispatch or merge_group")
+	f.Func("event-file", "read members of github.event from this JSON `file`", s.ReadEvent)
 	f.StringVar(&s.Workflow, "workflow", "", "run only the GitHub Actions workflow in this `file`")
 	f.StringVar(&s.Branch, "branch", "", "simulate a build of the branch with this `name` (default: the current branch)")
 	f.StringVar(&s.Tag, "tag", "", "simulate a build of the tag with this `name`; implies --event tag")

@@ -42,8 +42,7 @@ func (n *node) webhookOverrides(ctx context.Context, repo string) (o agent.Overr
 		return o, fmt.Errorf("%w: %w", agent.ErrNoSettings, err)
 	}
 	values := policy.For(repo)
-	workflows, _ := values.Bool(settings.Workflows)
-	o.Stale, o.OmitPayload = !current, current && !workflows
+	o.Stale = !current
 	o.GitHubHosts, _ = values.List(settings.GitHubHosts)
 	o.GitLabHosts, _ = values.List(settings.GitLabHosts)
 	o.GiteaHosts, _ = values.List(settings.GiteaHosts)

@@ -68,7 +68,7 @@ func activityEvent(w *link.Work, run jobspec.Run, repo expr.Value) expr.Value {
 	switch {
 	case c.Event == activity.Release:
 		return event.With("release", texts("tag_name", c.Tag(), "name", c.Tag()).
-			With("draft", expr.Boolean(false)).With("prerelease", expr.Boolean(false)))
+			With("draft", expr.Boolean(c.Action == "unpublished"))) // no other action of a draft starts a build
 	case a.Run != nil:
 		return event.With("workflow_run", runObject(w, repo)).With("workflow", texts("name", a.Subject(), "path", a.Run.Path))
 	}

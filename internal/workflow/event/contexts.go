@@ -25,7 +25,8 @@ func Contexts(w *link.Work, build fsm.BuildID, narwhalURL string) expr.Value {
 	case c.Tag() != "":
 		refType = "tag"
 	}
-	event := eventPayload(w, run)
+	stored := recordOf(c)
+	event := eventPayload(w, run, stored)
 	github := expr.Strings(map[string]string{
 		"event_name": name, "sha": cmp.Or(w.Merge.SHA, c.SHA), "ref": fullRef, "ref_name": shortRef(fullRef),
 		"ref_type": refType, "head_ref": headRef, "base_ref": baseRef,
@@ -39,6 +40,7 @@ func Contexts(w *link.Work, build fsm.BuildID, narwhalURL string) expr.Value {
 		"run_attempt": strconv.Itoa(run.Attempt), "retention_days": "90", "secret_source": secretSource(w),
 	}).With("ref_protected", expr.Boolean(run.Protected && name != PullRequest)).With("event", event)
 	contexts := withGitHub(expr.Map(), github).With("vars", expr.Strings(w.Variables))
+	contexts = expr.WithUnknown(contexts, stored.unknownPaths(w, run), stored.whyUnknown(c))
 	if w.Spec != nil && w.Spec.Workflow != nil {
 		return WithWorkflow(contexts, w.Spec.Workflow)
 	}

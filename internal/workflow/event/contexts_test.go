@@ -68,8 +68,10 @@ func TestFactsOfTheLeader(t *testing.T) {
 	w.Workflow = &jobspec.Assignment{Run: jobspec.Run{
 		ID: 3, Attempt: 2, Actor: "bob", TriggeringActor: "eve", Protected: true, Forge: "github",
 		ServerURL: "https://ghe.test", APIURL: "https://ghe.test/api/v3", Repository: "corp/api", RepositoryID: "12",
+		Fork: "false", Private: "true",
 	}}
 	wantMembers(t, "retry", w, `run_id=3 | run_attempt=2 | actor=bob | triggering_actor=eve | ref_protected=true |
+		event.repository.fork=false | event.repository.private=true |
 		repository=corp/api | event.repository.id=12 | graphql_url=https://ghe.test/api/graphql`)
 	if all := Contexts(w, 9, ""); all.Get("vars", "mode").String() != "fast" || all.Get("forgejo", "sha").String() != "abc" {
 		t.Errorf("got %s", all.Indented())
@@ -112,7 +114,7 @@ func TestWebhooksOfForges(t *testing.T) {
 			if want == "" {
 				t.Fatalf("%s has no %s", file, path)
 			}
-			wantMembers(t, file, workOf(c), "event."+member+"="+want+" | event.repository.fork=false")
+			wantMembers(t, file, workOf(c), "event."+member+"="+want+" | event.repository.name=api")
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package event
 
 // This file computes github.event. The payload of a webhook keeps its members, and the facts of the build fill in those
-// that it lacks. A build without a webhook has only the latter.
+// that it lacks. A build without a webhook has only the latter. unknown.go says which of those are only placeholders.
 
 import (
 	"cmp"
@@ -33,30 +33,13 @@ func Warning(c fsm.Commit) string {
 	return ""
 }
 
-// received returns the payload of c's webhook in GitHub's form. It is null if there is none, or if it is invalid.
-func received(c fsm.Commit) expr.Value {
-	if len(c.Payload) == 0 {
-		return expr.Value{}
-	}
-	event, _, _ := payload.Unpack(c.Payload) // Warning reports the error
-	switch {
-	case !event.Get("object_kind").IsNull():
-		return fromGitLab(event, c)
-	case c.Action != "": // Gitea has other names
-		return event.With("action", expr.Str(c.Action))
-	case !event.Get("compare_url").IsNull():
-		return event.With("compare", event.Get("compare_url"))
-	}
-	return event
-}
-
-func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
-	c, sent := w.Commit, received(w.Commit)
+func eventPayload(w *link.Work, run jobspec.Run, r record) expr.Value {
+	c := w.Commit
 	repo := repositoryObject(w, run)
 	var event expr.Value
 	switch Name(c) {
 	case Push:
-		event = pushEvent(w, run)
+		event = pushEvent(w, run, fill(r.sent.Get("head_commit"), commitObject(c, run)))
 	case PullRequest:
 		event = pullRequestEvent(w, run, repo, cmp.Or(c.Action, guessAction(c)))
 	case MergeGroup:
@@ -70,7 +53,11 @@ func eventPayload(w *link.Work, run jobspec.Run) expr.Value {
 	default:
 		event = activityEvent(w, run, repo)
 	}
-	return fill(sent, event.With("repository", repo).With("sender", texts("login", run.Actor)))
+
+	if issue, ok := event.Lookup("issue"); ok && !c.Activity.OnPullRequest && !r.isComplete(c) {
+		event = event.With("issue", issue.With("pull_request", expr.Value{})) // a missing member would be unknown
+	}
+	return fill(r.sent, event.With("repository", repo).With("sender", texts("login", run.Actor)))
 }
 
 // fill returns sent with the members of defaults that it lacks, at any depth. A member that is null stays null.
@@ -88,27 +75,39 @@ func fill(sent, defaults expr.Value) expr.Value {
 	return sent
 }
 
-func pushEvent(w *link.Work, run jobspec.Run) expr.Value {
-	c, head := w.Commit, commitObject(w.Commit, run)
-	created := c.Previous != "" && strings.Trim(c.Previous, "0") == ""
-	before := cmp.Or(w.Build.PreviousCommit, noCommit(c))
-	return texts("ref", c.Ref, "before", before, "after", c.SHA).
-		With("created", expr.Boolean(created)).With("deleted", expr.Boolean(false)).With("forced", expr.Boolean(false)).
-		With("base_ref", expr.Value{}).With("commits", expr.List(head)).With("head_commit", head).
-		With("pusher", texts("name", run.Actor))
+func pushEvent(w *link.Work, run jobspec.Run, head expr.Value) expr.Value {
+	c := w.Commit
+	event := texts("ref", c.Ref, "before", cmp.Or(w.Build.PreviousCommit, noCommit(c)), "after", c.SHA).
+		With("created", expr.Boolean(createsRef(c))).With("deleted", expr.Boolean(false)).
+		With("commits", expr.List(head)).With("head_commit", head).With("pusher", texts("name", run.Actor))
+
+	if isSimulated(c) || createsRef(c) {
+		return event.With("forced", expr.Boolean(false))
+	}
+	return event
+}
+
+func createsRef(c fsm.Commit) bool { return c.Previous != "" && strings.Trim(c.Previous, "0") == "" }
+
+// isClosed reports whether c is for a pull request that is not open.
+func isClosed(c fsm.Commit) bool {
+	return c.Action == activity.Closed || c.Activity != nil && c.Activity.Closed
 }
 
 func pullRequestEvent(w *link.Work, run jobspec.Run, repo expr.Value, action string) expr.Value {
 	c, number := w.Commit, expr.Num(float64(w.Commit.PullRequest))
 	state := "open"
-	if action == activity.Closed {
-		state = action
+	if isClosed(c) {
+		state = activity.Closed
 	}
 	pull := texts("state", state, "title", c.Message).With("number", number).With("body", expr.Value{}).
-		With("draft", expr.Boolean(false)).With("merged", expr.Boolean(isMerged(c))).With("labels", labelObjects(c.Labels)).
+		With("merged", expr.Boolean(isMerged(c))).With("labels", labelObjects(c.Labels)).
 		With("user", texts("login", cmp.Or(c.Author, run.Actor))).
 		With("head", texts("ref", headBranch(c), "sha", c.SHA).With("repo", headRepository(w, repo))).
 		With("base", texts("ref", baseBranch(w), "sha", baseSHA(w, run)).With("repo", repo))
+	if isSimulated(c) {
+		pull = pull.With("draft", expr.Boolean(false))
+	}
 	if isMerged(c) {
 		pull = pull.With("merge_commit_sha", expr.Str(c.SHA))
 	}
@@ -119,12 +118,13 @@ func pullRequestEvent(w *link.Work, run jobspec.Run, repo expr.Value, action str
 	return event
 }
 
-// headRepository returns the repository that a pull request comes from. The name of a fork is not known.
+// headRepository returns the repository that a pull request comes from. The name of a fork is not known. Unless the
+// forge says more, "fork" is whether that repository is a fork of the build's.
 func headRepository(w *link.Work, repo expr.Value) expr.Value {
 	if w.FromFork() {
 		return texts("full_name", "").With("fork", expr.Boolean(true))
 	}
-	return repo
+	return fill(repo, expr.Map().With("fork", expr.Boolean(false)))
 }
 
 // baseSHA returns the commit that a pull request or a merge group is compared with.
@@ -155,7 +155,14 @@ func repositoryObject(w *link.Work, run jobspec.Run) expr.Value {
 	repo := texts(
 		"name", path.Base(run.Repository), "full_name", run.Repository, "default_branch", defaultBranch(w),
 		"html_url", run.ServerURL+"/"+run.Repository, "clone_url", cloneURL(run),
-	).With("owner", texts("login", owner(run.Repository))).With("fork", expr.Boolean(false))
+	).With("owner", texts("login", owner(run.Repository)))
+
+	if run.Fork != "" {
+		repo = repo.With("fork", expr.Boolean(run.Fork == "true"))
+	}
+	if run.Private != "" {
+		repo = repo.With("private", expr.Boolean(run.Private == "true"))
+	}
 	if id, err := strconv.ParseUint(run.RepositoryID, 10, 53); err == nil {
 		return repo.With("id", expr.Num(float64(id)))
 	}

@@ -1,6 +1,10 @@
 package expr
 
-import "slices"
+import (
+	"cmp"
+	"errors"
+	"slices"
+)
 
 // Truth is the value of a condition whose contexts are only partly known.
 type Truth uint8
@@ -18,13 +22,13 @@ func (s Scope) Decide(t *Template, known func(operand *Template) bool) (Truth, e
 	if len(t.parts) != 1 {
 		return True, nil
 	}
-	d := decider{evaluator: evaluator{Scope: s}, known: known}
+	d := decider{evaluator: s.conditionEvaluator(t), known: known}
 	truth, err := d.decide(t.parts[0])
 	return truth, describe(t.source, err)
 }
 
 type decider struct {
-	evaluator
+	*evaluator
 	known func(*Template) bool
 }
 
@@ -53,8 +57,11 @@ func (d *decider) decide(e *Expr) (Truth, error) {
 // decideChain decides a chain of operands that ends at the first one with the value decisive.
 func (d *decider) decideChain(operands []*Expr, decisive Truth) (Truth, error) {
 	result := True - decisive
+	var unknownMember error // it counts only if no other operand can decide the chain
 	for _, operand := range operands {
 		switch truth, err := d.decide(operand); {
+		case errors.Is(err, errUnknown):
+			unknownMember = cmp.Or(unknownMember, err)
 		case err != nil && result != Unknown: // after an unknown operand, this one may never be evaluated
 			return Unknown, err
 		case truth == decisive:
@@ -62,6 +69,10 @@ func (d *decider) decideChain(operands []*Expr, decisive Truth) (Truth, error) {
 		case truth == Unknown:
 			result = Unknown
 		}
+	}
+
+	if unknownMember != nil && result != Unknown {
+		return Unknown, unknownMember
 	}
 	return result, nil
 }

@@ -30,6 +30,7 @@ func (s Scope) Eval(e *Expr) (Value, error) { return (&evaluator{Scope: s}).eval
 type evaluator struct {
 	Scope
 	produced, built int // bytes
+	unknown         unknownMembers
 }
 
 func evalErrorf(format string, args ...any) error {
@@ -78,7 +79,7 @@ func (ev *evaluator) eval(e *Expr) (Value, error) {
 	case opCompare:
 		return Boolean(holds(args[0], e.name, args[1])), nil
 	case opIndex:
-		return index(args[0], args[1]), nil
+		return index(args[0], args[1]), ev.unknown.checkMember(args[0], args[1])
 	case opFilter:
 		v := filter(args[0])
 		return v, ev.charge(v.Len())

@@ -126,6 +126,10 @@ func fromJSON(ev *evaluator, args []Value) (Value, error) {
 }
 
 func toJSON(ev *evaluator, args []Value) (Value, error) {
+	if err := ev.unknown.checkAll(args[0]); err != nil {
+		return Value{}, err
+	}
+
 	text := args[0].indented(maxBuilt)
 	return Str(text), ev.chargeBuilt(len(text))
 }

@@ -114,7 +114,12 @@ func (s Scope) Condition(text string) (bool, error) {
 	if !t.CallsStatus() && !s.Status.Success || len(t.parts) == 0 {
 		return s.Status.Success, nil
 	}
-	v, err := (&evaluator{Scope: s}).template(t)
+
+	v, err := s.conditionEvaluator(t).template(t)
+	if errors.Is(err, errUnknown) && !t.IsMixed() { // the other operands may decide it
+		truth, err := s.Decide(t, nil)
+		return truth == True, err
+	}
 	return v.Truthy(), err
 }
 

@@ -12,8 +12,6 @@ type Facts struct {
 	Unsupported bool
 	// Contexts is an object with the contexts github and vars.
 	Contexts expr.Value
-	// WebhookDropped is true if github.event would have more if the repository's workflows were turned on.
-	WebhookDropped bool
 	// IsSet reports whether a job with the given environment, which may be empty, would get a secret. It is nil
 	// if the build gets no secrets.
 	IsSet func(environment, secret string) bool

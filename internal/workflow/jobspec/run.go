@@ -1,5 +1,8 @@
 package jobspec
 
+// MaxPushChain limits a chain of builds of which each was pushed with the token of a job of the previous one.
+const MaxPushChain = 3
+
 // Run holds the facts of the github context that are not in the build's commit.
 type Run struct {
 	ID      uint64 `json:"id,omitempty"`      // the build, or the first one that it retries
@@ -17,6 +20,12 @@ type Run struct {
 	APIURL       string `json:"api_url,omitempty"`
 	Repository   string `json:"repository,omitempty"` // its path below ServerURL
 	RepositoryID string `json:"repository_id,omitempty"`
+	// Fork and Private are those of fsm.Repo.
+	Fork    string `json:"fork,omitempty"`
+	Private string `json:"private,omitempty"`
+
+	// Loops is true for the plan job of a push that continues a chain of MaxPushChain builds.
+	Loops bool `json:"loops,omitempty"`
 	// SentByApp is true if a job's token has made the push or opened the pull request.
 	SentByApp bool `json:"sent_by_app,omitempty"`
 	// FromBot is true if the build gets only the secrets that are allowed for a bot.

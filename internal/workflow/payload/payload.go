@@ -1,4 +1,4 @@
-// Package payload compresses the body of a forge's webhook for fsm.Commit.Payload, from which workflows get
+// Package payload compresses the body of a forge's webhook for fsm.Commit.Payload, from which expressions get
 // github.event.
 //
 // Invariant: a packed payload has at most MaxPacked bytes, and unpacking any bytes takes limited memory.
@@ -9,11 +9,14 @@ package payload
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
+	"unicode/utf8"
 
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
@@ -27,18 +30,27 @@ const (
 	maxString = 1 << 10 // bytes that remain of a long text
 )
 
+const omittedTexts = "its list of commits and the ends of long texts"
+
 // reductions make a payload smaller. They apply in this order until it fits.
 var reductions = []struct {
 	omitted string
 	apply   func(expr.Value) expr.Value
 }{
 	{"the file lists of its commits", withoutFileLists},
-	{"its list of commits", func(event expr.Value) expr.Value { return without(event, "commits") }},
-	{"its list of commits and the ends of long texts", withShortStrings},
+	{"its list of commits", func(event expr.Value) expr.Value { return Without(event, "commits") }},
+	{omittedTexts, withShortStrings},
 }
 
 // Pack compresses a JSON object. If the result would be too large, Pack omits parts of it, or all members.
 func Pack(body []byte) []byte {
+	var compact bytes.Buffer
+	if len(body) <= maxText && json.Compact(&compact, body) == nil && compact.Bytes()[0] == '{' {
+		if packed, ok := compressText(compact.Bytes(), ""); ok { // most bodies need no parsing
+			return packed
+		}
+	}
+
 	event, err := expr.Value{}, errors.ErrUnsupported
 	if len(body) <= maxBody {
 		event, err = expr.ParseJSON(body)
@@ -63,10 +75,20 @@ func compress(event expr.Value, omitted string) (packed []byte, ok bool) {
 	if err != nil || len(text) > maxText {
 		return nil, false
 	}
+	return compressText(text, omitted)
+}
+
+// writers holds gzip writers, because a new one allocates about a megabyte.
+var writers = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+
+func compressText(text []byte, omitted string) (packed []byte, ok bool) {
+	w, _ := writers.Get().(*gzip.Writer)
+	defer writers.Put(w)
+
 	var out bytes.Buffer
-	w := gzip.NewWriter(&out)
+	w.Reset(&out)
 	w.Comment = omitted
-	_, err = w.Write(text)
+	_, err := w.Write(text)
 	ok = errors.Join(err, w.Close()) == nil && out.Len() <= MaxPacked
 	return bytes.Clone(out.Bytes()), ok
 }
@@ -93,8 +115,34 @@ func Unpack(packed []byte) (event expr.Value, omitted string, err error) {
 	return event, r.Comment, err
 }
 
+// With returns a packed payload, which may be empty, with one more member. If that does not fit, it returns packed.
+func With(packed []byte, key string, member expr.Value) []byte {
+	event, omitted, _ := Unpack(packed) // an invalid payload has no members
+	if next, ok := compress(event.With(key, member), omitted); ok {
+		return next
+	}
+	return packed
+}
+
+// Shortened returns the paths of the texts in an event that may have lost their end. omitted is a result of Unpack.
+func Shortened(event expr.Value, omitted string) (paths []string) {
+	if omitted != omittedTexts {
+		return nil
+	}
+
+	for key, member := range event.Fields() {
+		if member.Kind() == expr.String && len(member.String()) > maxString-utf8.UTFMax {
+			paths = append(paths, key)
+		}
+		for _, path := range Shortened(member, omitted) {
+			paths = append(paths, key+"."+path)
+		}
+	}
+	return paths
+}
+
 func withoutFileLists(event expr.Value) expr.Value {
-	strip := func(commit expr.Value) expr.Value { return without(commit, "added", "removed", "modified") }
+	strip := func(commit expr.Value) expr.Value { return Without(commit, "added", "removed", "modified") }
 	if commits := event.Get("commits"); commits.Kind() == expr.Array {
 		event = event.With("commits", mapItems(commits, strip))
 	}
@@ -120,7 +168,8 @@ func withShortStrings(v expr.Value) expr.Value {
 	return v
 }
 
-func without(object expr.Value, keys ...string) expr.Value {
+// Without returns an object without some of its members.
+func Without(object expr.Value, keys ...string) expr.Value {
 	var fields []expr.Field
 	for key, member := range object.Fields() {
 		if !slices.Contains(keys, key) {

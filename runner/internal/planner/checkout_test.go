@@ -15,6 +15,7 @@ var (
 	_ historyReader = (*checkout.Mirrors)(nil)
 	_ includeReader = (*checkout.Mirrors)(nil)
 	_ merger        = (*checkout.Mirrors)(nil)
+	_ objectReader  = (*checkout.Mirrors)(nil)
 	_ prefetcher    = (*checkout.Mirrors)(nil)
 	_ refInspector  = (*checkout.Mirrors)(nil)
 )

@@ -13,6 +13,10 @@ import (
 
 // planFollowUp returns the outcome of a plan job that adds jobs to a running build. The commit must have been fetched.
 func (p *Planner) planFollowUp(ctx context.Context) fsm.Outcome {
+	if err := p.requireEvent(ctx); err != nil {
+		return failure.Outcome(err, fsm.CauseCheckout)
+	}
+
 	if w := p.work.Workflow; w != nil && w.Placeholder != nil {
 		return p.planWorkflowFollowUp(ctx)
 	}

@@ -28,9 +28,6 @@ func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
 	work, secrets := p.verifiedWork(), assignment.Secrets
 	work.Commit.Message, work.Commit.Author = facts.Message, facts.Author
 	result := &jobspec.Facts{Contexts: event.PipelineContexts(&work, p.build, ""), State: assignment.State, Needs: assignment.Needs}
-	if c := work.Commit; c.Event != fsm.EventManual && c.Event != fsm.EventSchedule && c.Bundle == "" {
-		result.WebhookDropped = assignment.Off && len(c.Payload) == 0
-	}
 	if p.plansFork() {
 		return result
 	}

@@ -80,6 +80,9 @@ type Planner struct {
 	atForge        pipeline.Tree // the commit's files, or nil if Run has fetched the commit
 	readsGit       bool          // requireGit was called
 	runsWithoutGit bool          // the result of that function for the finished plan
+
+	readsEvent bool   // requireEvent was called
+	payload    []byte // the Commit.Payload that the build needs
 }
 
 // New returns the Planner of a job.
@@ -134,6 +137,8 @@ func (p *Planner) planVerified(ctx context.Context, found refLookup) fsm.Outcome
 func (p *Planner) planCommit(ctx context.Context) (o fsm.Outcome) {
 	c := p.work.Commit
 	switch {
+	case p.work.Workflow != nil && p.work.Workflow.Run.Loops:
+		return failure.Outcome(errPushLoop, fsm.CauseConfig)
 	case p.readsWorkflows():
 		o = p.planWithWorkflows(ctx)
 	case c.Workflow != "": // the setting has changed since the build, or the one that it retries, was added
@@ -200,6 +205,7 @@ func (p *Planner) firstPlanOutcome(ctx context.Context, name string, plan pipeli
 	if o.History, err = p.commitHistory(ctx, &plan); err != nil {
 		return failure.Outcome(err, fsm.CauseCheckout)
 	}
+	o.Payload = p.payloadUpdate(&o)
 	o.Merge, p.runsWithoutGit = merge, runsWithoutGit(plan)
 	p.prefetch(ctx, plan)
 	p.logf("%s: %s", name, display.Count(len(plan.Jobs), "job"))
@@ -286,8 +292,7 @@ func (p *Planner) planJobs(ctx context.Context, file *pipeline.File) (none pipel
 			return none, checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
 		}
 	}
-	facts.Expressions = p.expressionFacts(facts)
-	plan, err := file.Plan(facts)
+	plan, err := p.planWithEvent(ctx, file, facts)
 	if err != nil {
 		return none, err
 	}

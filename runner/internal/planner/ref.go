@@ -90,10 +90,11 @@ func (l refLookup) onNoBranch(c fsm.Commit) bool {
 // plansFork reports whether the plan job is for a fork. The leader learns the result of the lookup only with the plan.
 func (p *Planner) plansFork() bool { return p.work.FromFork() || p.onNoBranch }
 
-// verifiedWork returns the assignment with the trust level that the plan's jobs will have.
+// verifiedWork returns the assignment with the trust level and the event that the plan's jobs will have.
 func (p *Planner) verifiedWork() link.Work {
 	work := *p.work
 	work.Commit.Fork = p.plansFork()
+	work.Commit.Payload = p.payload
 	return work
 }
 

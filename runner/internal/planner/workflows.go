@@ -67,6 +67,10 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 	if all.name, all.own, err = p.planOwnFile(ctx, c); err != nil {
 		return all, err
 	}
+	if err := p.requireEvent(ctx); err != nil {
+		return all, err
+	}
+
 	var conflict error
 	if event.Merges(c) || needsMerge(all.own.Jobs) {
 		all.merge, conflict = p.createMerge(ctx)

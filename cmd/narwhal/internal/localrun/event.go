@@ -3,8 +3,10 @@ package localrun
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	workflowevent "github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/payload"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -26,6 +29,24 @@ type Simulation struct {
 	Base   string // the target branch of a pull request; empty for the default branch
 	// Workflow names the only workflow to run, by its path or its file name.
 	Workflow string
+
+	payload []byte // see ReadEvent
+}
+
+// ReadEvent reads members of github.event from a JSON file.
+func (s *Simulation) ReadEvent(path string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+
+	var members map[string]json.RawMessage
+	if json.Unmarshal(data, &members) != nil || members == nil {
+		return errors.New(`want a JSON object, such as {"release": {"prerelease": false}}`)
+	}
+
+	s.payload = payload.Pack(data)
+	return nil
 }
 
 // Validate returns an error, in terms of the flags, if the fields are invalid or contradict each other.
@@ -72,6 +93,7 @@ func (s Simulation) event() fsm.Event {
 // simulate returns c with the event and the ref of the build.
 func (r *localRun) simulate(c fsm.Commit, defaultBranch string) fsm.Commit {
 	s := r.cfg.Simulation
+	c.Payload = s.payload
 	if s.Branch != "" {
 		c.Ref = "refs/heads/" + s.Branch
 	}
@@ -111,7 +133,10 @@ func (r *localRun) defaultEvent(c fsm.Commit, defaultBranch string) fsm.Event {
 	}
 	manual, manualErr := plan(fsm.EventManual)
 	push, pushErr := plan(fsm.EventPush)
-	if manualErr != nil || pushErr != nil || usesCheckout(manual) || !usesCheckout(push) {
+
+	// A condition may read a fact of the commit that only the plan job has.
+	pushMayRun := usesCheckout(push) || pushErr != nil && r.file.WantsEvent
+	if manualErr != nil || usesCheckout(manual) || !pushMayRun {
 		return fsm.EventManual // the plan job reports any error
 	}
 	r.out.Notef("simulating a push, because the jobs do not run for the event manual; choose another with --event")

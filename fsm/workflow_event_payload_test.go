@@ -36,7 +36,7 @@ func TestPlanReplacesPayload(t *testing.T) {
 
 func TestMissedPushLacksPayloadOfAnotherPush(t *testing.T) {
 	env := newRepoEnv(t, stateversion.SafeDefaults)
-	env.must(pushOf("acme/api", apiURL, "first", RepoFacts{}))
+	env.must(request(EventPush, mainRef, func(a *AddBuild) { a.Commit.SHA = "first" }))
 	late := pushWithPayload()
 	late.AddBuild.Commit.Previous = "other"
 	id := env.must(late).Build

@@ -82,3 +82,12 @@ func TestUnpackRejectsBadData(t *testing.T) {
 		}
 	}
 }
+
+// Every webhook is packed, so this time is part of each push.
+func BenchmarkPack(b *testing.B) {
+	body := []byte(`{"commits": [` + strings.Repeat(`{"message": `+noise(1500)+`}, `, 5) + `{}]}`)
+	b.ReportAllocs()
+	for b.Loop() {
+		Pack(body)
+	}
+}

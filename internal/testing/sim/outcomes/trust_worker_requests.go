@@ -247,7 +247,7 @@ func (w *world) forgeReport(rights permit.Worker, a *action) {
 		Status: fsm.Passed, Outputs: map[string]string{"marks": m}, Artifacts: &fsm.Artifacts{Archive: w.workerFile(a)},
 		Plan: &pipeline.Pipeline{Name: m}, Packed: []byte(m), Text: &fsm.CommitText{Message: m}, Ref: &fsm.RefCheck{},
 		Verification: &fsm.RefVerification{}, History: &fsm.CommitHistory{}, Merge: fsm.Merge{SHA: m}, SkipMarker: m,
-		NoPipeline: true, Schedules: &[]pipeline.Schedule{},
+		NoPipeline: true, Schedules: &[]pipeline.Schedule{}, Payload: new([]byte(m)),
 	}
 	foreign := fsm.Checkpoint{Attempt: refs[0], Blob: o.Artifacts.Archive, Key: []byte(m)}
 	o.Checkpoints = []fsm.Checkpoint{foreign, {Attempt: ref, Blob: foreign.Blob, Key: foreign.Key}}
@@ -287,7 +287,7 @@ func (w *world) checkReported(ref fsm.AttemptRef, o *fsm.Outcome) {
 	}
 	ofPlan := fsm.Outcome{
 		Plan: o.Plan, Packed: o.Packed, Text: o.Text, Ref: o.Ref, Verification: o.Verification, History: o.History,
-		Merge: o.Merge, SkipMarker: o.SkipMarker, NoPipeline: o.NoPipeline, Schedules: o.Schedules,
+		Merge: o.Merge, SkipMarker: o.SkipMarker, NoPipeline: o.NoPipeline, Schedules: o.Schedules, Payload: o.Payload,
 	}
 	if !reflect.ValueOf(ofPlan).IsZero() {
 		w.exceed("the fields of a plan job, in %s", encodeJSON(ofPlan))

@@ -34,9 +34,6 @@ func (j *job) resolve(source string) string {
 			return "inputs", 3
 		case is(ref, "github.event.schedule"):
 			return j.cron(), 3
-		case len(ref) > 1 && is(ref[:2], "github.event"):
-			j.note("github.event is the forge's whole webhook only if the repository has the setting workflows; " +
-				"turn it on, and delete the converted files")
 		case ref[0] == "steps" && len(ref) > 1 && ref[1] != "*" && !slices.Contains(j.stepIDs, strings.ToLower(ref[1])):
 			return "null", len(ref)
 		case is(ref, "github.workflow"):

@@ -175,7 +175,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline
-		internal/workflow/dockerinputs`,
+		internal/workflow/dockerinputs internal/workflow/runson`,
 	"internal/workflow/dockerinputs": "internal/workflow/expr internal/workflow/jobspec",
 	"internal/workflow/nativedocker": `archive internal/job/imagebuild internal/workflow/dockerinputs internal/workflow/expr
 		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline`,

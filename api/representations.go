@@ -50,6 +50,7 @@ type Build struct {
 	Result       fsm.Status    `json:"result,omitempty" enum:"queued,running,passed,failed,errored,canceled,skipped" doc:"Same as status, but without the jobs that await approval or were rejected; skipped if nothing ran"`
 	Duration     time.Duration `json:"duration,omitempty" doc:"Time since started_at without waits for approval, in nanoseconds; absent while jobs are queued or running"`
 	ApprovalWait time.Duration `json:"approval_wait,omitempty" doc:"Total of the waits for approval that have ended, in nanoseconds"`
+	NotRunHere   int           `json:"not_run_here,omitempty" doc:"Number of jobs that were skipped with the cause not_run_here, such as those for Windows"`
 	NothingToRun bool          `json:"nothing_to_run,omitempty" doc:"True if the build has not ended, but its conditions exclude every job or all its steps; omitted in lists"`
 
 	Fork             bool   `json:"fork,omitempty" doc:"True if the commit comes from a fork"`
@@ -209,7 +210,7 @@ func buildView(s *fsm.State, b *fsm.Build) Build {
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
 		TriggeredBy: triggeredByView(b), Outcome: b.Outcome(), Result: b.Result(), Duration: b.Duration(),
-		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(s, b),
+		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(s, b), NotRunHere: b.NotRunHere,
 	}
 }
 

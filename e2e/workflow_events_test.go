@@ -35,7 +35,7 @@ func (s *workflowSuite) testSkipSetting(t *testing.T, r workflowRepo) {
 	r.commitWorkflow("scan.yml", `
 on: {push: {}, workflow_dispatch: {}, schedule: [{cron: '0 3 29 2 *'}]}
 jobs: {scan: {runs-on: ubuntu-latest, steps: [{uses: github/codeql-action/analyze@v3}]}}`)
-	r.run(echoOn("push", "both"), fsm.Errored)
+	wantJobs(t, r.run(echoOn("push", "both"), fsm.Passed), map[string]fsm.Status{"ci/test": fsm.Passed, "scan/scan": fsm.Skipped})
 	schedules, err := s.c.Schedules(t.Context(), r.path)
 	if err != nil || len(schedules) != 1 {
 		t.Fatalf("schedules: %v, %v", schedules, err)

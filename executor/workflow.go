@@ -35,6 +35,7 @@ func (t *Task) loadWorkflow() *fsm.Outcome {
 		return nil
 	}
 	t.workflow = &steps.Job{Ports: spec.Ports, RunnerName: cmp.Or(t.Env["NARWHAL_NODE"], string(t.Node))}
+	t.workflow.SkippedActions = spec.SkippedActions
 	err := json.Unmarshal([]byte(spec.Program), &t.workflow.Program)
 	if err == nil {
 		t.workflow.Contexts, err = t.workflowContexts(t.workflow.Program.Needs)

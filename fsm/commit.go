@@ -166,6 +166,8 @@ type Build struct {
 	Jobs    uint32  `json:"jobs"`              // number of jobs, including the plan job
 	Open    uint32  `json:"open"`              // number of jobs that have not ended
 	RetryOf BuildID `json:"retry_of,omitempty"`
+	// NotRunHere is the number of its jobs with CauseNotRunHere.
+	NotRunHere int `json:"not_run_here,omitempty"`
 	// RetryJob is the Seq of the job of RetryOf that was retried by itself, or 0.
 	RetryJob uint32 `json:"retry_job,omitempty"`
 	// FromStep is the index of the step at which RetryJob starts, or 0.

@@ -76,7 +76,7 @@ func (j *Job) CountsAsPassed() bool { return j.Status == Passed || j.Allowed() }
 // plan, so all node versions that can read the plan agree.
 func (j *Job) Allowed() bool {
 	switch {
-	case j.Spec == nil:
+	case j.Spec == nil, j.Cause == CauseNeedsNotRun:
 		return false
 	case j.Status == Failed:
 		return j.Spec.AllowFailure
@@ -293,6 +293,7 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	tx.putJob(j)
 	b := *tx.buildOf(j)
 	b.Open--
+	b.NotRunHere = tx.countNotRunHere(&b, j)
 	tx.putBuild(&b)
 	tx.emitJob(&b, j)
 	tx.recordJob(j, TimelineEnded)

@@ -5,6 +5,9 @@ const failFastCanceler = "fail_fast"
 
 // failsFast reports whether j has ended with a result that cancels other, because of their matrix or parallel job.
 func (j *Job) failsFast(other *Job) bool {
+	if j.Cause == CauseNeedsNotRun {
+		return false
+	}
 	return j.siblingOf(other) && j.Spec.FailFast && j.hasFailed() && !j.isInvalid() || j.failsCallOf(other)
 }
 

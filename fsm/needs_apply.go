@@ -19,6 +19,7 @@ const (
 // while the outcome depends on a job that has not ended.
 func (tx *txn) advanceBlocked(j *Job) {
 	switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
+	case tx.endIfNotRunHere(j, r):
 	case r == unrunnable:
 		tx.endJob(j, o)
 	case r == runnable && (tx.endIfDeadlocked(j) || tx.endIfInvalid(j)):

@@ -46,6 +46,10 @@ type Repo struct {
 	// ComparedAt is when that comparison was recorded.
 	ComparedAt time.Time `json:"compared_at,omitzero"`
 
+	// SkipsUnsupported is true if the jobs and steps that need Windows, macOS or a service of GitHub are not run here
+	// by default. In a repository from before state version 12, they are errors unless a rule skips them.
+	SkipsUnsupported bool `json:"skips_unsupported,omitempty"`
+
 	// Durations holds the test durations of its parallel jobs, the most recently updated first.
 	Durations []*DurationRecord `json:"durations,omitempty"`
 	// Usage holds the needs of its jobs with automatic resources, the most recently updated first.

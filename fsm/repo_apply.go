@@ -47,7 +47,7 @@ func (tx *txn) repoOrNew(name string, at time.Time) Repo {
 		tx.lastRepo = max(tx.lastRepo, RepoID(tx.epoch)*repoIDsPerEpoch)
 	}
 	tx.lastRepo++
-	return Repo{ID: tx.lastRepo, Name: name, CreatedAt: at}
+	return Repo{ID: tx.lastRepo, Name: name, CreatedAt: at, SkipsUnsupported: tx.version >= stateversion.SafeDefaults}
 }
 
 // findRepo returns the first repository, by name, for which match returns true, or nil.

@@ -35,6 +35,7 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 		tx.migrateDeployments()
 		tx.resizeQueued()
 		tx.migrateGrants()
+		tx.migrateUnsupported()
 		tx.migrateComparisons()
 		tx.recheckNeeds()
 	}

@@ -48,7 +48,7 @@ func (j *Job) needsResult() string {
 	switch {
 	case j.IsFollowUp() && j.Status == Passed:
 		return ""
-	case j.CountsAsPassed():
+	case j.CountsAsPassed(), j.wasNotRunHere():
 		return resultSuccess
 	case j.Status == Skipped:
 		return resultSkipped

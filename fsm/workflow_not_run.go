@@ -1,7 +1,129 @@
 package fsm
 
+// This file ends the jobs of a workflow that are not run here, and the jobs that need them. The result of such a job is
+// unknown. It counts as a success in conditions, so that it skips no dependent: each is refused instead, unless a rule
+// lets it run.
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
+func (j *Job) wasNotRunHere() bool { return j.Status == Skipped && j.Cause == CauseNotRunHere }
+
 // leftToForge reports whether the job is not run here if it is reached. The forge's own CI may report it.
 func (j *Job) leftToForge() bool { return j.declared().workflow().NotRun != "" }
 
 // mayAddNoStatus reports whether j is a placeholder whose jobs may all be left to the forge.
 func (j *Job) mayAddNoStatus() bool { return j.declared().workflow().MayNotRun }
+
+// endIfNotRunHere ends a blocked job that is not run here or needs such a job, and reports whether it did. r is the
+// result of checkNeeds.
+func (tx *txn) endIfNotRunHere(j *Job, r readiness) bool {
+	w := j.declared().workflow()
+	if tx.version < stateversion.SafeDefaults || w == nil || r == needsPending {
+		return false
+	}
+
+	need := tx.unknownNeed(j, r)
+	isDecided := j.declared().Spec.Deferred == nil || need != nil // a follow-up plan may still skip a placeholder
+	switch {
+	case w.NotRun != "" && r == runnable && isDecided:
+		tx.endJob(j, Outcome{Status: Skipped, Cause: CauseNotRunHere, Message: w.NotRun})
+	case w.NotRun == "" && need != nil:
+		message := fmt.Sprintf(`it needs %s, which is not run here; add the rule "job=%s skip" or "job=%[2]s run" to `+
+			"the setting runs-on, then retry the whole build", need.declared().Name, j.pipeline()+"/"+w.Key)
+		tx.endJob(j, Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: message})
+	default:
+		return false
+	}
+	return true
+}
+
+// unknownNeed returns a dependency of j that was not run here, if j would run after its success or its failure.
+func (tx *txn) unknownNeed(j *Job, r readiness) *Job {
+	need := tx.findNotRun(j, new(seqSet))
+	if need == nil || tx.acceptsPartialNeeds(j) {
+		return nil
+	}
+
+	if r != runnable && j.RunCanceled == nil {
+		r, _ = checkNeeds(tx.assumingNotRun(Failed), j, tx.version)
+	}
+	if r != runnable {
+		return nil
+	}
+	return need
+}
+
+// findNotRun returns a job that was not run here, and that j needs directly or through skipped jobs.
+func (tx *txn) findNotRun(j *Job, seen *seqSet) *Job {
+	if w := j.declared().workflow(); w == nil || w.RunsRegardless {
+		return nil
+	}
+
+	for _, seq := range j.Needs {
+		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
+		if !ok || need.Status != Skipped || !seen.add(seq) {
+			continue
+		}
+		if need.wasNotRunHere() {
+			return need
+		}
+		if found := tx.findNotRun(need, seen); found != nil {
+			return found
+		}
+	}
+	return nil
+}
+
+// acceptsPartialNeeds reports whether j keeps the rule of state version 11, with which the other jobs of a matrix or a
+// call decide its result. That applies only to the repositories of that version.
+func (tx *txn) acceptsPartialNeeds(j *Job) bool {
+	if r, ok := tx.repos.Get(nameKey(j.Repo)); !ok || r.SkipsUnsupported {
+		return false
+	}
+
+	with, _ := needLevels(tx.jobs.Get, j, tx.version)
+	without, _ := needLevels(tx.assumingNotRun(Skipped), j, tx.version)
+	return slices.EqualFunc(with, without, func(a, b needLevel) bool { return maps.Equal(a.results, b.results) })
+}
+
+// assumingNotRun returns a lookup in which the jobs that were not run here have another status, and no cause.
+func (tx *txn) assumingNotRun(status Status) jobLookup {
+	return func(key []byte) (*Job, bool) {
+		j, ok := tx.jobs.Get(key)
+		if ok && j.wasNotRunHere() {
+			j = new(*j)
+			j.Status = status
+			j.Cause = ""
+		}
+		return j, ok
+	}
+}
+
+// countNotRunHere returns the value of b.NotRunHere after a job has ended. A retry can copy or reopen such jobs.
+func (tx *txn) countNotRunHere(b *Build, ended *Job) (n int) {
+	if !ended.wasNotRunHere() && b.NotRunHere == 0 && b.RetryOf == 0 {
+		return 0
+	}
+
+	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
+		if j.wasNotRunHere() {
+			n++
+		}
+	})
+	return n
+}
+
+// migrateUnsupported gives the repositories that migrateRepos has just created the default of all existing ones.
+func (tx *txn) migrateUnsupported() {
+	for _, old := range collect(tx.repos, nil) {
+		r := *old
+		r.SkipsUnsupported = false
+		tx.putRepo(&r)
+	}
+}

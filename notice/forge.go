@@ -150,7 +150,8 @@ func describe(b *fsm.Build) string {
 	case fsm.Running:
 		return fmt.Sprintf("build %d is running", b.ID)
 	case fsm.Passed:
-		return fmt.Sprintf("build %d passed in %s", b.ID, b.Duration().Round(time.Second))
+		text := fmt.Sprintf("build %d passed in %s", b.ID, b.Duration().Round(time.Second))
+		return statustext.WithNotRun(text, b.NotRunHere)
 	}
 	message := singleLine(strings.Map(acceptedRune, statustext.Reason(b.Message)), maxDescription)
 	return cmp.Or(message, fmt.Sprintf("build %d: %s", b.ID, b.Status))
@@ -168,6 +169,9 @@ func resultPhrase(b *fsm.Build) string {
 func explainVerdict(b *fsm.Build) string {
 	switch b.Outcome() {
 	case fsm.Skipped:
+		if b.NotRunHere > 0 {
+			return statustext.WithNotRun("every job was skipped", b.NotRunHere)
+		}
 		return "its conditions excluded every job"
 	case fsm.AwaitingApproval:
 		return "the remaining jobs need approval"

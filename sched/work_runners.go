@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -16,7 +17,12 @@ func workflowRunners(s *fsm.State, b *fsm.Build) (r jobspec.Runners) {
 			r.Labels = append(r.Labels, setting.Value)
 		}
 	}
+
 	r.AMD64 = offersAMD64(s, b)
+	r.NotRunHere = s.Version() >= stateversion.SafeDefaults
+	if repo, ok := s.Repo(b.Commit.Repo); ok {
+		r.SkipsUnsupported = repo.SkipsUnsupported
+	}
 	return r
 }
 

@@ -16,7 +16,7 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	}
 	a := &jobspec.Assignment{Run: workflowRun(s, b), Actions: actionSettings(s, j)}
 	a.Off = !ofWorkflow && (j.ID.Seq != 0 || !s.RunsWorkflows(j.Repo))
-	if j.Kind == fsm.KindPlan && !a.Off {
+	if j.Kind == fsm.KindPlan { // the rules for actions also apply to narwhal.yml
 		a.Runners, a.Skip = workflowRunners(s, b), settings.For(s, j.Repo).SkippedWorkflows()
 	}
 	if ofWorkflow || j.IsFollowUp() {

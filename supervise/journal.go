@@ -279,5 +279,6 @@ func sanitizeStep(s *fsm.StepResult) bool {
 	s.Name, s.Title = display.Truncate(s.Name, maxMessage), display.Truncate(s.Title, maxMessage)
 	s.PeakMemory, s.CPUTime, s.Tries = max(s.PeakMemory, 0), max(s.CPUTime, 0), max(s.Tries, 0)
 	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // valid for a step only: a job with this cause has no journal
-	return s.Status == fsm.Skipped && s.Cause == "" || noImage || validResult(s.Status, s.Cause)
+	skipped := s.Status == fsm.Skipped && (s.Cause == "" || s.Cause == fsm.CauseNotRunHere)
+	return skipped || noImage || validResult(s.Status, s.Cause)
 }

@@ -74,6 +74,8 @@ type logStep struct {
 	ExitCode int
 	Took     string
 
+	NotRunHere bool
+
 	CPUTime    time.Duration // 0 if unknown
 	PeakMemory int64         // bytes used by the largest process; 0 if unknown
 }
@@ -138,6 +140,7 @@ func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int, headings []outline.
 func (s *logStep) setResult(r fsm.StepResult) {
 	s.Status, s.Allowed, s.ExitCode, s.Took = r.Status, r.Allowed, r.ExitCode, elapsed(r.StartedAt, r.EndedAt)
 	s.CPUTime, s.PeakMemory, s.Restored = r.CPUTime, r.PeakMemory, r.Restored
+	s.NotRunHere = r.Cause == fsm.CauseNotRunHere
 }
 
 func (s *logStep) failed() bool {

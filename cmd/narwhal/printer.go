@@ -183,6 +183,7 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 	if b.Outcome() == fsm.Skipped {
 		text = "the build was skipped: nothing ran"
 	}
+	text = statustext.WithNotRun(text, b.NotRunHere)
 	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(b.Outcome()), text))
 }
 

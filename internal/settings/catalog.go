@@ -152,7 +152,7 @@ func jobSettings() []Definition {
 			Name: RunsOn, Kind: KindFile, Scope: Anywhere,
 			check: func(value string) error { _, err := runson.Parse(value); return err },
 			Label: "Runners of workflows", Section: jobSection, Example: "ubuntu-* image=debian:13 memory=8Gi",
-			Summary: "Rules that map the labels of a workflow's runs-on to an image, resources and node labels, or skip the job",
+			Summary: "Rules that map the labels of a workflow's runs-on to an image, resources and node labels, and say what is not run here",
 		},
 		{
 			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true, Default: "ubuntu", check: pipeline.CheckImage,

@@ -46,8 +46,7 @@ func TestReadAction(t *testing.T) {
 	if len(a.Steps) != 2 || compact(a.Outputs) != `{"v":"${{ steps.a.outputs.v }}"}` {
 		t.Errorf("got %+v", a)
 	}
-	errs, _ = a.Unsupported()
-	wantMessages(t, errs, "6:13 Pages")
+	wantMessages(t, HostedSteps("action.yml", a.Steps, HostedAction.Effect), "6:7 Pages")
 }
 
 var invalidActions = [][2]string{

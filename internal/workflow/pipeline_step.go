@@ -1,9 +1,6 @@
 package workflow
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -15,13 +12,4 @@ func PipelineStep(s *jobspec.Step) Step {
 		Pos: Pos{s.Line, s.Column}, ID: s.ID, Uses: s.Uses, With: expr.Strings(s.With),
 		Run: s.Run, Shell: s.Shell, WorkingDirectory: s.Workdir,
 	}
-}
-
-// PipelineActionProblem returns the reason why a step of narwhal.yml can never run an action, or "".
-func PipelineActionProblem(text string) string {
-	uses, _ := jobspec.ParseUses(text) // package pipeline reports an invalid one
-	if hosted, ok := hostedActions[strings.ToLower(uses.Repo)]; ok {
-		return fmt.Sprintf("%s needs GitHub's %s, which narwhal cannot use; %s", uses.Repo, hosted[0], hosted[1])
-	}
-	return ""
 }

@@ -3,9 +3,11 @@ package workflow
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 var foreignLabel = lazyregexp.New(`(?i)(^|[-_])(?:(windows)|(macos|osx))($|[-_\d])`)
@@ -21,17 +23,28 @@ func ForeignRunner(label string) (message string) {
 	if m[2] != "" {
 		system = "Windows"
 	}
-	return fmt.Sprintf("runs-on: %.60q is a %s runner, and narwhal runs jobs only on Linux; to skip such jobs, "+
-		"add the rule %.70q to the setting runs-on", label, system, label+" skip")
+	return fmt.Sprintf("%.60q is a %s runner, and narwhal runs jobs only on Linux", label, system)
+}
+
+// ForeignRunnerEffect says what happens by default to a job with a label for Windows or macOS.
+func ForeignRunnerEffect(label string) string {
+	return ForeignRunner(strings.ToLower(label)) + ", so the job is not run here"
+}
+
+// ForeignRunners returns a warning for each label that names Windows or macOS.
+func (w *Workflow) ForeignRunners() pipeline.Errors {
+	r := &report{path: w.Path}
+	for i := range w.Jobs {
+		if w.Jobs[i].Uses == "" {
+			r.foreignRunners(w.Jobs[i].source)
+		}
+	}
+	return Sorted(r.warnings)
 }
 
 // foreignRunners reports the labels of a job, and the values of its matrix that runs-on reads.
 func (r *report) foreignRunners(job *node) {
 	runsOn, matrix := job.get("runs-on"), job.get("strategy", "matrix")
-	if runsOn != nil && job.get("uses") != nil {
-		r.warnf(runsOn.keyPos, "runs-on: the key has no effect beside \"uses\"; set it in the jobs of the called workflow")
-		return
-	}
 	labels := slices.Concat(runsOn.items(), runsOn.get("labels").items())
 	const maxFollowed = 16 // each reference costs a pass over the matrix
 	refs := expr.ReferencesIn(runsOn.value())
@@ -48,8 +61,8 @@ func (r *report) foreignRunners(job *node) {
 	}
 	for _, label := range labels {
 		for _, text := range possibleLabels(label) {
-			if message := ForeignRunner(text); message != "" {
-				r.errorf(label.pos, "%s", message)
+			if ForeignRunner(text) != "" {
+				r.warnf(label.pos, "runs-on: %s", ForeignRunnerEffect(text))
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -12,8 +11,6 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-const keepAtForge = "leave this workflow to the forge with the setting skip-workflows"
-
 // Unsupported returns what is valid at GitHub but does not work in narwhal. An error prevents a job or the whole
 // workflow from running. A warning describes a key that has no effect, or another effect than at GitHub.
 func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
@@ -23,13 +20,12 @@ func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
 	r.unsupportedSettings(w.source)
 	for i := range w.Jobs {
 		r.unsupportedJob(w, &w.Jobs[i])
-		r.foreignRunners(w.Jobs[i].source)
 	}
 	return Sorted(r.errs), Sorted(r.warnings)
 }
 
-// UnsupportedIn returns the reasons why a job of the workflow cannot run. It omits the job's runner, which depends on the
-// matrix and on a setting; see ForeignRunner.
+// UnsupportedIn returns the reasons why a job of the workflow cannot run. It omits the job's runner and hosted
+// actions, which depend on the build and on a setting; see ForeignRunner and Hosted.
 func (w *Workflow) UnsupportedIn(job *Job) pipeline.Errors {
 	r := &report{path: w.Path}
 	r.unsupportedJob(w, job)
@@ -123,6 +119,9 @@ func (r *report) unsupportedJob(w *Workflow, job *Job) {
 	if uses := n.get("uses"); uses != nil {
 		r.calledWorkflow(uses.pos, job.Uses)
 	}
+	if runsOn := n.get("runs-on"); runsOn != nil && job.Uses != "" {
+		r.warnf(runsOn.keyPos, `runs-on: the key has no effect beside "uses"; set it in the jobs of the called workflow`)
+	}
 	if limit := n.get("cancel-timeout-minutes"); limit != nil {
 		r.warnf(limit.keyPos, "%s: the key has no effect; after a cancellation, steps may run for %.0f minutes",
 			limit.key, pipeline.CleanupTimeout.Minutes())
@@ -172,27 +171,15 @@ func (r *report) unsupportedSteps(steps *node) {
 	}
 }
 
-// hostedActions maps the actions that work only with a service of GitHub to that service and the way out.
-var hostedActions = map[string][2]string{
-	"github/codeql-action":             {"code scanning", `run the scanner in a "run" step`},
-	"actions/dependency-review-action": {"dependency graph", `run a scanner in a "run" step`},
-	"actions/attest":                   {"attestations", `sign with a stored key in a "run" step`},
-	"actions/attest-build-provenance":  {"attestations", `sign with a stored key in a "run" step`},
-	"actions/attest-sbom":              {"attestations", `sign with a stored key in a "run" step`},
-	"actions/deploy-pages":             {"Pages", "push the site to a branch"},
-}
-
 func actionProblem(text string) string {
 	uses, err := jobspec.ParseUses(text)
-	switch hosted, isHosted := hostedActions[strings.ToLower(uses.Repo)]; {
+	switch {
 	case err != nil:
 		return err.Error()
 	case uses.Docker != "":
 		if err := pipeline.CheckImage(uses.Docker); err != nil {
 			return err.Error()
 		}
-	case isHosted:
-		return fmt.Sprintf("%s needs GitHub's %s, which narwhal cannot use; %s, or %s", uses.Repo, hosted[0], hosted[1], keepAtForge)
 	}
 	return ""
 }

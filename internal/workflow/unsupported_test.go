@@ -27,10 +27,10 @@ var unsupportedCases = []struct {
 	{file: "on: {schedule: [{cron: 0 0 31 2 *}]}\n" + oneJob, warning: "1:24 matches no date"},
 	{file: "on: push\njobs: {a: {runs-on: x}}", err: "2:8 no steps", inJob: true},
 	{file: "on: push\njobs: {a: {uses: a/b@v1}}", err: "2:18 not a workflow file", inJob: true},
-	{file: "on: push\njobs: {a: {runs-on: [self-hosted, macOS], steps: [{run: x}]}}", err: `2:35 "macOS skip"`},
-	{file: strings.Replace(inJob("strategy: {matrix: {os: [a, windows-2022], b: [macos]}}"), "x", "${{ matrix.os }}", 1), err: "6:33 Windows"},
-	{file: strings.Replace(inJob("strategy: {matrix: {include: [{t: {os: macos-15}}]}}"), "x", "${{ matrix.t.os }}", 1), err: "6:44 macOS"},
-	{file: strings.Replace(inJob(), "x", "${{ vars.A == 'macos' && 'a' || 'windows-2025' }}", 1), err: "4:14 Windows"},
+	{file: "on: push\njobs: {a: {runs-on: [self-hosted, macOS], steps: [{run: x}]}}", warning: "2:35 macOS"},
+	{file: strings.Replace(inJob("strategy: {matrix: {os: [a, windows-2022], b: [macos]}}"), "x", "${{ matrix.os }}", 1), warning: "6:33 Windows"},
+	{file: strings.Replace(inJob("strategy: {matrix: {include: [{t: {os: macos-15}}]}}"), "x", "${{ matrix.t.os }}", 1), warning: "6:44 macOS"},
+	{file: strings.Replace(inJob(), "x", "${{ vars.A == 'macos' && 'a' || 'windows-2025' }}", 1), warning: "4:14 Windows"},
 	{file: inJob("permissions: {contents: write}")},
 	{file: inJob("permissions: {packages: write}"), warning: "6:19 registry"},
 	{file: inJob("permissions: {packages: read}"), warning: "6:19 registry"},
@@ -42,7 +42,7 @@ var unsupportedCases = []struct {
 	{file: inJob("snapshot: a"), err: "6:5 snapshot", inJob: true},
 	{file: inJob("environment: ${{ needs.b.outputs.e }}"), err: "6:5 another job", inJob: true},
 	{file: inSteps("- uses: docker://a b"), err: "6:13 image", inJob: true},
-	{file: inSteps("- uses: github/codeql-action/init@v3"), err: "6:13 code scanning", inJob: true},
+	{file: inSteps("- uses: github/codeql-action/init@v3")},
 	{file: inSteps("- uses: ./../x"), err: "6:13 leaves the repository", inJob: true},
 	{file: inSteps("- {run: a, background: true}"), err: "6:16 same time", inJob: true},
 	{file: inSteps("- wait-all:"), err: "6:7 same time", inJob: true},
@@ -58,7 +58,7 @@ func TestUnsupported(t *testing.T) {
 			w := mustRead(t, tt.file)
 			errs, warnings := w.Unsupported()
 			wantMessages(t, errs, present(tt.err)...)
-			wantMessages(t, warnings, present(tt.warning)...)
+			wantMessages(t, append(warnings, w.ForeignRunners()...), present(tt.warning)...)
 			if got := w.UnsupportedIn(&w.Jobs[0]); (got != nil) != tt.inJob {
 				t.Errorf("UnsupportedIn = %v", got)
 			}

@@ -141,7 +141,7 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 		terminal.Row(w, "approved by", b.ApprovedBy)
 	}
 	showReason(w, statustext.Reason(b.Reason))
-	if b.Outcome == fsm.Skipped {
+	if b.Outcome == fsm.Skipped && b.NotRunHere == 0 {
 		showReason(w, "nothing ran: its conditions excluded every job")
 	}
 	for _, warning := range b.Warnings {

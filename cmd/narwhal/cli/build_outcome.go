@@ -16,7 +16,7 @@ func buildOutcome(b *api.Build, cause fsm.Cause) terminal.Cell {
 	if b.AwaitingApproval {
 		outcome = fsm.AwaitingApproval
 	}
-	text := statustext.Of(outcome, cause, b.Reason)
+	text := statustext.WithNotRun(statustext.Of(outcome, cause, b.Reason), b.NotRunHere)
 	if !b.Result.Terminal() || b.Result == outcome || b.Result == fsm.Skipped {
 		return terminal.Marked(outcome, text)
 	}

@@ -71,7 +71,8 @@ func resultLines(b *api.Build) []string {
 	case fsm.AwaitingApproval:
 		return resultSoFar(b)
 	}
-	lines := []string{fmt.Sprintf("build %d %s", b.ID, statustext.Of(b.Status, b.Cause, b.Reason))}
+	status := statustext.WithNotRun(statustext.Of(b.Status, b.Cause, b.Reason), b.NotRunHere)
+	lines := []string{fmt.Sprintf("build %d %s", b.ID, status)}
 	if b.Reason != "" { // may have several lines, such as the errors of a pipeline file
 		lines = append(lines, strings.Split(statustext.Reason(b.Reason), "\n")...)
 	}

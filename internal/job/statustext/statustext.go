@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
@@ -25,6 +26,8 @@ var explanations = map[fsm.Cause]string{
 	fsm.CauseReplaced:   "replaced by a newer build",
 	fsm.CauseFailFast:   "another job failed",
 	fsm.CauseDownstream: "triggered build did not pass",
+
+	fsm.CauseNeedsNotRun: "a dependency is not run here",
 }
 
 // The stored reasons that name another job. The second form of unmetNeed is from before state version 7.
@@ -60,6 +63,8 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 	switch {
 	case cause == fsm.CauseTimeout:
 		return "timed out"
+	case cause == fsm.CauseNotRunHere:
+		return notRunHere
 	case cause == fsm.CauseSkipped:
 		return "skipped"
 	case cause == fsm.CauseRejected && status == fsm.Canceled:
@@ -77,6 +82,16 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 		return string(status) + ": " + explanations[cause]
 	}
 	return strings.ReplaceAll(string(status), "_", " ")
+}
+
+const notRunHere = "not run here"
+
+// WithNotRun adds the number of a build's jobs that are not run here to the text of its status.
+func WithNotRun(text string, jobs int) string {
+	if jobs == 0 {
+		return text
+	}
+	return text + ", " + display.Count(jobs, "job") + " " + notRunHere
 }
 
 // Detail returns the reason to show beside the result of Of. It is empty if that already includes the reason.

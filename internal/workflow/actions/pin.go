@@ -51,8 +51,8 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	spec := job.StepRuntime()
 	spec.Actions, spec.Checkouts, spec.Docker = nil, nil, nil
 	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: defaultServer(r.settings(), spec.File),
-		placeholder: job.Deferred != nil}
-	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, values: values{
+		placeholder: job.Deferred != nil, ofWorkflow: job.Workflow != nil}
+	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, reached: expr.True, values: values{
 		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
 	}}
 	if err := p.walk(ctx, top, steps.List); err != nil {
@@ -91,6 +91,7 @@ type pinner struct {
 	own         pipeline.Tree
 	server      string // the default one
 	placeholder bool
+	ofWorkflow  bool
 
 	visited  int
 	paths    []string // of the native checkouts in subdirectories of the workspace
@@ -109,6 +110,8 @@ type frame struct {
 	via     string          // the position of the job's step that leads here
 	// optional is set if the job can pass without the current step.
 	optional bool
+	// reached says whether the job runs the current step if no step fails.
+	reached expr.Truth
 }
 
 // fail records why a step cannot run.
@@ -131,7 +134,8 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 	lookups.SetLimit(maxLookups)
 	for _, step := range steps {
 		uses, _ := jobspec.ParseUses(step.Uses)
-		if uses.Repo != "" && !workflow.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
+		_, isHosted := p.hosted(f, &step)
+		if uses.Repo != "" && !isHosted && !workflow.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
 			lookups.Go(func() error {
 				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
 				return nil
@@ -139,10 +143,11 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 		}
 	}
 	_ = lookups.Wait() // always nil
-	inOptional := f.optional
+	outer := f
 	for i := range steps {
 		step := &steps[i]
-		f.optional = inOptional || f.isOptional(step)
+		f.optional = outer.optional || f.isOptional(step)
+		f.reached = min(outer.reached, f.decide(step, &expr.Status{Success: true}))
 		if f.files != nil {
 			f.file = f.files[i]
 		}
@@ -171,6 +176,10 @@ func (p *pinner) record(f frame, step *workflow.Step, err error) error {
 }
 
 func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) error {
+	if a, ok := p.hosted(f, step); ok {
+		return p.planHosted(f, a)
+	}
+
 	uses, err := jobspec.ParseUses(step.Uses)
 	switch {
 	case err != nil:
@@ -297,6 +306,7 @@ func (p *pinner) descend(ctx context.Context, f frame, step *workflow.Step, inne
 		return nil
 	}
 	inner.values, inner.optional = f.valuesFor(action, step.With), f.optional
+	inner.reached = f.reached
 	inner.callers = append(slices.Clip(f.callers), inner.file)
 	inner.via = cmp.Or(f.via, f.position(step)+": ")
 	return p.walk(ctx, inner, action.Steps)

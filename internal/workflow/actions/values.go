@@ -40,14 +40,24 @@ func (v values) isOptional(step *workflow.Step) bool {
 	if err == nil && allowed.String() == "true" && v.knows(expr.ReferencesIn(step.ContinueOnError)) {
 		return true
 	}
+	return v.decide(step, nil) == expr.False
+}
+
+// decide evaluates a step's condition as far as it is known. status is nil if the job's status is unknown.
+func (v values) decide(step *workflow.Step, status *expr.Status) expr.Truth {
 	condition, err := expr.ParseCondition(step.If, nil)
 	if err != nil {
-		return false
+		return expr.Unknown
+	}
+
+	scope := expr.Scope{Contexts: v.contexts}
+	if status != nil {
+		scope.Status = *status
 	}
 	truth, _ := scope.Decide(condition, func(operand *expr.Template) bool { // an error gives Unknown
-		return !operand.CallsStatus() && !operand.Calls("hashfiles") && v.knows(operand.References())
+		return (status != nil || !operand.CallsStatus()) && !operand.Calls("hashfiles") && v.knows(operand.References())
 	})
-	return truth == expr.False
+	return truth
 }
 
 // valuesFor returns the values for the steps of an action.

@@ -31,7 +31,7 @@ func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warn
 			c.workflow(file)
 		}
 	}
-	c.errs.add(slices.DeleteFunc(c.planned, c.errs.hasMessage)...)
+	c.add(slices.DeleteFunc(c.planned, c.errs.hasMessage), slices.DeleteFunc(c.plannedWarnings, c.warnings.hasMessage))
 	return c.errs.sorted(), c.warnings.sorted(), c.err
 }
 
@@ -40,9 +40,9 @@ type checker struct {
 	seen           map[string]bool // by path
 	dockerfiles    map[string]bool // the actions that have a Dockerfile, by path
 	errs, warnings byFile
-	// planned holds the errors of the trial plans. They repeat those for runners, with a less exact position.
-	planned pipeline.Errors
-	err     error
+	// These are from the trial plans, which repeat some messages with a less exact position.
+	planned, plannedWarnings pipeline.Errors
+	err                      error
 }
 
 func newChecker(tree pipeline.Tree) *checker {
@@ -105,10 +105,14 @@ func (c *checker) workflow(file pipeline.Document) {
 		return
 	}
 	c.add(w.Unsupported())
-	errs, warnings := plan.Check(w, c.tree, jobspec.Runners{})
+	c.warnings.add(w.ForeignRunners()...)
+
+	errs, warnings := plan.Check(w, c.tree, jobspec.Runners{NotRunHere: true, SkipsUnsupported: true})
 	c.planned = append(c.planned, errs...)
-	c.warnings.add(warnings...)
+	c.plannedWarnings = append(c.plannedWarnings, warnings...)
+
 	for _, job := range w.Jobs {
+		c.warnings.add(workflow.HostedSteps(file.Path, job.Steps, workflow.HostedAction.Effect)...)
 		c.steps(file.Path, job.Steps, func() bool { return w.HasEngine(&job) })
 		if name, ok := localPath(job.Uses); ok {
 			if called, ok := c.open(name); ok { // the planner reports a missing file
@@ -129,6 +133,7 @@ func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 		return
 	}
 	c.add(a.Unsupported())
+	c.warnings.add(workflow.HostedSteps(file.Path, a.Steps, workflow.HostedAction.Effect)...)
 	_, hasImage := a.RegistryImage()
 	c.dockerfiles[file.Path] = a.Image != "" && !hasImage
 	c.steps(file.Path, a.Steps, hasEngine)

@@ -48,7 +48,7 @@ jobs:
       - uses: ./image
       - uses: ./generated
 `,
-		".github/workflows/called.yml": "on: workflow_call\njobs: {a: {runs-on: windows-latest, steps: [{run: a}]}}",
+		".github/workflows/called.yml": "on: workflow_call\njobs: {a: {runs-on: linux, snapshot: a, steps: [{run: a}]}}",
 		"loop/action.yaml":             "runs:\n  using: composite\n  steps: [{uses: ./loop}, {uses: $/invalid}]",
 		"invalid/action.yml":           "name: a",
 		"image/Dockerfile":             "",
@@ -117,13 +117,13 @@ func TestCheckFindsWhatDependsOnTheCaller(t *testing.T) {
 		"uses: ./" + called + ", with: {os: ubuntu-latest}":                             nil,
 	} {
 		text := "on: push\njobs: {a: {" + job + "}}"
-		errs, _, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(text)}})
+		errs, warnings, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(text)}})
 		var got []string
-		for _, e := range errs {
+		for _, e := range warnings {
 			got = append(got, fmt.Sprint(e.File, ":", e.Line))
 		}
-		if !slices.Equal(got, want) || err != nil {
-			t.Errorf("%s: got %v, %v; want errors at %q", job, errs, err, want)
+		if !slices.Equal(got, want) || errs != nil || err != nil {
+			t.Errorf("%s: got %v, %v, %v; want warnings at %q", job, warnings, errs, err, want)
 		}
 	}
 }

@@ -26,9 +26,7 @@ func CheckPipeline(tree pipeline.Tree, file *pipeline.File) (errs, warnings pipe
 				continue
 			}
 			seen[key] = true
-			if problem := workflow.PipelineActionProblem(step.Uses); problem != "" {
-				c.errs.add(atStep(s.Runtime.File, &step, "uses: "+problem))
-			}
+			c.errs.add(workflow.HostedSteps(s.Runtime.File, []workflow.Step{step}, workflow.HostedAction.Problem)...)
 			// No grant gives such a job an engine, so the warnings about that grant do not apply.
 			c.steps(s.Runtime.File, []workflow.Step{step}, func() bool { return true })
 		}

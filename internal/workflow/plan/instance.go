@@ -70,6 +70,9 @@ func (in *instance) plan() pipeline.Job {
 	fail(&job, in.at("continue-on-error", in.setAllowFailure(&job)))
 	fail(&job, in.at("timeout-minutes", in.setTimeout(&job)))
 	fail(&job, in.at("runs-on", in.setMachine(&job)))
+	if job.Workflow.NotRun != "" && !in.trial {
+		return in.notRun(job.Workflow.NotRun)
+	}
 	if job.Skip != "" && !in.trial {
 		job.Workflow.RunsIf, job.Workflow.Failure = 0, ""
 		return job
@@ -90,6 +93,9 @@ func (in *instance) plan() pipeline.Job {
 		in.trialSteps = append(in.trialSteps, steps)
 	case !in.trial && job.Workflow.Failure == "":
 		in.prepare(&job, steps)
+		if job.Workflow.NotRun != "" {
+			return in.notRun(job.Workflow.NotRun)
+		}
 	}
 	return job
 }
@@ -128,6 +134,7 @@ func (in *instance) setTimeout(job *pipeline.Job) error {
 }
 
 func (in *instance) setMachine(job *pipeline.Job) error {
+	job.Workflow.MayNotRun = in.unreliable("runs-on")
 	v, err := in.scope.Expand(in.job.RunsOn)
 	if err != nil {
 		return err
@@ -138,11 +145,8 @@ func (in *instance) setMachine(job *pipeline.Job) error {
 	}
 	m, unknown := in.rules.Resolve(labels, in.input.Work.Workflow.Runners.AMD64)
 	switch {
-	case m.Foreign != "":
-		fail(job, in.mistake("runs-on", strings.TrimPrefix(m.Foreign, "runs-on: ")))
-		return nil
-	case m.Skip != "":
-		job.Skip = fmt.Sprintf("the setting runs-on skips jobs for %q", m.Skip)
+	case m.Foreign != "" || m.Skip != "":
+		in.withoutMachine(job, m)
 		return nil
 	case len(unknown) > 0 && !in.unreliable("runs-on") &&
 		!slices.ContainsFunc(labels, func(l string) bool { return strings.EqualFold(l, "self-hosted") }):

@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -52,6 +53,8 @@ func (p *planner) expand(d *decl) part {
 	switch {
 	case runsIf == 0:
 		return d.skipped(d.falseCondition())
+	case p.rules.ForJob(p.ruleName(d.level, d.job.ID)) == runson.Skip:
+		return d.leftOut(runsIf)
 	case err != nil:
 		return d.failed(runsIf, err)
 	case !d.ended && !p.trial && d.planReferences().Reads("needs"):
@@ -161,17 +164,22 @@ func (d *decl) values(key string) []expr.Value {
 	}[key]
 }
 
+// references returns what one of the job's keys reads, also through the matrix.
+func (d *decl) references(key string) expr.References {
+	refs := expr.ReferencesIn(d.values(key)...)
+	if refs.Reads("matrix") || refs.Reads("strategy") {
+		refs = append(refs, expr.ReferencesIn(d.job.Strategy)...)
+	}
+	return refs
+}
+
 // at adds the position of one of the job's keys to an error, which may be nil. It records the error as a mistake unless
 // the key's value depends on the build.
 func (d *decl) at(key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	refs := expr.ReferencesIn(d.values(key)...)
-	if refs.Reads("matrix") || refs.Reads("strategy") {
-		refs = append(refs, expr.ReferencesIn(d.job.Strategy)...)
-	}
-	if readsOnly(refs, "matrix", "strategy", "secrets", "env") {
+	if readsOnly(d.references(key), "matrix", "strategy", "secrets", "env") {
 		return d.mistake(key, err.Error())
 	}
 	return d.position(key, err.Error())

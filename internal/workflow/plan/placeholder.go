@@ -86,6 +86,7 @@ func (d *decl) placeholder(runsIf jobspec.States) part {
 	}
 	d.bytes += len(data)
 	job.Workflow.Program = string(data)
+	d.markPlaceholder(job.Workflow, tried.jobs)
 	d.preparePlaceholder(&job)
 	return part{[]pipeline.Job{job}, tried.need}
 }
@@ -110,6 +111,7 @@ func (d *decl) preparePlaceholder(job *pipeline.Job) {
 		tried := *job
 		tried.Workflow = new(*job.Workflow)
 		d.prepare(&tried, steps)
+		job.Workflow.MayNotRun = tried.Workflow.MayNotRun
 		if use, all := tried.Workflow.DockerUse(), job.Workflow.DockerUse(); use.Engine || use.Builder {
 			job.Workflow.Docker = &jobspec.Docker{Engine: use.Engine || all.Engine, Builder: use.Builder || all.Builder}
 		}

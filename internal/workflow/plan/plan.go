@@ -225,6 +225,7 @@ func Check(w *workflow.Workflow, tree pipeline.Tree, runners jobspec.Runners) (e
 	in := Input{Work: &link.Work{Workflow: &jobspec.Assignment{Runners: runners}}, Tree: tree}
 	p := newPlanner(&in, pipelineName(w.Path, nil), w.Path)
 	p.trial = true
+	p.linting = true
 	_, _, _ = p.expandWorkflow(level{Path: w.Path, Name: p.pipeline + "/"}, w, w.Path, nil) // p.mistakes has the errors
 	if err := cmp.Or(p.fatal, p.tooLarge); err != nil {
 		p.mistakes = append(p.mistakes, pipeline.Error{File: w.Path, Line: 1, Column: 1, Message: err.Error()})

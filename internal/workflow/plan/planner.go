@@ -42,6 +42,7 @@ type planner struct {
 	// placeholders. trialSteps collects the steps of the jobs.
 	trial      bool
 	trialSteps []Steps
+	linting    bool // the trial is that of Check
 
 	expansions, bytes int
 	tooLarge          error           // fails the workflow
@@ -150,6 +151,9 @@ func (p *planner) expandOnce(
 	}
 	d.indirect = d.indirectNeeds(parts)
 	parts[job.ID] = p.expand(d)
+	if p.linting {
+		d.lintNeeds(parts)
+	}
 	return parts[job.ID]
 }
 
@@ -157,6 +161,7 @@ func (p *planner) expandOnce(
 func (p *planner) newJob(lv level, id, title string) pipeline.Job {
 	spec := p.base
 	spec.Key, spec.Title, spec.Calls, spec.Groups = lv.Key+id, lv.Title+title, lv.Calls, lv.Groups
+	spec.RunsRegardless = p.rules.ForJob(p.ruleName(lv, id)) == runson.Run
 	machine, _ := p.rules.Resolve(nil, false)
 	return pipeline.Job{
 		Name: lv.Name + id, Pipeline: p.pipeline, Workflow: &spec, Steps: []pipeline.Step{{Name: title}},

@@ -13,9 +13,10 @@ import (
 type Rules []rule
 
 type rule struct {
+	subject  string
 	patterns []string // in lower case
 	machine  Machine
-	skip     bool
+	verb     Verb
 }
 
 // Parse parses rules such as "ubuntu-* image=debian:13 memory=8Gi". A new line or ";" ends a rule, and "#" starts a
@@ -39,17 +40,29 @@ func Parse(texts ...string) (rules Rules, err error) {
 }
 
 func parseRule(words []string) (r rule, err error) {
-	r.patterns = strings.Split(strings.ToLower(words[0]), ",")
-	for _, pattern := range r.patterns {
-		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "=") {
-			return r, errors.New(`start with labels that only commas separate, as in "ubuntu-*,linux image=debian:13"`)
+	for _, subject := range []string{jobSubject, actionSubject} {
+		if strings.HasPrefix(words[0], subject) {
+			r.subject = subject
 		}
 	}
+
+	r.patterns = strings.Split(strings.ToLower(words[0][len(r.subject):]), ",")
+	for _, pattern := range r.patterns {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "=") {
+			return r, errors.New(`start with patterns that only commas separate, as in "ubuntu-*,linux" or "job=ci/*"`)
+		}
+	}
+
 	options := words[1:]
+	if r.subject != labelSubject {
+		err = r.setVerb(options)
+		return r, err
+	}
 	if len(options) == 0 {
 		return r, errors.New("add " + optionList)
 	}
-	if r.skip = len(options) == 1 && options[0] == "skip"; r.skip {
+	if len(options) == 1 && Verb(options[0]) == Skip {
+		r.verb = Skip
 		return r, nil
 	}
 	for _, option := range options {

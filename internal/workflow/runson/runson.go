@@ -9,7 +9,6 @@ package runson
 import (
 	"cmp"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -29,7 +28,7 @@ type Machine struct {
 	Labels            map[string]string
 	// Skip is the label for which a rule skips the job.
 	Skip string
-	// Foreign is the reason why the job cannot run, if it needs another operating system.
+	// Foreign is the label for which the job needs another operating system.
 	Foreign string
 }
 
@@ -40,12 +39,12 @@ func (rules Rules) Resolve(labels []string, amd64 bool) (m Machine, unknown []st
 	var defaults Machine
 	for _, label := range labels {
 		label = strings.ToLower(label)
-		r, pattern := rules.find(label)
-		if r.skip {
+		r, pattern := rules.find(labelSubject, label)
+		if r.verb == Skip {
 			return Machine{Skip: label}, nil
 		}
-		if workflow.ForeignRunner(strings.ReplaceAll(pattern, "*", "-")) == "" {
-			m.Foreign = cmp.Or(m.Foreign, workflow.ForeignRunner(label))
+		if workflow.ForeignRunner(label) != "" && workflow.ForeignRunner(strings.ReplaceAll(pattern, "*", "-")) == "" {
+			m.Foreign = cmp.Or(m.Foreign, label)
 		}
 		builtIn, known := defaultOf(label, amd64)
 		if !known && pattern == "" {
@@ -54,18 +53,18 @@ func (rules Rules) Resolve(labels []string, amd64 bool) (m Machine, unknown []st
 		m, defaults = m.or(r.machine), defaults.or(builtIn)
 	}
 	if m = m.or(defaults); m.Image == "" {
-		r, _ := rules.find(defaultLabel)
+		r, _ := rules.find(labelSubject, defaultLabel)
 		m.Image = cmp.Or(r.machine.Image, imagePrefix+defaultRelease)
 	}
 	maps.DeleteFunc(m.Labels, func(_, value string) bool { return value == "" })
 	return m, unknown
 }
 
-// find returns the first rule for a label, and the pattern that matches. The pattern is empty if there is none.
-func (rules Rules) find(label string) (rule, string) {
+// find returns the first rule for one of the names, and the pattern that matches. That is empty if there is none.
+func (rules Rules) find(subject string, names ...string) (rule, string) {
 	for _, r := range rules {
 		for _, pattern := range r.patterns {
-			if ok, _ := path.Match(pattern, label); ok { // Parse has checked the pattern
+			if r.subject == subject && matchesAny(pattern, names) {
 				return r, pattern
 			}
 		}

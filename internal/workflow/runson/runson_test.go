@@ -43,3 +43,13 @@ func TestParseRejectsInvalidRules(t *testing.T) {
 		}
 	}
 }
+
+func TestParseRejectsInvalidRulesForJobsAndActions(t *testing.T) {
+	for _, text := range []string{
+		"a run", "job= skip", "job=a", "job=a cpu=1", "job=a fail", "job=a skip run", "uses=* run", "uses=actions/cache skip",
+	} {
+		if _, err := Parse(text); err == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}

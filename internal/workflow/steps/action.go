@@ -17,6 +17,10 @@ import (
 
 // runAction runs a stage of a step that has "uses".
 func (r *runner) runAction(ctx context.Context, c *call) Result {
+	if a, ok := r.hosted(c.step); ok {
+		return r.leaveOut(c, a)
+	}
+
 	with, err := expandStrings(c.scope, c.With, "with")
 	if err != nil {
 		return r.fail(c, err)

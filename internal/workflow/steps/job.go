@@ -32,6 +32,8 @@ type Job struct {
 	ToolCache string `json:"tool_cache"`
 	// Actions maps the "uses" of each action of another repository to the root of that repository's files.
 	Actions map[string]string `json:"actions,omitempty"`
+	// SkippedActions is that field of jobspec.Spec.
+	SkippedActions []string `json:"skipped_actions,omitempty"`
 	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.
 	Node []string `json:"node,omitempty"`
 	// Checkout is the directory in which the node has staged the build's own commit.

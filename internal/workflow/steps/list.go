@@ -96,6 +96,9 @@ func defaultID(s *step) string {
 // An action that cannot be read fails its step when that is reached.
 func (r *runner) findPreSteps(l *list) (found []*step) {
 	for _, s := range l.steps {
+		if _, isHosted := r.hosted(s); isHosted {
+			continue
+		}
 		if root, local := r.place(s); root == "" || local || r.load(s) != nil {
 			continue
 		}

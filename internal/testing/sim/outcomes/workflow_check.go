@@ -37,7 +37,7 @@ func newWorkflowComparison(ctx context.Context, s *workflowScenario, bug planted
 	}}})
 	c.must(fsm.Command{AddRepo: &fsm.AddRepo{
 		Name: appRepo, CloneURL: cloneURL(appRepo), DefaultBranch: "main", By: "admin",
-		Settings: []fsm.SettingValue{{Name: "workflows", Value: "true"}},
+		Settings: []fsm.SettingValue{{Name: "workflows", Value: "true"}, {Name: "runs-on", Value: s.runsOnRules()}},
 	}})
 	onMain := &fsm.Restriction{Refs: []string{mainRef}}
 	for _, env := range []fsm.SetEnvironment{{Name: staging}, {Name: production, Restriction: onMain, Approvers: []string{"a"}}} {
@@ -142,6 +142,10 @@ func (c *workflowComparison) checkStatusNames() error {
 		if n.Job == nil {
 			continue
 		}
+		if j, _ := c.state.Job(n.Job.Job); j.Cause == fsm.CauseNotRunHere {
+			return fmt.Errorf("job %s is not run here, but has the status %q", j.ID, n.Job.Name)
+		}
+
 		b, want := c.model.builds[n.Build.ID-1], ""
 		switch {
 		case b.manual:
@@ -289,7 +293,7 @@ func (c *workflowComparison) lines(model *workflowBuild) (lines []string) {
 }
 
 func resultOf(j *fsm.Job) string {
-	if j.CountsAsPassed() {
+	if j.CountsAsPassed() || j.Cause == fsm.CauseNotRunHere {
 		return resultSuccess
 	}
 	if j.RejectedBy != "" {

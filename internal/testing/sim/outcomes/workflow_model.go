@@ -88,6 +88,9 @@ type entry struct {
 	needs []*entry
 	units []*unit // of its matrix, once its condition has held
 	ended string  // its result, if it has ended without units
+
+	notRun  bool // it is not run here
+	refused bool // it needs such a job
 }
 
 // unit is a run, or one combination of an entry. It is a job if it has no entries.
@@ -232,8 +235,17 @@ func (e *entry) evaluate() bool {
 	if e.ended != "" || e.units != nil || e.anyAncestor(func(a *entry) bool { return a.result() == "" }) {
 		return false
 	}
-	switch cancelled := e.in.isCanceled(); {
-	case e.holds(cancelled) && !(cancelled && e.def.Environment == production): // a canceled run asks for no approval
+
+	cancelled := e.in.isCanceled()
+	runs := e.holds(cancelled) && !(cancelled && e.def.Environment == production) // a canceled run asks for no approval
+	switch {
+	case runs && e.def.isLeftOut():
+		e.notRun = true
+		e.ended = resultSuccess
+	case e.isRefused(runs):
+		e.refused = true
+		e.ended = resultFailure
+	case runs:
 		e.expand()
 	case cancelled && !e.neverRuns():
 		e.ended = resultCanceled

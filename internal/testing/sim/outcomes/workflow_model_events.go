@@ -47,6 +47,7 @@ func (b *workflowBuild) ended() bool {
 func (b *workflowBuild) outcome() status {
 	seen := map[status]bool{}
 	for _, u := range b.units() {
+		seen[errored] = seen[errored] || slices.ContainsFunc(u.entries, func(e *entry) bool { return e.refused })
 		seen[passed] = seen[passed] || u.entries == nil
 		seen[canceled] = seen[canceled] || u.canceled || u.result() == resultCanceled
 		seen[u.status] = seen[u.status] || u.result() != resultSuccess

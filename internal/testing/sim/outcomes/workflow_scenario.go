@@ -61,6 +61,7 @@ type workflowJob struct {
 	Name  string   `yaml:"name"`
 	Needs []string `yaml:"needs,omitempty,flow"` // earlier jobs
 	If    string   `yaml:"if,omitempty"`         // a key of conditions or eventConditions
+	Here  string   `yaml:"here,omitempty"`       // hereWindows, hereSkip or hereRun
 
 	Matrix      int  `yaml:"matrix,omitempty"`  // the number of values
 	Dynamic     bool `yaml:"dynamic,omitempty"` // the matrix is the output "list" of the first need, or else has one value
@@ -104,6 +105,7 @@ func validJobs(jobs []workflowJob, called bool) (valid []workflowJob) {
 		if j.Matrix > 0 || j.Dynamic {
 			removeGroups(j.Jobs)
 		}
+		j.limitNotRun(called, i == 0)
 		valid = append(valid, j)
 	}
 	return valid
@@ -163,7 +165,8 @@ func (j *workflowJob) text(key string) string {
 		f.add(j.Secrets == namedSecrets, "secrets", `{token: "${{ secrets.TOKEN }}"}`)
 		return f.String()
 	}
-	f.add(true, "runs-on", "ubuntu-latest")
+	f.add(j.Here != hereWindows, "runs-on", "ubuntu-latest")
+	f.add(j.Here == hereWindows, "runs-on", "windows-latest")
 	f.add(j.ContinueOnError, "continue-on-error", "true")
 	f.add(j.Environment != "", "environment", j.Environment)
 	f.add(true, "outputs", `{flag: "${{ steps.s.outputs.flag }}", list: "${{ steps.s.outputs.list }}"}`)
@@ -238,6 +241,9 @@ func (g *generator) workflowJobs(n, depth int) (jobs []workflowJob) {
 		}
 		if g.use("secrets", 0.4) {
 			j.Secrets = pick(g, namedSecrets, allSecrets)
+		}
+		if g.use("not run here", 0.15) {
+			j.Here = pick(g, hereWindows, hereWindows, hereSkip, hereRun)
 		}
 		if depth < 2 && g.use("calls", 0.2) {
 			j.Jobs = g.workflowJobs(1+g.IntN(3-depth), depth+1)

@@ -62,6 +62,9 @@ func TestWorkflowModelFindsPlantedBugs(t *testing.T) {
 		"fail-fast is ignored":         func(j *pipeline.Job, _ fsm.Commit) { j.FailFast = false },
 		"max-parallel is ignored":      func(j *pipeline.Job, _ fsm.Commit) { j.Workflow.MaxParallel = 0 },
 		"groups are ignored":           func(j *pipeline.Job, _ fsm.Commit) { j.Workflow.Groups = nil },
+		"a job runs without a result that it needs": func(j *pipeline.Job, _ fsm.Commit) {
+			j.Workflow.RunsRegardless = true
+		},
 		"a called job gets all secrets": func(j *pipeline.Job, _ fsm.Commit) {
 			j.Workflow.AllSecrets = j.Workflow.AllSecrets || len(j.Workflow.Calls) > 0
 		},

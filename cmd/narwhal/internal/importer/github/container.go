@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/plan"
@@ -35,8 +36,8 @@ func (j *job) runner() bool {
 		machines = append(machines, m)
 	}
 	j.splitBy(mapTo(machines, func(m runson.Machine) string { return m.Foreign + toJSON(expr.Strings(m.Labels)) }))
-	if cause, _, _ := strings.Cut(machines[0].Foreign, "; "); cause != "" {
-		j.problem(cause, "remove the job")
+	if label := machines[0].Foreign; label != "" {
+		j.problem("runs-on: "+workflow.ForeignRunner(label), "remove the job")
 		return false
 	}
 	j.at = j.keyPos("container")

@@ -77,6 +77,7 @@ func (j *job) convert(name string, r *result) {
 	f, out := j.flow, j.out
 	out.Add(f.Report)
 	addErrors(&out.Report, f.in.UnsupportedIn(j.in))
+	addErrors(&out.Report, workflow.HostedSteps(f.in.Path, j.in.Steps, workflow.HostedAction.Problem))
 	j.readCondition()
 	if j.in.Uses == "" {
 		j.execution()

@@ -1,0 +1,89 @@
+package fsm
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func onWindows(j *pipeline.Job) { j.Workflow.NotRun = "no Windows" }
+
+func asPlaceholder(j *pipeline.Job) { j.Deferred = &pipeline.Deferred{Job: j.Name} }
+
+func TestDependentOfJobThatIsNotRunHere(t *testing.T) {
+	runsIf := func(s jobspec.States) func(*pipeline.Job) { return func(j *pipeline.Job) { j.Workflow.RunsIf = s } }
+	for name, c := range map[string]struct {
+		change             func(*pipeline.Job)
+		job, status, build Status
+		notRun             int
+	}{
+		"no condition":      {runsIf(jobspec.Succeeded), Errored, Errored, Errored, 1},
+		"always":            {runsAlways, Errored, Errored, Errored, 1},
+		"after a failure":   {runsIf(jobspec.Failed), Errored, Errored, Errored, 1},
+		"placeholder":       {asPlaceholder, Errored, Errored, Errored, 1},
+		"continue-on-error": {func(j *pipeline.Job) { j.AllowFailure, j.AllowErrors = true, true }, Errored, Errored, Errored, 1},
+		"not reached":       {runsIf(jobspec.Canceled), Skipped, Skipped, Passed, 1},
+		"left out too":      {onWindows, Skipped, "", Passed, 2},
+		"regardless":        {func(j *pipeline.Job) { j.Workflow.RunsRegardless = true }, Queued, Queued, Running, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env, _ := newStatusEnv(t)
+			env.planPush("", "a", workflowJob("ci/linux"), workflowJob("ci/windows", onWindows, afterJobs("ci/linux")),
+				workflowJob("ci/ship", afterJobs("ci/linux", "ci/windows"), c.change))
+			env.run(JobID{Build: 1, Seq: 1}, Passed)
+
+			env.wantJobs(1, Passed, Skipped, c.job)
+			if b, _ := env.Build(1); b.Status != c.build || b.NotRunHere != c.notRun {
+				t.Errorf("the build is %s, with %d jobs not run here", b.Status, b.NotRunHere)
+			}
+			if got := env.workflowStatuses(); got["windows"] != "" || got["ship"] != c.status {
+				t.Errorf("the statuses are %v", got)
+			}
+		})
+	}
+}
+
+func TestPlaceholderThatIsNotRunHereLeavesNoStatus(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.planPush("", "a", workflowJob("ci/linux"),
+		workflowJob("ci/test", asPlaceholder, func(j *pipeline.Job) { j.Workflow.MayNotRun = true }))
+	plan := &pipeline.Pipeline{FollowUp: true, Jobs: []pipeline.Job{workflowJob("ci/test", onWindows)}}
+	env.must(Command{FinishAttempt: &FinishAttempt{
+		Ref: env.start(JobID{Build: 1, Seq: 2}), Outcome: Outcome{Status: Passed, Plan: plan},
+	}})
+
+	if got := env.workflowStatuses(); !maps.Equal(got, map[string]Status{"linux": Queued}) {
+		t.Errorf("the statuses are %v", got)
+	}
+}
+
+func TestRetryCountsJobsThatAreNotRunHere(t *testing.T) {
+	env := newGrantEnv(t)
+	b := env.planPush("", "a", workflowJob("ci/linux"), workflowJob("ci/windows", onWindows))
+	env.run(JobID{Build: 1, Seq: 1}, Failed)
+	env.must(env.retry(b, func(a *AddBuild) { a.RetryJob = 1 }))
+	env.run(JobID{Build: 2, Seq: 1}, Passed)
+
+	if retry, _ := env.Build(2); retry.Status != Passed || retry.NotRunHere != 1 {
+		t.Errorf("the retry is %s, with %d jobs not run here", retry.Status, retry.NotRunHere)
+	}
+}
+
+func TestOnlyOlderRepositoriesAcceptAPartOfAMatrix(t *testing.T) {
+	inMatrix := func(j *pipeline.Job) { j.Of, j.Workflow.Key = "ci/test", "test" }
+	for addedAt, want := range map[uint]Status{
+		stateversion.Replacement: Queued, stateversion.Outcomes: Queued, stateversion.SafeDefaults: Errored,
+	} {
+		env := trustEnv{newRepoEnv(t, addedAt)}
+		env.must(request(EventPush, topicRef, nil))
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+
+		b := env.planPush("", "a", workflowJob("ci/test (1)", inMatrix), workflowJob("ci/test (2)", inMatrix, onWindows),
+			workflowJob("ci/ship", afterJobs("ci/test (1)", "ci/test (2)")))
+		env.run(JobID{Build: b.ID, Seq: 1}, Passed)
+		env.wantJobs(b.ID, Passed, Skipped, want)
+	}
+}

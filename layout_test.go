@@ -44,7 +44,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
-		internal/storage/cacheindex`,
+		internal/storage/cacheindex internal/workflow/payload`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,

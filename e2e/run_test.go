@@ -143,7 +143,7 @@ func TestRunInterrupted(t *testing.T) {
 	r.awaitLine(t, "| begun")
 	must(t, r.cmd.Process.Signal(syscall.SIGINT))
 	rest, code := r.wait(t)
-	if code != 130 || !strings.Contains(rest, "| told to stop\n") || strings.Contains(rest, "| after\n") {
+	if code != 130 || !strings.Contains(rest, "| told to stop\n") || !strings.Contains(rest, "| after\n") {
 		t.Errorf("exit status %d, output:\n%s", code, rest)
 	}
 	if stderr := r.stderr.String(); !strings.Contains(stderr, "narwhal: stopping") ||

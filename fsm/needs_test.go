@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 func (env *scriptEnv) wantStatuses(want map[string]Status) {
@@ -27,4 +28,20 @@ func TestUpgradeAppliesInheritedNeeds(t *testing.T) {
 	env.wantStatuses(map[string]Status{"1.5": Canceled, "1.6": Blocked})
 	env.mustRun("assign 1.2 n1\nfinish 1.2 passed")
 	env.wantStatuses(map[string]Status{"1.6": Held})
+}
+
+// In state version 11, a canceled dependency does not make cancelled() true.
+func TestUpgradeEndsJobHeldAfterCanceledNeed(t *testing.T) {
+	env := newTrustEnv(t)
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outcomes}})
+	deploy := workflowJob("ci/deploy", afterJobs("ci/test"))
+	deploy.Workflow.RunsIf |= jobspec.Skipped
+	deploy.When.Manual = true
+
+	env.planPush("", "a", workflowJob("ci/test"), deploy)
+	env.must(Command{CancelJob: &CancelJob{Job: JobID{Build: 1, Seq: 1}, By: "ann"}})
+	env.wantJobs(1, Canceled, Held)
+
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
+	env.wantJobs(1, Canceled, Skipped)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -19,6 +20,32 @@ func (j *Job) leftToForge() bool { return j.declared().workflow().NotRun != "" }
 
 // mayAddNoStatus reports whether j is a placeholder whose jobs may all be left to the forge.
 func (j *Job) mayAddNoStatus() bool { return j.declared().workflow().MayNotRun }
+
+// forgeNames has the first job that is left to the forge for each name of a status, in lower case.
+type forgeNames map[string]*Job
+
+func namesLeftToForge(forge TargetKind, jobs []*Job, c *Commit) forgeNames {
+	names := make(forgeNames)
+	for _, j := range slices.Backward(jobs) {
+		if j.workflow() != nil && j.leftToForge() {
+			names[strings.ToLower(workflowStatusName(forge, j, c))] = j
+		}
+	}
+	return names
+}
+
+// avoid returns the name for j's status, so that its success does not stand for a job that is not run here. A job that
+// is added after j has no effect, because the name of a status cannot change.
+func (names forgeNames) avoid(name string, j *Job) string {
+	other := names[strings.ToLower(name)]
+	if other == nil || j.leftToForge() || other.ID.Seq == j.Parent {
+		return name
+	}
+	if addedLater := other.ID.Seq > j.ID.Seq && other.Parent != j.Parent; addedLater {
+		return name
+	}
+	return name + " [narwhal]"
+}
 
 // endIfNotRunHere ends a blocked job that is not run here or needs such a job, and reports whether it did. r is the
 // result of checkNeeds.

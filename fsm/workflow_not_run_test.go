@@ -87,3 +87,13 @@ func TestOnlyOlderRepositoriesAcceptAPartOfAMatrix(t *testing.T) {
 		env.wantJobs(b.ID, Passed, Skipped, want)
 	}
 }
+
+func TestNoSuccessUnderTheNameOfAJobThatIsNotRunHere(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.planPush("", "a", workflowJob("linux/test"), workflowJob("windows/Test", onWindows))
+	env.run(JobID{Build: 1, Seq: 1}, Passed)
+
+	if got := env.workflowStatuses(); !maps.Equal(got, map[string]Status{"test [narwhal]": Passed}) {
+		t.Errorf("the statuses are %v", got)
+	}
+}

@@ -62,11 +62,12 @@ func isReservedStatus(name string) bool { return strings.HasPrefix(strings.ToLow
 func (tx *txn) workflowStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
 	jobs, unapproved := tx.reportedJobs(b)
 	index, position := make(map[string]int), make([]int, len(jobs))
+	left := namesLeftToForge(forge.Kind, jobs, &b.Commit)
 	for _, j := range jobs {
 		if j.workflow() == nil {
 			continue
 		}
-		name := workflowStatusName(forge.Kind, j, &b.Commit)
+		name := left.avoid(workflowStatusName(forge.Kind, j, &b.Commit), j)
 		if _, ok := index[strings.ToLower(name)]; !ok {
 			index[strings.ToLower(name)], groups = len(groups), append(groups, statusGroup{name: name})
 		}

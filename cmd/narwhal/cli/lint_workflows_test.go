@@ -15,7 +15,7 @@ func TestLintWorkflows(t *testing.T) {
 		job       = "jobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n"
 		valid     = "on: push\n" + job + "      - run: make\n"
 		useAction = "on: push\n" + job + "      - uses: ./tool\n"
-		unusable  = "runs:\n  using: composite\n  steps:\n    - uses: actions/deploy-pages@v4\n"
+		unusable  = "runs:\n  using: composite\n  steps:\n    - uses: ./../outside\n"
 		ci        = ".github/workflows/ci.yml"
 	)
 	type files map[string]string
@@ -35,7 +35,9 @@ func TestLintWorkflows(t *testing.T) {
 		{name: "pipeline with on", files: files{"narwhal.yml": valid}, args: "narwhal.yml", stdout: `use "when"`, code: exit.Usage},
 		{name: "missing", args: ci, code: exit.Usage},
 		{name: "invalid YAML", files: files{ci: "on: ["}, args: ci, stdout: "invalid YAML", code: exit.Failed},
-		{name: "unsupported", files: files{ci: strings.Replace(valid, "ubuntu", "windows", 1)}, stdout: ci + ":4:14: runs-on", code: exit.Failed},
+		{name: "unsupported", files: files{ci: valid + "    snapshot: a\n"}, stdout: ci + ":7:5: snapshot", code: exit.Failed},
+		{name: "not run here", files: files{ci: strings.Replace(valid, "ubuntu", "windows", 1)},
+			stdout: ci + ":4:14: warning: runs-on", stderr: "is valid (1 warning)"},
 		{name: "warning", files: files{ci: useAction}, stdout: ci + ":6:9: warning", stderr: "is valid (1 warning)"},
 		{name: "local action", files: files{"r/" + ci: useAction, "r/tool/action.yml": unusable}, args: "r/" + ci,
 			stdout: "r/tool/action.yml:4:13: uses", code: exit.Failed},

@@ -7,6 +7,7 @@ package outcomes
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -64,7 +65,7 @@ func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
 
 // checkJobStatus checks the status of a job, a matrix or a pipeline.
 func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
-	if !shown.Status.Terminal() && b.Status.Terminal() && !hasOpenNamesake(s, b, shown.Name) {
+	if !shown.Status.Terminal() && b.Status.Terminal() && !hasOpenNamesake(s, b, strings.TrimSuffix(shown.Name, " [narwhal]")) {
 		return errors.New("is pending after the build has ended")
 	}
 	if !isSuccess(shown.Status) || shown.Allowed {

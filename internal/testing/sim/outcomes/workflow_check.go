@@ -153,7 +153,8 @@ func (c *workflowComparison) checkStatusNames() error {
 		case b.event == onSchedule:
 			want = onSchedule
 		}
-		got := slices.IndexFunc(allEvents, func(event string) bool { return strings.HasSuffix(n.Job.Name, " ("+event+")") })
+		name := strings.TrimSuffix(n.Job.Name, " [narwhal]")
+		got := slices.IndexFunc(allEvents, func(event string) bool { return strings.HasSuffix(name, " ("+event+")") })
 		if got != slices.Index(allEvents, want) {
 			return fmt.Errorf("build %d has the status %q, want a name with the event %q", b.id, n.Job.Name, want)
 		}

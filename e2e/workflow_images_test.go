@@ -53,6 +53,13 @@ func (s *imageSuite) addBuildingRepo(t *testing.T) workflowRepo {
 	return r
 }
 
+// requireSecret makes the image's build fail unless its secret has a value, in the format of printf. The log cannot show
+// that, because buildah does not wait for the last output of an instruction.
+func (s *imageSuite) requireSecret(r workflowRepo, value string) {
+	r.commit("Dockerfile", "FROM "+s.registry.Secure+"/base:1\nCOPY README /\n"+
+		"RUN --mount=type=secret,id=key echo compiling with a key && printf '"+value+"' | cmp - /run/secrets/key\n")
+}
+
 func wantDenied(t *testing.T, b api.Build, text string) {
 	t.Helper()
 	if j := job(t, b, "ci/test"); j.Cause != fsm.CauseDenied || !strings.Contains(j.Reason, text) {
@@ -61,6 +68,7 @@ func wantDenied(t *testing.T, b api.Build, text string) {
 }
 
 func (s *imageSuite) testPush(t *testing.T, r workflowRepo) {
+	s.requireSecret(r, `first line\nsecond line\n`)
 	must(t, s.c.SetSecret(t.Context(), r.path, "PASSWORD", registrytest.Password))
 	name := s.registry.Secure + "/acme/api"
 	steps := `
@@ -83,7 +91,7 @@ func (s *imageSuite) testPush(t *testing.T, r workflowRepo) {
 	b := r.run(oneJob(on(s.tc.Nodes[0]), steps), fsm.Passed)
 	found, err := s.registry.Get(t, "acme/api:"+b.SHA)
 	must(t, err)
-	r.wantLines(b, "ci/test", "compiling with 2 lines", "digest "+found.Digest.String())
+	r.wantLines(b, "ci/test", "digest "+found.Digest.String())
 	image, err := found.Image()
 	must(t, err)
 	config, err := image.ConfigFile()
@@ -179,6 +187,7 @@ func (s *imageSuite) testEngine(t *testing.T, r workflowRepo) {
 // testPipeline uses the same actions, and the ports of a service, in narwhal.yml. A generated job gets no builder unless
 // its generator allows that.
 func (s *imageSuite) testPipeline(t *testing.T, r workflowRepo) {
+	s.requireSecret(r, "one")
 	r.set("workflows", "false")
 	r.commit("tool/Dockerfile", "FROM "+s.registry.Secure+"/base:1\nENTRYPOINT [\"cat\", \"made\"]\n")
 	r.commit("client/Dockerfile", "FROM "+s.registry.Secure+"/base:1\nRUN wget -q -O/page http://web/\n"+
@@ -212,7 +221,7 @@ jobs:
     generate: {file: jobs.yml}
     steps: [{command: "echo 'jobs: {tool: {image: `+busyboxImage+`, steps: [{uses: ./tool}]}}' >jobs.yml"}]
 `, fsm.Errored)
-	r.wantLines(b, "test", "pull failure", "path /own:/bin", "compiling with 0 lines", "true")
+	r.wantLines(b, "test", "pull failure", "path /own:/bin", "true")
 	r.wantLines(b, "ports", "fixed served", "free served", "by name served served")
 	wantJobs(t, b, map[string]fsm.Status{
 		"test": fsm.Passed, "ports": fsm.Passed, "generate": fsm.Passed, "generate/tool": fsm.Errored,

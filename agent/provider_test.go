@@ -45,7 +45,7 @@ func forgeEvents(kind, host string) map[string]struct {
 		Delivery: map[string]string{"gitlab": gitlabDelivery, "gitea": giteaDelivery}[kind],
 		Facts: map[string]fsm.RepoFacts{
 			"gitlab": {ID: "15", DefaultBranch: "main", Private: "true"},
-			"gitea":  {ID: "7", DefaultBranch: "main", Fork: "false", Private: "false"},
+			"gitea":  {ID: "7", DefaultBranch: "main", IsFork: "false", Private: "false"},
 		}[kind],
 		Pusher: map[string]string{"gitlab": "otter", "gitea": "heron"}[kind],
 	}

@@ -37,7 +37,7 @@ type forgeRepo struct {
 	DefaultBranch string `json:"default_branch"`
 	CloneURL      string `json:"clone_url"`        // GitHub and Gitea
 	HTTPURL       string `json:"git_http_url"`     // GitLab
-	Fork          *bool  `json:"fork"`             // GitHub and Gitea
+	IsFork        *bool  `json:"fork"`             // GitHub and Gitea
 	Private       *bool  `json:"private"`          // GitHub and Gitea
 	Visibility    *int   `json:"visibility_level"` // GitLab
 }
@@ -68,8 +68,8 @@ func (h *Hooks) describedRepo(forge *provider, d *inbox.Delivery, body []byte,
 		facts.DefaultBranch = repo.DefaultBranch
 	}
 
-	if repo.Fork != nil {
-		facts.Fork = strconv.FormatBool(*repo.Fork)
+	if repo.IsFork != nil {
+		facts.IsFork = strconv.FormatBool(*repo.IsFork)
 	}
 	if repo.Visibility != nil {
 		repo.Private = new(*repo.Visibility != gitlabPublic)
@@ -95,7 +95,7 @@ func checkFacts(f fsm.RepoFacts) error {
 			return err
 		}
 	}
-	for _, flag := range []string{f.Fork, f.Private} {
+	for _, flag := range []string{f.IsFork, f.Private} {
 		if flag != "" && flag != "true" && flag != "false" {
 			return invalidField("repo_facts", flag, "want true or false")
 		}

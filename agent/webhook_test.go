@@ -165,7 +165,7 @@ func TestGitHubEvents(t *testing.T) {
 			if status != http.StatusAccepted || len(q.commits) != 1 {
 				t.Fatalf("response %d %s, queued %d commits", status, body, len(q.commits))
 			}
-			tt.want.Facts = fsm.RepoFacts{ID: "4711", DefaultBranch: "main", Fork: "false", Private: "false"}
+			tt.want.Facts = fsm.RepoFacts{ID: "4711", DefaultBranch: "main", IsFork: "false", Private: "false"}
 			if got, want := fmt.Sprintf("%+v", q.commits[0]), fmt.Sprintf("%+v", *tt.want); got != want {
 				t.Errorf("queued\n%s, want\n%s", got, want)
 			}

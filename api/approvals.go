@@ -45,7 +45,10 @@ func deploymentPreview(s *fsm.State, j *fsm.Job) *DeploymentPreview {
 // expectedRefusals warns about the deployments of the retry c that need a rollback. b is the build that runs it. If b
 // has no plan yet, its jobs are presumed to be those of the retried build.
 func expectedRefusals(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) (warnings []Warning) {
-	if c.RetryOf == 0 || c.Rollback {
+	if c.Rollback {
+		return stoppedDeployments(s, b)
+	}
+	if c.RetryOf == 0 {
 		return nil
 	}
 	planned := b.ID
@@ -62,6 +65,17 @@ func expectedRefusals(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) (warnings []W
 			warnings = append(warnings, Warning{Message: fmt.Sprintf(
 				"job %s does not deploy to %s without a rollback: %s; to roll back, repeat the retry with --rollback",
 				j.Name, env.Name, cmp.Or(p.Warning, "its commit is older than the deployed one"))})
+		}
+	}
+	return warnings
+}
+
+// stoppedDeployments names the running jobs that the rollback in b is stopping.
+func stoppedDeployments(s *fsm.State, b *fsm.Build) (warnings []Warning) {
+	for j := range s.AllPlaced() {
+		if j.Repo == b.Commit.Repo && j.Overtaken != "" {
+			warnings = append(warnings, Warning{Message: fmt.Sprintf(
+				"stopping job %s, which is deploying another commit to %s", j.ID, j.Environment())})
 		}
 	}
 	return warnings

@@ -22,12 +22,13 @@ type Environment struct {
 	Name        string       `json:"name"`
 	Restriction *Restriction `json:"restriction,omitempty" doc:"Absent if any build may deploy, except one of a fork"`
 	// ProtectedRefs is set only if the restriction uses them.
-	ProtectedRefs []string    `json:"protected_refs,omitempty" doc:"The refs that the word protected in the restriction stands for"`
-	Approvers     []string    `json:"approvers,omitempty" doc:"If present, one of them must approve each job"`
-	By            string      `json:"by" doc:"User who last changed the rules"`
-	At            time.Time   `json:"at"`
-	Current       *Deployment `json:"current,omitempty" doc:"The deployment that passed last"`
-	Latest        *Deployment `json:"latest,omitempty" doc:"The deployment that started last, with any status"`
+	ProtectedRefs []string     `json:"protected_refs,omitempty" doc:"The refs that the word protected in the restriction stands for"`
+	Approvers     []string     `json:"approvers,omitempty" doc:"If present, one of them must approve each job"`
+	By            string       `json:"by" doc:"User who last changed the rules"`
+	At            time.Time    `json:"at"`
+	Current       *Deployment  `json:"current,omitempty" doc:"The deployment that passed last"`
+	Jobs          []Deployment `json:"jobs,omitempty" doc:"The deployment that passed last for each job, ordered by its name"`
+	Latest        *Deployment  `json:"latest,omitempty" doc:"The deployment that started last, with any status"`
 
 	RequireRollback    bool `json:"require_rollback,omitempty" doc:"True if deploying an older commit needs a rollback; otherwise it gets a warning"`
 	ForbidSelfApproval bool `json:"forbid_self_approval,omitempty" doc:"True if users cannot approve their own commits and builds"`
@@ -70,6 +71,9 @@ type Deployment struct {
 	RollbackFrom string `json:"rollback_from,omitempty" doc:"For a rollback: the newer commit that it replaced"`
 	RollbackBy   string `json:"rollback_by,omitempty" doc:"For a rollback: the user who requested it"`
 	Warning      string `json:"warning,omitempty" doc:"Present if the job deployed an older commit without a rollback, or was stopped for that reason"`
+
+	SourceRepo string `json:"source_repo,omitempty" doc:"If a trigger started the build: the repository of the first trigger"`
+	SourceSHA  string `json:"source_sha,omitempty" doc:"The commit of that trigger"`
 }
 
 // Trigger describes the event or user that started the deployment, such as "push by ann" or "ci-bot".
@@ -299,6 +303,15 @@ func environmentView(s *fsm.State, repo string, env *fsm.Environment) Environmen
 	if env.Restriction != nil && slices.Contains(env.Restriction.Refs, fsm.ProtectedRefs) {
 		v.ProtectedRefs = s.ProtectedRefs(repo)
 	}
+
+	for _, d := range env.Jobs {
+		v.Jobs = append(v.Jobs, *deploymentView(repo, env.Name, d))
+	}
+	if len(v.Jobs) == 0 && v.Current != nil { // during an upgrade
+		v.Jobs = []Deployment{*v.Current}
+	}
+	slices.SortStableFunc(v.Jobs, func(a, b Deployment) int { return strings.Compare(a.JobName, b.JobName) })
+
 	if len(env.Deployments) > 0 {
 		v.Latest = deploymentView(repo, env.Name, env.Deployments[0])
 	}
@@ -310,10 +323,21 @@ func deploymentView(repo, environment string, d *fsm.Deployment) *Deployment {
 	if d == nil {
 		return nil
 	}
-	return &Deployment{
+
+	v := &Deployment{
 		Repo: repo, Environment: environment, Build: d.Job.Build, Job: d.Job, JobName: d.JobName, SHA: d.SHA, Ref: d.Ref,
 		Verified: d.Verified, Event: d.Event, Message: d.Message, Author: d.Author, StartedBy: d.StartedBy,
 		ApprovedBy: d.ApprovedBy, URL: d.URL, Status: d.Status, StartedAt: d.StartedAt, EndedAt: d.EndedAt,
 		Comment: d.Comment, RollbackFrom: d.RollbackFrom, RollbackBy: d.RollbackBy, Warning: d.Warning,
 	}
+
+	switch s := d.Source; {
+	case s == nil:
+	case s.Trigger != "":
+		v.SourceRepo, v.SourceSHA = s.Repo, s.SHA
+	default: // a workflow_run deploys the commit of its run
+		v.SHA, v.Ref, v.Verified = s.SHA, s.Ref, s.Verified
+		v.Message, v.Author = s.Message, s.Author
+	}
+	return v
 }

@@ -122,6 +122,10 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 	if c.RepoUnconfirmed {
 		return fmt.Errorf("%w: the webhook does not have the ID of the linked repository", activity.ErrIgnored)
 	}
+	if c.closesPullRequest() && tx.version >= stateversion.SafeDefaults {
+		tx.markGone(c)
+	}
+
 	push := tx.pushesOf(c).current()
 	switch {
 	case push != nil && c.matches(push.Subscriptions):
@@ -197,53 +201,4 @@ func (tx *txn) recordSubscriptions(b *Build, o *Outcome) {
 		next.Subscribed = &subscribed{List: list, Build: b.ID, SHA: c.SHA}
 		tx.putRepo(&next)
 	}
-}
-
-// latestRuns returns the jobs of a pull request's commit, by the lower-case name of their status. An activity runs only
-// some workflows again, so each job counts with its newest verdict, and a job that is skipped hides none. The result is
-// nil if the commit has no build of an activity.
-func (tx *txn) latestRuns(forge *NotificationTarget, b *Build) map[string][]*Job {
-	builds := tx.pullRequestBuilds(b)
-	if !slices.ContainsFunc(builds, func(b *Build) bool { return b.Commit.Activity != nil }) {
-		return nil
-	}
-	runs := make(map[string][]*Job)
-	for _, other := range builds {
-		groups, unapproved := tx.workflowStatusGroups(forge, other)
-		for _, g := range groups {
-			for _, j := range g.jobs {
-				jobs := runs[g.key()]
-				switch i := slices.IndexFunc(jobs, func(newer *Job) bool { return newer.Name == j.Name }); {
-				case other.ID != b.ID && unapproved(j):
-				case i < 0:
-					runs[g.key()] = append(jobs, j)
-				case !givesVerdict(jobs[i]) && givesVerdict(j):
-					jobs[i] = j
-				}
-			}
-		}
-	}
-	return runs
-}
-
-// pullRequestBuilds returns the builds of b's pull request, commit and trust level that have reported to the forge,
-// newest first. Of those that are not for an activity, it has only b or else the newest.
-func (tx *txn) pullRequestBuilds(b *Build) (builds []*Build) {
-	c, p := &b.Commit, tx.policy()
-	if c.Event != EventPullRequest {
-		return nil
-	}
-	hasOwn := c.Activity == nil
-	for _, id := range slices.Backward(collect(tx.commits, nameKey(c.SHA, ""))) {
-		other, _ := tx.builds.Get(id.key())
-		switch o := &other.Commit; {
-		case id == b.ID:
-			builds = append(builds, b)
-		case o.Event != c.Event || !sameRef(c, o) || p.statusLevel(other) != p.statusLevel(b):
-		case other.Unreported || other.StatusWithheld || other.Jobs < 2 || o.Activity == nil && hasOwn:
-		default:
-			builds, hasOwn = append(builds, other), hasOwn || o.Activity == nil
-		}
-	}
-	return builds
 }

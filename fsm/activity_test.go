@@ -186,6 +186,7 @@ func TestActivityOfAForkSharesItsApproval(t *testing.T) {
 func TestClosedPullRequestKeepsItsLevelWithoutItsBranch(t *testing.T) {
 	env := newGrantEnv(t)
 	env.planAsking(openPull(false), "pull_request", runsTests)
+	env.run(JobID{Build: env.newest().ID, Seq: 1}, Passed)
 	id := env.must(env.activityOf(EventPullRequest, activity.Closed)).Build
 	env.finishPlan(id, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{runsTests}}, Verification: notOnRef})
 	if env.wantJobs(id, Queued); env.Trust(env.newest()) != TrustRepository {

@@ -11,7 +11,8 @@ import (
 )
 
 // Apply applies the commands of one Raft log entry to s, in order, and returns the new state and one Result per
-// command. A rejected command changes nothing and does not affect the other commands in the entry.
+// command. A rejected command changes nothing and does not affect the other commands in the entry. The closing of a pull
+// request counts even if it starts no build.
 //
 // Apply is deterministic: the same state and entry produce the same state on every node. It takes the time from the
 // commands.
@@ -61,6 +62,8 @@ type txn struct {
 	notifications *radix.Txn[*Notification]
 	repos         *radix.Txn[*Repo]
 	settings      *radix.Txn[*Setting]
+	commitRecords *radix.Txn[*commitRecord]
+	branchRecords *radix.Txn[*branchRecord]
 	statusSlots   *radix.Txn[uint64]
 	jobStatuses   *radix.Txn[uint64]
 	commits       *radix.Txn[BuildID]
@@ -73,6 +76,7 @@ type txn struct {
 	dirtyBuilds []BuildID // builds that updateAwaitingApproval must check
 	dirtyRepos  []string  // repositories that checkDeployments must check
 	dirtyRuns   []runID   // runs that startWorkflowRuns must check
+	endedJobs   []JobID   // jobs that updateBranch must record
 }
 
 func begin(s *State, index uint64) *txn {
@@ -105,6 +109,8 @@ func begin(s *State, index uint64) *txn {
 		notifications: s.notifications.Txn(),
 		repos:         s.repos.Txn(),
 		settings:      s.settings.Txn(),
+		commitRecords: s.commitRecords.Txn(),
+		branchRecords: s.branchRecords.Txn(),
 		statusSlots:   s.statusSlots.Txn(),
 		jobStatuses:   s.jobStatuses.Txn(),
 		commits:       s.commits.Txn(),
@@ -141,6 +147,8 @@ func (tx *txn) commit() *State {
 	s.notifications = tx.notifications.CommitOnly()
 	s.repos = tx.repos.CommitOnly()
 	s.settings = tx.settings.CommitOnly()
+	s.commitRecords = tx.commitRecords.CommitOnly()
+	s.branchRecords = tx.branchRecords.CommitOnly()
 	s.statusSlots = tx.statusSlots.CommitOnly()
 	s.jobStatuses = tx.jobStatuses.CommitOnly()
 	s.commits = tx.commits.CommitOnly()

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/codepr/narwhal/internal/lib/stateversion"
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
 
 // This file has the functions that write builds, jobs and transitions and keep the indexes consistent.
 
@@ -14,6 +18,10 @@ func (tx *txn) queue(j *Job) {
 		tx.holdInterrupted(j)
 		return
 	}
+	if j.Environment() != "" && tx.version >= stateversion.SafeDefaults && !slices.Contains(tx.dirtyRepos, j.Repo) {
+		tx.recheckDeployments(j.Repo) // it may be a rollback, or precede a queued one
+	}
+
 	j.Status = Queued
 	j.Sized, j.MemoryLimit = tx.autoResources(j)
 	if j.QueuedAt.IsZero() {

@@ -49,6 +49,7 @@ func (tx *txn) decideJob(c *DecideJob) error {
 	if err := tx.checkRollback(&j, "approve"); err != nil {
 		return err
 	}
+	j.Requested = tx.present().Audit
 	tx.audit(event)
 	j.ApprovedBy, j.NeedsApprover = c.By, j.NeedsApprover || tx.policy().needsApprover(old)
 	tx.recordJob(&j, TimelineApproved)

@@ -52,6 +52,10 @@ func (tx *txn) decideStep(c *DecideStep) error {
 	j.Attempts = slices.Clone(old.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	last.Decisions = append(slices.Clip(a.Decisions), StepDecision{Step: c.Step, Approve: c.Approve, By: c.By, At: tx.now})
+	if j.Rollback != old.Rollback && tx.version >= stateversion.SafeDefaults {
+		j.Requested = j.Rollback.At.Audit
+		tx.recheckDeployments(j.Repo)
+	}
 	tx.putJob(&j)
 	tx.auditStepDecision(c, &j)
 	return nil

@@ -20,6 +20,8 @@ func (tx *txn) updateAwaitingApproval() {
 			if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
 				tx.updateBuildAwaitingApproval(b)
 			}
+			tx.stopIfOutwaited(id)
+			tx.updateBranch(id)
 			tx.notifyJobs(id)
 		}
 		tx.startWorkflowRuns()
@@ -126,6 +128,11 @@ func downstreamVerdict(get jobLookup, builds buildLookup, j *Job, version uint) 
 // finalVerdict returns the verdict of a build that ends with the given status. A canceled build keeps a verdict that
 // was reported while it awaited approval, because nothing has run since.
 func (tx *txn) finalVerdict(b *Build, status Status) Status {
+	isUnapproved := func(j *Job) bool { return j.blocksCommit() && j.Status == Canceled }
+	if status == Canceled && severity(b.Verdict) == 0 && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), isUnapproved) {
+		return ""
+	}
+
 	if status == Canceled && (b.Verdict != "" || b.CanceledBy != "" || tx.version < stateversion.AwaitingApproval) {
 		return b.Verdict
 	}

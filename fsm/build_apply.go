@@ -85,9 +85,10 @@ func (tx *txn) insertBuild(b, old *Build) {
 	b.Commit.NeedsApproval, b.ApprovedBy = tx.forkApproval(&b.Commit, b.RetryOf)
 	tx.putBuild(b)
 	tx.indexBuild(b)
+	tx.unmarkGone(b)
 	tx.emitBuild(b)
 	tx.recordBuild(b, TimelineAccepted)
-	plan := &Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: b.Commit.Repo}
+	plan := &Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: b.Commit.Repo, After: tx.earlierBuilds(b)}
 	switch {
 	case b.unapproved():
 		tx.holdFork(b, plan)
@@ -233,6 +234,7 @@ func (tx *txn) endBuild(b *Build) {
 	tx.live.Delete(b.ID.key())
 	tx.endedCount++
 	tx.putBuild(&next)
+	tx.storeResults(&next)
 	tx.emitBuild(&next)
 	tx.recordBuild(&next, TimelineEnded)
 	tx.endUpstream(&next)

@@ -86,14 +86,14 @@ func (j *Job) doesWork() bool {
 	if ended, ok := j.stepsBeforeApproval(); ok {
 		return slices.ContainsFunc(ended, runsWithoutFailure)
 	}
-	return j.Kind != KindPlan && j.Status != Skipped && !j.unreleased() && !j.SkipsAllSteps()
+	return !j.prepares() && j.Status != Skipped && !j.unreleased() && !j.SkipsAllSteps()
 }
 
 // unreleased reports whether the job waits for an approval or a dependency, or was canceled for lack of one. A job
-// whose step was rejected has failed instead.
+// whose step was rejected has failed instead, and a blocking job counts as canceled.
 func (j *Job) unreleased() bool {
 	rejected := j.Status == Canceled && j.Cause == CauseRejected
-	return j.Status == Blocked || j.Status == Held || rejected || j.Cause == CauseNeeds
+	return j.Status == Blocked || j.Status == Held || (rejected || j.Cause == CauseNeeds) && !j.blocksCommit()
 }
 
 // SkipsAllSteps reports whether the job has steps, and their conditions exclude all of them.
@@ -111,3 +111,9 @@ func runsWithoutFailure(s pipeline.Step) bool {
 
 // hasFailed reports whether the job has failed or errored, and allow_failure does not permit that.
 func (j *Job) hasFailed() bool { return (j.Status == Failed || j.Status == Errored) && !j.Allowed() }
+
+// prepares reports whether the job only provides the input of other jobs.
+func (j *Job) prepares() bool { return j.Kind == KindPlan || j.Spec.Auxiliary }
+
+// blocksCommit reports whether the commit cannot pass without the job, even if that needs an approval.
+func (j *Job) blocksCommit() bool { return j.Spec != nil && j.declared().Spec.Blocking }

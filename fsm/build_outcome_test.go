@@ -54,7 +54,7 @@ func TestPushThatRanNothingSendsNoPassForOtherBranch(t *testing.T) {
 		"start 1.1 waiting=ship\nfinish 1.2 passed":          Running,
 		"cancel 1\nfinish 1.1 canceled\nfinish 1.2 canceled": Canceled,
 		"finish 1.1 failed\nfinish 1.2 failed":               Failed,
-		"finish 1.2 failed\ncancel 1\nfinish 1.1 canceled":   Canceled,
+		"finish 1.2 failed\ncancel 1\nfinish 1.1 canceled":   Failed,
 	} {
 		env := newGraphEnv(t)
 		env.mustRun(`listen forge/git.example.com gitea

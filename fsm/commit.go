@@ -106,8 +106,8 @@ type Commit struct {
 type RepoFacts struct {
 	ID            string `json:"id,omitempty"` // the forge's ID, which survives a rename or transfer
 	DefaultBranch string `json:"default_branch,omitempty"`
-	// Fork and Private are "true" or "false". Only conditions and actions read them.
-	Fork    string `json:"fork,omitempty" since:"12" optional:"true"`
+	// IsFork and Private are "true" or "false". Only conditions and actions read them.
+	IsFork  string `json:"fork,omitempty" since:"12" optional:"true"`
 	Private string `json:"private,omitempty" since:"12" optional:"true"`
 }
 
@@ -174,6 +174,8 @@ type Build struct {
 	FromStep int `json:"from_step,omitempty"`
 	// Upstream is set if a trigger job started the build.
 	Upstream *Upstream `json:"upstream,omitempty"`
+	// Source is set if another build started this one, or the one that it retries.
+	Source *buildSource `json:"source,omitempty"`
 	// Inputs are the inputs given by a user or a schedule.
 	Inputs map[string]string `json:"inputs,omitempty"`
 

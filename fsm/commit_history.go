@@ -33,6 +33,8 @@ type CommitHistory struct {
 	Log []LoggedCommit `json:"log,omitempty"`
 	// Emails holds the addresses of the commit's author and committer.
 	Emails []string `json:"emails,omitempty"`
+	// Jobs names the commit's jobs that may deploy. A name that ends with a slash stands for all that start with it.
+	Jobs []string `json:"jobs,omitempty" since:"12" optional:"true"`
 }
 
 // LoggedCommit describes one commit of a history.

@@ -1,12 +1,12 @@
 package fsm
 
-// This file decides which build a commit's status shows. A forge has one status for each commit and event, so builds
+// This file decides what a commit's statuses show. A forge has one status for each commit and event, so builds
 // of several refs, and retries, share it. Only GitLab has one for each ref.
 
 import (
 	"cmp"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -15,86 +15,6 @@ import (
 // the commit then keeps the status of the previous build. A push or a pull request needs a status for required checks.
 func (tx *txn) withholdsStatus(c *Commit) bool {
 	return tx.version >= stateversion.Outcomes && c.Event != EventPush && c.StatusEvent() != EventPullRequest
-}
-
-// reportedBuild returns the build whose result a forge gets for b. That is b, unless b has no new result: nothing runs
-// in it, it ends without its held jobs, or a restore holds them. The status then stays that of the build that had a result
-// last.
-func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
-	if tx.version < stateversion.Outcomes || b.Jobs < 2 {
-		return b
-	}
-	activeAt, idle := tx.lastActivity(b), tx.isIdle(b)
-	heldByRestore := tx.version >= stateversion.SafeDefaults && b.Interrupted && b.Verdict != ""
-	repeated := (b.Status.Terminal() || heldByRestore) && activeAt.Before(tx.now)
-	if !idle && !repeated {
-		return b
-	}
-	reported, reportedAt := b, activeAt
-	if idle {
-		reportedAt = time.Time{}
-	}
-	others := tx.sharingStatus(forge, b)
-	idleBuilds := slices.DeleteFunc(append([]*Build{b}, others...), func(x *Build) bool {
-		return x.Unreported || x.StatusWithheld || x.Jobs < 2 || !tx.isIdle(x) || tx.yieldsStatus(forge, x)
-	})
-	for _, other := range others {
-		sent, at := tx.sentStatus(other)
-		if sent == nil || tx.isObsolete(other, at, idleBuilds) || tx.yieldsStatus(forge, other) {
-			continue
-		}
-		if cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
-			reported, reportedAt = sent, at
-		}
-	}
-	return reported
-}
-
-// isIdle reports whether nothing has run in a planned build, and nothing will without an approval.
-func (tx *txn) isIdle(b *Build) bool {
-	if b.Result() == Skipped {
-		return true
-	}
-	return severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b) && !tx.retriesFailedJob(b)
-}
-
-// retriesFailedJob reports whether a failed job of b was reopened, and has no new result yet.
-func (tx *txn) retriesFailedJob(b *Build) bool {
-	isRetried := func(j *Job) bool { return !j.Status.Terminal() && j.previousRun().hasFailed() }
-	return tx.version >= stateversion.SafeDefaults && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), isRetried)
-}
-
-// isObsolete reports whether one of the idle builds has replaced the result that b had at the given time. A new event,
-// such as a pull request's label, can exclude the jobs that have failed on the same ref. So can the retry of a failed
-// plan.
-func (tx *txn) isObsolete(b *Build, at time.Time, idleBuilds []*Build) bool {
-	return slices.ContainsFunc(idleBuilds, func(idle *Build) bool {
-		newEvent := idle.RetryOf == 0 || b.Jobs < 2
-		return idle.ID != b.ID && idle.Commit.Ref == b.Commit.Ref && newEvent && !at.After(tx.lastActivity(idle))
-	})
-}
-
-// yieldsStatus reports whether b must send no commit status, because a build with a higher trust level has set it.
-func (tx *txn) yieldsStatus(forge *NotificationTarget, b *Build) bool {
-	return len(tx.statusOwners(forge, b)) > 0
-}
-
-// statusOwners returns the builds that have set b's commit status, and have a higher trust level than b.
-func (tx *txn) statusOwners(forge *NotificationTarget, b *Build) (owners []*Build) {
-	p := tx.policy()
-	level := p.statusLevel(b)
-	if tx.version < stateversion.Outcomes || level == TrustProtected {
-		return nil
-	}
-	for _, other := range tx.sharingStatus(forge, b) {
-		if !p.statusLevel(other).outranks(level) {
-			continue
-		}
-		if sent, _ := tx.sentStatus(other); sent != nil && sent.Result() != Canceled {
-			owners = append(owners, other)
-		}
-	}
-	return owners
 }
 
 // statusLevel returns the trust level that counts for a build's commit status. A pull request has the lowest one while
@@ -110,7 +30,7 @@ func (p policy) statusLevel(b *Build) TrustLevel {
 // pending status, and next may have the level to send one.
 func (tx *txn) putVerified(old, next *Build) {
 	forge, ok := tx.forgeOf(&old.Commit)
-	yielded := ok && !old.Unreported && tx.yieldsStatus(forge, old)
+	yielded := ok && !old.Unreported && tx.shownBuild(forge, old) == nil
 	tx.putBuild(next)
 	if yielded {
 		tx.notifyForge(next)
@@ -123,37 +43,143 @@ func (tx *txn) statusRef(forge *NotificationTarget, c *Commit) string {
 	switch {
 	case forge.Kind != KindGitLab:
 		return ""
-	case tx.version >= stateversion.Outcomes && c.PullRequest > 0 && c.SourceBranch != "" && !c.fromFork():
-		return "refs/heads/" + c.SourceBranch
+	case tx.version >= stateversion.Outcomes:
+		return cmp.Or(c.gitLabRef(), c.Ref)
 	}
 	return c.Ref
 }
 
-// sharingStatus returns the other builds that set the same commit status as b on their forge, oldest first.
-func (tx *txn) sharingStatus(forge *NotificationTarget, b *Build) (others []*Build) {
-	each(tx.commits.Root(), nameKey(b.Commit.SHA, ""), func(id BuildID) {
-		other, _ := tx.builds.Get(id.key())
-		c, o := &b.Commit, &other.Commit
-		if id != b.ID && c.Repo == o.Repo && c.StatusEvent() == o.StatusEvent() && c.host() == o.host() &&
-			tx.statusRef(forge, c) == tx.statusRef(forge, o) {
-			others = append(others, other)
-		}
-	})
-	return others
+// gitLabRef returns the source branch of a merge request that is not from a fork, or "".
+func (c *Commit) gitLabRef() string {
+	if c.PullRequest == 0 || c.SourceBranch == "" || c.fromFork() {
+		return ""
+	}
+	return "refs/heads/" + c.SourceBranch
 }
 
-// sentStatus returns a build as its commit status shows it, and the time of that result. A pending status counts as
-// new. The build is nil if it has sent no status, ran nothing, or was canceled before it was planned.
-func (tx *txn) sentStatus(b *Build) (*Build, time.Time) {
+// shownBuild returns the build as which a forge gets the status of b's commit, or nil if a more trusted ref decides it.
+func (tx *txn) shownBuild(forge *NotificationTarget, b *Build) *Build {
 	switch {
-	case b.Unreported || b.StatusWithheld || b.Status == Canceled && b.Jobs < 2:
-		return nil, time.Time{}
-	case !b.Status.Terminal() && severity(b.Verdict) == 0 && (b.Verdict == "" || hasPlacedJob(tx.jobs.Get, b)):
-		pending := *b
-		pending.Verdict = "" // a build that waits at a manual step has sent no success
-		return &pending, tx.now
-	case b.Result() == Skipped:
-		return nil, time.Time{}
+	case tx.version >= stateversion.SafeDefaults:
+		statuses := tx.statusesOf(forge, b)
+		return statuses.ofBuilds(statuses.sharesEvent)
+	case tx.yieldsStatus(forge, b):
+		return nil
 	}
-	return b, tx.lastActivity(b)
+	return tx.reportedBuild(forge, b)
+}
+
+// commitStatuses computes the statuses that one build sends.
+type commitStatuses struct {
+	tx      *txn
+	forge   *NotificationTarget
+	build   *Build
+	source  sourceID
+	results *commitRecord // nil until decide is called
+}
+
+func (tx *txn) statusesOf(forge *NotificationTarget, b *Build) *commitStatuses {
+	return &commitStatuses{tx: tx, forge: forge, build: b, source: tx.sourceOf(b)}
+}
+
+// sharesRef reports whether the forge shows the statuses of a source in the same place as the build's.
+func (c *commitStatuses) sharesRef(id *sourceID) bool {
+	return c.forge.Kind != KindGitLab || cmp.Or(id.GitLabRef, id.Ref) == cmp.Or(c.source.GitLabRef, c.source.Ref)
+}
+
+// sharesEvent is sharesRef for the statuses that have the event in their names.
+func (c *commitStatuses) sharesEvent(id *sourceID) bool {
+	return id.Event == c.source.Event && id.Activity == c.source.Activity && c.sharesRef(id)
+}
+
+// decide returns the verdict of a status. counts is false if the build has no part in it.
+func (c *commitStatuses) decide(sources func(*sourceID) bool, jobs jobSelector) (v decidingResults, counts bool) {
+	commit := &c.build.Commit
+	if c.results == nil {
+		c.results = c.tx.resultsOf(commit)
+	}
+
+	v = c.tx.decide(c.results, commit.Repo, sources, jobs)
+	return v, c.source.Level.rank() >= v.rank
+}
+
+// ofBuilds returns a build whose result is the status of the sources, or nil if the build must not send it.
+func (c *commitStatuses) ofBuilds(sources func(*sourceID) bool) *Build {
+	v, counts := c.decide(sources, nil)
+	status, job := v.overall()
+	switch {
+	case !counts:
+		return nil
+	case status == Running:
+		pending := *v.running
+		pending.Verdict = ""
+		return &pending
+	case job == nil:
+		return c.build
+	}
+
+	b, ok := c.tx.builds.Get(job.Job.Build.key())
+	switch {
+	case ok && b.Result() == status:
+		return b
+	case ok && status == Held:
+		pending := *b
+		pending.Verdict = ""
+		pending.AwaitingSince = cmp.Or(b.AwaitingSince, c.tx.now)
+		return &pending
+	}
+
+	shown := &Build{ID: job.Job.Build, Commit: c.build.Commit, Status: status, EndedAt: job.EndedAt}
+	if ok {
+		shown.Commit = b.Commit
+	}
+	if status != Passed {
+		shown.Message = strings.TrimSpace(job.Name) + ": " + job.Message
+	}
+	return shown
+}
+
+// ofGroup returns the status of some jobs, or nil if the build must not send it. own is their status in the build, and
+// wasSent is true if the build has sent it before.
+func (c *commitStatuses) ofGroup(own *JobStatus, wasSent bool, sources func(*sourceID) bool, selects jobSelector) *JobStatus {
+	v, counts := c.decide(sources, func(id *sourceID, j *jobRecord) bool {
+		return selects(id, j) && (!j.mayNotReport || j.Job.Build == c.build.ID)
+	})
+	status, worst := v.overall()
+
+	s := *own
+	switch {
+	case !counts:
+		return nil
+	case status == Skipped && own.Status == Skipped && c.source.Level.rank() < v.topRank:
+		s.Job, s.Message = v.top.Job, v.top.Message
+		return &s
+	case status == Running:
+		s.Status, s.Message, s.Failed, s.Allowed = Queued, "", 0, false
+		if own.Status.Terminal() {
+			s.Job = v.open[0].Job
+		}
+		return &s
+	case worst == nil, !own.Status.Terminal() && !worst.hasFailed(), status == Held && wasSent:
+		return own
+	case status == Held: // a skip would be a success under the name of a job that awaits approval
+		return nil
+	}
+
+	g := statusGroup{name: own.Name, pipeline: own.Pipeline}
+	for _, j := range v.jobs {
+		isLeftOut := j.Optional && own.Pipeline && status == Passed || j.Prepares && j.Status == Passed
+		if j.Status.Terminal() && !isLeftOut {
+			g.jobs = append(g.jobs, j.asJob())
+		}
+	}
+	slices.SortStableFunc(g.jobs, func(a, b *Job) int { return cmp.Compare(a.ID.Seq, b.ID.Seq) })
+
+	g.matrix = own.Matrix > 0 || len(g.jobs) > 1
+	s = *g.status(nil)
+	s.Workflow = worst.Workflow
+	if s.Job.Build != worst.Job.Build {
+		s.Job = worst.Job
+	}
+	return &s
 }

@@ -91,6 +91,14 @@ func withReplacements(members, all []*Job) (result []*Job) {
 	return result
 }
 
+// has is the jobSelector of a group of a pipeline file.
+func (g statusGroup) has(_ *sourceID, j *jobRecord) bool {
+	if g.pipeline {
+		return j.Pipeline == g.name
+	}
+	return j.File == "" && slices.Contains(j.Groups, g.name)
+}
+
 func (g statusGroup) ended() bool {
 	return !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.Status.Terminal() })
 }
@@ -116,22 +124,27 @@ func (g statusGroup) status(earlier []statusGroup) *JobStatus {
 			s.Duration = j.EndedAt.Sub(j.StartedAt)
 		}
 	}
-	s.Message = strings.ToValidUTF8(s.Message[:min(len(s.Message), maxStatusMessage)], "")
+	s.Message = statusMessage(s.Message)
 	return s
 }
 
-// combine sets the result of a matrix whose jobs have ended. The matrix is skipped only if all of them are.
+// combine sets the result of a matrix whose jobs have ended, and names the job with the most severe one.
 func (s *JobStatus) combine(jobs []*Job) {
-	s.Status, s.Message = Skipped, jobs[0].Message
+	isPlan := func(j *Job) bool { return j.needsResult() == "" } // it has passed, and has added no job
+	if matrixResult(jobs) == resultSkipped && !slices.ContainsFunc(jobs, isPlan) {
+		s.Status, s.Message = Skipped, jobs[0].Message
+		return
+	}
+
+	s.Status = Passed
 	for _, j := range jobs {
-		switch {
-		case j.Status == Skipped:
-		case !j.CountsAsPassed():
-			if s.Failed++; severity(j.Status) > severity(s.Status) {
-				s.Status, s.Job, s.Message = j.Status, j.ID, j.Name+": "+j.Message
-			}
-		case s.Status == Skipped:
-			s.Status, s.Message = Passed, ""
+		if j.Status == Skipped || j.CountsAsPassed() {
+			continue
+		}
+
+		s.Failed++
+		if severity(j.Status) > severity(s.Status) {
+			s.Status, s.Job, s.Message = j.Status, j.ID, j.Name+": "+j.Message
 		}
 	}
 }
@@ -139,10 +152,15 @@ func (s *JobStatus) combine(jobs []*Job) {
 // behindApproval returns a function that reports whether a job has not run because it, or a job that it depends on,
 // has not been approved or needs a rollback. jobs are all jobs of the build.
 func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
+	return tx.behindJobs(jobs, (*Job).RequiresApproval)
+}
+
+// behindJobs is behindApproval for only the approvals of the jobs that isGate selects.
+func (tx *txn) behindJobs(jobs []*Job, isGate func(*Job) bool) func(*Job) bool {
 	refused := func(j *Job) bool {
 		return tx.version >= stateversion.Outcomes && j.Status == Canceled && j.Cause == CauseRejected
 	}
-	holds := func(j *Job) bool { return j.RequiresApproval() || tx.plansHeldJob(j) || refused(j) }
+	holds := func(j *Job) bool { return isGate(j) || tx.plansHeldJob(j) || refused(j) }
 	if !slices.ContainsFunc(jobs, holds) {
 		return func(*Job) bool { return false }
 	}
@@ -153,7 +171,7 @@ func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
 			known[seq] = true
 			waited := j.QueuedAt.IsZero() && (j.Status != Skipped || j.Cause == CauseNeeds) && j.Status != Errored
 			behind[seq] = tx.plansHeldJob(j) || refused(j) ||
-				waited && (j.RequiresApproval() || slices.ContainsFunc(slices.Collect(dependencies(tx.jobs.Get, j, tx.version)), check))
+				waited && (isGate(j) || slices.ContainsFunc(slices.Collect(dependencies(tx.jobs.Get, j, tx.version)), check))
 		}
 		return behind[j.ID.Seq]
 	}
@@ -166,4 +184,17 @@ func (tx *txn) plansHeldJob(j *Job) bool {
 		return false
 	}
 	return j.Placeholder.When.Manual || tx.policy().needsApprover(j.declared())
+}
+
+// sharesStatusWith reports whether a status of j also waits for the approval of another job of its build.
+func (j *Job) sharesStatusWith(unapproved *Job) bool {
+	switch {
+	case j.Spec == nil || unapproved.Spec == nil:
+		return false
+	case j.workflow() != nil && unapproved.workflow() != nil:
+		return strings.EqualFold(j.title(), unapproved.title()) || j.Parent != 0 && j.Parent == unapproved.Parent
+	}
+
+	isSameMatrix := j.declared().Spec.DeclaredName() == unapproved.declared().Spec.DeclaredName()
+	return isSameMatrix || unapproved.blocksCommit() && j.pipeline() != "" && j.pipeline() == unapproved.pipeline()
 }

@@ -44,10 +44,11 @@ func (tx *txn) setJobStatuses(c *SetJobStatuses) error {
 
 // The values in Build.JobStatuses.
 const (
-	statusUnsent  = '-'
-	statusPending = 'p'
-	statusFinal   = 'f'
-	statusFailure = 'x' // final, and not a success; before stateversion.Outcomes, that is statusFinal too
+	statusUnsent     = '-'
+	statusPending    = 'p'
+	statusFinal      = 'f'
+	statusFailure    = 'x' // final, and not a success; before stateversion.Outcomes, that is statusFinal too
+	statusOutweighed = 'o' // its own jobs have ended without a failure, but another build's failure was sent
 )
 
 // notifyJobs enqueues the job statuses of a build that have changed. Each is sent as pending and with its result, so
@@ -80,7 +81,10 @@ func (tx *txn) notifyJobs(id BuildID) {
 
 // startsJobStatuses reports whether a build that has sent no job statuses yet may send them.
 func (tx *txn) startsJobStatuses(forge *NotificationTarget, b *Build) bool {
-	return tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b) && !tx.leavesStatusToOriginal(b)
+	if tx.version >= stateversion.SafeDefaults {
+		return !tx.leavesStatusToOriginal(b)
+	}
+	return tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b)
 }
 
 // reportedJobs returns the jobs of b with the results that a forge gets. unapproved reports whether a job keeps its
@@ -100,7 +104,7 @@ func (tx *txn) reportedJobs(b *Build) (jobs []*Job, unapproved func(*Job) bool) 
 // jobStatusGroups returns the groups that a forge gets statuses for. unapproved is that of reportedJobs.
 func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
 	jobs, unapproved := tx.reportedJobs(b)
-	groups = pipelineGroups(jobs, unapproved)
+	groups = pipelineGroups(jobs, func(j *Job) bool { return unapproved(j) && !j.blocksCommit() })
 	if tx.version >= stateversion.Outcomes {
 		for i, whole := range pipelineGroups(jobs, func(*Job) bool { return false }) {
 			if len(groups[i].jobs) == 0 { // a status that is already pending must end with these jobs
@@ -114,27 +118,19 @@ func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []st
 	return groups, unapproved
 }
 
-// yieldedJobStatuses returns the lower-case names of the job statuses that b must not send, because a build with a
-// higher trust level has set them. b still ends its other statuses, which would otherwise stay pending.
-func (tx *txn) yieldedJobStatuses(forge *NotificationTarget, b *Build) map[string]bool {
-	names := map[string]bool{}
-	for _, owner := range tx.statusOwners(forge, b) {
-		groups, unapproved := tx.jobStatusGroups(forge, owner)
-		for i, g := range groups {
-			if len(g.jobs) > 0 && (wasSent(owner.JobStatuses, i) || g.ended() || !slices.ContainsFunc(g.jobs, unapproved)) {
-				names[strings.ToLower(g.status(groups[:i]).Name)] = true
-			}
-		}
-	}
-	return names
-}
-
 // wasSent reports whether a build has sent the status of its ith group. A restore can hold the jobs of such a group.
 func wasSent(states string, i int) bool { return i < len(states) && states[i] != statusUnsent }
 
 // enqueueJobStatuses returns the new value of b.JobStatuses.
 func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	groups, unapproved := tx.jobStatusGroups(forge, b)
+	if tx.version >= stateversion.SafeDefaults {
+		statuses := tx.statusesOf(forge, b)
+		return tx.enqueueStatuses(forge, b, groups, unapproved, b.JobStatuses, func(i int) *JobStatus {
+			return statuses.ofGroup(groups[i].status(groups[:i]), wasSent(b.JobStatuses, i), statuses.sharesEvent, groups[i].has)
+		})
+	}
+
 	var yielded map[string]bool // computed only if a status has changed
 	return tx.enqueueStatuses(forge, b, groups, unapproved, b.JobStatuses, func(i int) *JobStatus {
 		if yielded == nil {
@@ -167,6 +163,14 @@ func (tx *txn) enqueueStatuses(
 		if n.Job == nil {
 			continue
 		}
+
+		if state == statusFinal && severity(n.Job.Status) > 0 && !n.Job.Allowed && tx.version >= stateversion.SafeDefaults {
+			state = statusOutweighed // a retry ends that failure only when it has passed; see dropObsolete
+		}
+		if state == sent[i] {
+			continue
+		}
+
 		sent[i] = state
 		if forge.Kind == KindGitLab {
 			tx.setStatusRef(forge, n)

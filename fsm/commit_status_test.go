@@ -35,6 +35,9 @@ func TestEndOfHeldBuildKeepsLatestStatusOfCommit(t *testing.T) {
 			for first, latest := range map[Status]Status{Passed: Failed, Failed: Passed} {
 				env := newForgeEnv(t, "PUSH"+planned(1, "unit,deploy;manual")+ran("1.1", first)+
 					"PUSH "+second+planned(2, "unit")+ran("2.1", latest)+end)
+				if second != "retry=1" { // a pass does not replace the failure on another ref
+					latest = Failed
+				}
 				if got := env.lastStatuses()[""]; got != latest {
 					t.Errorf("%s, then %s: the status is %s, want %s", second, end, got, latest)
 				}

@@ -63,11 +63,11 @@ func TestProtectedBuildThatRanNothingKeepsTheResultOfALowerLevel(t *testing.T) {
 
 // The build of a request sends a status before its plan job has looked up the commit.
 func TestPullRequestIsPendingOnlyIfItCanSendItsResult(t *testing.T) {
-	for verification, want := range map[*RefVerification]Status{atHead: Running, notOnRef: Failed} {
+	for verification, want := range map[*RefVerification]Status{atHead: Running, notOnRef: Passed} {
 		forge, statuses := newDeployingForgeEnv(t)
 		env := forge.trustEnv
 		_, j := env.plan(request(EventPullRequest, ownPullRef, nil), atHead, runsTests)
-		env.run(j.ID, Failed)
+		env.run(j.ID, Passed)
 		add := request(EventPullRequest, "refs/pull/8/head", nil)
 		add.AddBuild.Commit.Forge, add.AddBuild.Commit.Unverified = "", true
 		env.plan(add, verification, runsTests)

@@ -64,7 +64,8 @@
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.
 //   - A deployment starts again by itself only if it ran no step, or its file asks for that (retry_deployment.go).
 //   - A workflow's job is placed only after it has passed its groups and max-parallel limits (workflow_gates.go).
-//   - An activity starts a build only if a file asks for it, and that build cancels no push or pull request (activity.go).
+//   - An activity starts a build only if a file asks for it, and cancels no running push or pull request (activity.go).
+//   - A skip, a hold or a cancellation never replaces a job's pass or failure (result.go).
 //   - A grant that names a repository follows its renames, and never passes to another repository (repo_grant.go).
 //   - Each due time of a schedule starts one build, however often it is proposed.
 //   - A fork's build that needs an approval has no attempt before it is approved (approval_fork.go).
@@ -89,6 +90,7 @@
 //	id, errors, deprecated  identifiers, errors, and former names
 //
 //	commit, ref             commits and their statuses; the heads of refs and the order of pushes
+//	result, order           the last real result of each job; work that must wait for earlier work
 //	activity, schedule      builds for releases, labels and comments; scheduled builds
 //	build, plan, job        builds, their plan jobs, and their other jobs and attempts
 //	needs, group, trigger   dependencies, concurrency groups, and builds that a job starts

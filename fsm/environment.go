@@ -41,6 +41,8 @@ type Environment struct {
 
 	// Current is the deployment that passed last, or nil.
 	Current *Deployment `json:"current,omitempty"`
+	// Jobs holds the deployment that passed last for each job and trigger, newest first.
+	Jobs []*Deployment `json:"jobs,omitempty"`
 	// Deployments holds the latest deployments, newest first.
 	Deployments []*Deployment `json:"deployments,omitempty"`
 }
@@ -69,11 +71,17 @@ type Deployment struct {
 	RollbackBy   string `json:"rollback_by,omitempty"`
 	// Warning is set if the job deployed an older commit without a rollback, or was stopped for that reason.
 	Warning string `json:"warning,omitempty"`
-	// History and HeadAt are those of the build. An ended deployment has a History only as Environment.Current.
+	// History and HeadAt are those of the build. An ended deployment has a History only while it is current.
 	History *CommitHistory `json:"history,omitempty"`
 	HeadAt  BuildID        `json:"head_at,omitempty"`
 	// Run is set if the build follows a workflow_run.
 	Run *activity.Run `json:"run,omitempty"`
+
+	Of     string       `json:"of,omitempty"`     // the job's matrix
+	Source *buildSource `json:"source,omitempty"` // of the build
+	// Began is when the job was requested, and RolledBack when the last rollback of its service was.
+	Began      moment `json:"began,omitzero"`
+	RolledBack moment `json:"rolled_back,omitzero"`
 }
 
 // Environment returns the name of the job's environment, or "".

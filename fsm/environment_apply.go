@@ -157,8 +157,15 @@ func (tx *txn) recordDeployment(j *Job) {
 		current := *d
 		env.Current = &current
 	}
+	if d.Status == Passed && tx.version >= stateversion.SafeDefaults {
+		env.setDeployed(d)
+	}
 	if d.Status.Terminal() {
 		d.History = nil
+	}
+	if d.Status.Terminal() && d.Source != nil {
+		d.Source = new(*d.Source)
+		d.Source.History = nil
 	}
 	tx.putEnvironment(j.Repo, &env)
 }

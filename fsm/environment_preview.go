@@ -1,6 +1,6 @@
 package fsm
 
-// DeploymentPreview compares the commit of a job with the current deployment of its environment.
+// DeploymentPreview compares the commit of a job with what that job has deployed last.
 type DeploymentPreview struct {
 	Current *Deployment // nil if nothing is deployed
 	// Older is true if the job's commit is older than that of Current.
@@ -33,7 +33,7 @@ func (s *State) PreviewDeployment(j *Job) (p DeploymentPreview, ok bool) {
 	default:
 		p.Warning = c.warning(j.Repo)
 	}
-	d := env.Current
+	d := env.deployedBy(b, j)
 	p.Current = d
 	if d == nil || d.SHA == b.Commit.SHA {
 		return p, true

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -19,33 +20,10 @@ var ErrRollback = errors.New("the deployment needs a rollback")
 // AuditRollbackStarted is the audit action for the start of a deployment that is a rollback.
 const AuditRollbackStarted AuditAction = "rollback_started"
 
-// Rollback is a user's permission to deploy an older commit.
-type Rollback struct {
-	By string `json:"by"`
-	// From lists the commits that were deployed or being deployed at the time of the request. A commit that is
-	// deployed later, such as a fix, is not covered.
-	From []string `json:"from,omitempty"`
-}
-
-// newRollback returns the permission for a request, or nil if it is not a rollback.
-func (tx *txn) newRollback(requested bool, repo, by string) *Rollback {
-	r, ok := tx.repos.Get(nameKey(repo))
-	if !requested || !ok || tx.version < stateversion.Outcomes {
-		return nil
-	}
-	var from []string
-	for _, env := range r.Environments {
-		for _, d := range env.active() {
-			from = append(from, d.SHA)
-		}
-	}
-	slices.Sort(from)
-	return &Rollback{By: by, From: slices.Compact(from)}
-}
-
-// active returns the current deployment, followed by those that are running.
-func (e *Environment) active() (list []*Deployment) {
-	if e.Current != nil {
+// active returns the current deployment of each job, followed by those that are running.
+func (e *Environment) active() []*Deployment {
+	list := slices.Clone(e.Jobs)
+	if e.Current != nil && len(list) == 0 { // before state version 12
 		list = append(list, e.Current)
 	}
 	for _, d := range e.Deployments {
@@ -61,27 +39,16 @@ func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
 	if tx.version < stateversion.Outcomes || j.SkipsAllSteps() {
 		return nil
 	}
-	b := tx.buildOf(j)
-	pushes := tx.pushesOf(&b.Commit)
-	return slices.DeleteFunc(env.active(), func(d *Deployment) bool {
-		return !b.olderThan(d, pushes) && !b.followsOlderRun(d)
-	})
+	return slices.DeleteFunc(env.active(), func(d *Deployment) bool { return !tx.wouldRevert(j, d) })
 }
 
-// rollbackOver returns the permission with which j may replace d, or nil. A job has its own, those of the jobs that
-// added it, and that of its build.
-func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
-	r := j.Rollback
-	if r != nil && slices.Contains(r.From, d.SHA) {
-		return r
+// wouldRevert reports whether j deploys an older commit than d, of the same service.
+func (tx *txn) wouldRevert(j *Job, d *Deployment) bool {
+	b := tx.buildOf(j)
+	if tx.version >= stateversion.SafeDefaults && !b.serviceOf(j.declared()).mayBecome(d.service()) {
+		return false
 	}
-	if parent, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()); ok && j.Parent != 0 {
-		return tx.rollbackOver(parent, d)
-	}
-	if r = tx.buildOf(j).Rollback; r != nil && slices.Contains(r.From, d.SHA) {
-		return r
-	}
-	return nil
+	return b.olderThan(d, tx.pushesOf(&b.Commit)) || b.followsOlderRun(d) || b.Source.olderThan(d.Source)
 }
 
 // conflict is a deployment that a job would replace with an older commit, without a rollback.
@@ -124,6 +91,9 @@ func (c conflict) String() string {
 
 // commits returns the commit of the job and the newer one.
 func (c conflict) commits() (own, newer string) {
+	if c.build.Source.olderThan(c.newer.Source) {
+		return c.build.Source.SHA, c.newer.Source.SHA
+	}
 	if c.build.followsOlderRun(c.newer) {
 		return c.build.Commit.run().SHA, c.newer.Run.SHA
 	}
@@ -175,29 +145,14 @@ func (tx *txn) checkRetryRollback(c *AddBuild) error {
 	return nil
 }
 
-// allowRollback applies the rollback of the retry c to the jobs that it has reopened, and to those that wait for them.
-func (tx *txn) allowRollback(reopened []*Job, c *AddBuild) {
-	r := tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
-	if r == nil || len(reopened) == 0 {
-		return
-	}
-	seqs := make([]uint32, len(reopened))
-	for i, j := range reopened {
-		seqs[i] = j.ID.Seq
-	}
-	covered := tx.jobsToRerun(tx.buildOf(reopened[0]), seqs...)
-	for _, j := range collect(tx.jobs, c.RetryOf.key()) {
-		if covered[j.ID.Seq] && j.Status == Blocked {
-			next := *j
-			next.Rollback = r
-			tx.putJob(&next)
-		}
-	}
-}
-
 // refuseOlder ends a job that is not placed if it needs a rollback, and reports whether it did. If the environment does
 // not require one, it sets the job's warning, and the caller must store the job.
 func (tx *txn) refuseOlder(j *Job) bool {
+	if d := tx.undoneRollback(j); d != nil {
+		tx.endJob(j, refusedOutcome(notDeployed+rolledBackMessage(j, d.Job)))
+		return true
+	}
+
 	c, ok := tx.findConflict(j)
 	switch {
 	case !ok:
@@ -206,8 +161,18 @@ func (tx *txn) refuseOlder(j *Job) bool {
 		j.RollbackWarning = c.warning(j.Repo)
 		return false
 	}
-	tx.endJob(j, refusedOutcome("not deployed: "+c.refusal("retry", j.ID)))
+	tx.endJob(j, refusedOutcome(notDeployed+c.refusal("retry", j.ID)))
 	return true
+}
+
+// notDeployed starts the message of a deployment that was refused before it ran.
+const notDeployed = "not deployed: "
+
+// wasRefused reports whether a build did not pass only because newer work has replaced one of its deployments.
+func (tx *txn) wasRefused(b *Build) bool {
+	return severity(b.Result()) == 0 && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), func(j *Job) bool {
+		return j.Overtaken != "" || j.Cause == CauseRejected && strings.HasPrefix(j.Message, notDeployed)
+	})
 }
 
 // refusedOutcome returns the outcome of a deployment that needs a rollback. Like a rejection, it is not a failure of
@@ -245,6 +210,9 @@ func (tx *txn) checkDeployments() {
 			if j, ok := tx.jobs.Get(id.key()); ok {
 				tx.checkDeployment(*j)
 			}
+			if j, ok := tx.jobs.Get(id.key()); ok {
+				tx.stopWorkBeforeRollback(j, ids)
+			}
 		}
 	}
 }
@@ -265,30 +233,48 @@ func (tx *txn) checkDeployment(j Job) {
 		tx.refuseOlder(&j)
 	default:
 		_, newer := c.commits()
-		j.Overtaken = fmt.Sprintf("stopped: %s. Both jobs ran at once, so check the environment, or deploy %.10s again "+
+		message := fmt.Sprintf("stopped: %s. Both jobs ran at once, so check the environment, or deploy %.10s again "+
 			"with `narwhal retry %s`", c.refusal("retry", j.ID), newer, c.newer.Job)
-		tx.putJob(&j)
-		tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
-		tx.stopJob(&j, buildName(c.newer.Job.Build), 0)
+		tx.stopOvertaken(&j, message, c.newer.Job.Build)
 	}
 }
 
-// describeRollback fills in the fields of j's deployment d that state version 11 added. earlier is the record that d
+// stopOvertaken stops a running deployment in favor of another build's.
+func (tx *txn) stopOvertaken(j *Job, message string, by BuildID) {
+	j.Overtaken = message
+	tx.putJob(j)
+	tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
+	tx.stopJob(j, buildName(by), 0)
+}
+
+// describeRollback fills in the fields of j's deployment d that order it. earlier is the record that d
 // replaces, or nil.
 func (tx *txn) describeRollback(env *Environment, j *Job, d, earlier *Deployment) {
 	b := tx.buildOf(j)
 	d.History, d.HeadAt, d.Run, d.Comment = b.History, b.headAt(), b.Commit.run(), j.Comment
 	d.Warning = cmp.Or(j.Overtaken, j.RollbackWarning)
+	if tx.version >= stateversion.SafeDefaults {
+		d.Of, d.Source, d.Began = j.Spec.Of, b.Source, tx.beginningOf(j)
+	}
+	if r := tx.rollbackOf(j); r != nil {
+		d.RolledBack = r.At
+	}
+
 	if earlier != nil && earlier.RollbackFrom != "" {
 		d.RollbackFrom, d.RollbackBy = earlier.RollbackFrom, earlier.RollbackBy
 		return
 	}
 	for _, newer := range tx.newerDeployments(env, j) {
 		if r := tx.rollbackOver(j, newer); r != nil {
-			d.RollbackFrom, d.RollbackBy = newer.SHA, r.By
+			from, to := newer.SHA, d.SHA
+			if d.Source.olderThan(newer.Source) {
+				from, to = newer.Source.SHA, d.Source.SHA
+			}
+
+			d.RollbackFrom, d.RollbackBy = from, r.By
 			tx.audit(AuditEvent{
 				Did: AuditRollbackStarted, By: r.By, On: j.ID.String(), Repo: j.Repo, Build: b.ID,
-				Comment: fmt.Sprintf("%s from %.10s to %.10s", env.Name, newer.SHA, d.SHA),
+				Comment: fmt.Sprintf("%s from %.10s to %.10s", env.Name, from, to),
 			})
 			return
 		}
@@ -298,6 +284,14 @@ func (tx *txn) describeRollback(env *Environment, j *Job, d, earlier *Deployment
 // inheritCommitFacts gives a retry what is known about its commit and its users. The retried build may be archived.
 func (tx *txn) inheritCommitFacts(b *Build) {
 	old, ok := tx.builds.Get(b.RetryOf.key())
+	if ok && old.Source != nil {
+		b.Source = new(*old.Source)
+		b.Source.Began, b.Source.Rollback = moment{}, nil
+	}
+	if ok && tx.version >= stateversion.SafeDefaults { // for the builds that it starts
+		b.History, b.HeadAt = old.History, old.HeadAt
+	}
+
 	if r, known := tx.repos.Get(nameKey(b.Commit.Repo)); !ok || !known || len(r.Environments) == 0 ||
 		tx.version < stateversion.Outcomes {
 		return

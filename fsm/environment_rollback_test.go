@@ -31,6 +31,9 @@ func (env rollbackEnv) build(add Command, jobs ...pipeline.Job) JobID {
 		ancestors = append(ancestors, sha[:n])
 	}
 	o := Outcome{Status: Passed, Plan: &pipeline.Pipeline{Jobs: jobs}, History: NewCommitHistory(ancestors)}
+	for _, j := range jobs {
+		o.History.Jobs = append(o.History.Jobs, j.Name)
+	}
 	for _, logged := range slices.Concat([]string{sha}, ancestors) {
 		o.History.Log = append(o.History.Log, LoggedCommit{SHA: logged})
 	}
@@ -94,7 +97,17 @@ func changed(j pipeline.Job, change func(*pipeline.Job)) pipeline.Job {
 var (
 	deploysManually  = changed(deploys, func(j *pipeline.Job) { j.When.Manual = true })
 	deploysAfterTest = changed(deploys, func(j *pipeline.Job) { j.Needs = []string{"test"} })
+	deploysAtStep    = changed(deploys, func(j *pipeline.Job) {
+		j.Steps = []pipeline.Step{{Name: "apply", When: pipeline.When{Manual: true}}}
+	})
 )
+
+// startUntilStep starts the job deploysAtStep. While it awaits approval, newer deployments do not wait for it.
+func (env rollbackEnv) startUntilStep(id JobID) AttemptRef {
+	ref := env.start(id)
+	env.must(Command{StartAttempt: &StartAttempt{Ref: ref, Waiting: []string{"apply"}}})
+	return ref
+}
 
 func TestWhichCommitsAreOlder(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -127,7 +140,7 @@ func TestOlderDeploymentIsRefusedAtEachStage(t *testing.T) {
 	for name, start := range map[string]func(env rollbackEnv, id JobID) (finish func()){
 		"queued": func(rollbackEnv, JobID) func() { return func() {} },
 		"passes last": func(env rollbackEnv, id JobID) func() {
-			ref := env.start(id)
+			ref := env.startUntilStep(id)
 			return func() {
 				if env.job(id).CanceledBy == "" {
 					t.Error("the job was not stopped")
@@ -139,14 +152,16 @@ func TestOlderDeploymentIsRefusedAtEachStage(t *testing.T) {
 			}
 		},
 		"passes after its build was canceled": func(env rollbackEnv, id JobID) func() {
-			ref := env.start(id)
-			env.must(Command{CancelBuild: &CancelBuild{Build: id.Build, By: "bob"}})
-			return func() { env.must(Command{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed}}}) }
+			ref := env.startUntilStep(id)
+			return func() {
+				env.must(Command{CancelBuild: &CancelBuild{Build: id.Build, By: "bob"}})
+				env.must(Command{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed}}})
+			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			env := newRollbackEnv(t, StateVersion)
-			id := env.push("main", "a", deploys)
+			id := env.push("main", "a", deploysAtStep)
 			finish := start(env, id)
 			env.deploy("main", "ab")
 			finish()
@@ -158,10 +173,10 @@ func TestOlderDeploymentIsRefusedAtEachStage(t *testing.T) {
 func TestLostDeploymentDoesNotRunAgainBesideANewerOne(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	env.deploy("main", "a")
-	repeatable := deploys
+	repeatable := deploysAtStep
 	repeatable.ExplicitRerun = true
 	id := env.push("main", "ab", repeatable)
-	ref := env.start(id)
+	ref := env.startUntilStep(id)
 	env.start(env.push("main", "abc", deploys))
 	env.wantStatus(id, Running)
 	env.must(Command{LoseAttempt: &LoseAttempt{Ref: ref}})

@@ -333,7 +333,7 @@ func TestLowerLevelKeepsTheCommitStatus(t *testing.T) {
 	}{
 		"branch after main":   {request(EventPush, mainRef, nil), request(EventPush, topicRef, nil), Failed},
 		"main after branch":   {request(EventPush, topicRef, nil), request(EventPush, mainRef, nil), Passed},
-		"branch after branch": {request(EventPush, topicRef+"2", nil), request(EventPush, topicRef, nil), Passed},
+		"branch after branch": {request(EventPush, topicRef+"2", nil), request(EventPush, topicRef, nil), Failed},
 		"fork after own":      {request(EventPullRequest, ownPullRef, nil), request(EventPullRequest, "refs/pull/8/head", fork), Failed},
 	} {
 		env, forge := newStatusEnv(t)

@@ -140,6 +140,7 @@ func (tx *txn) removeFinished(builds []*Build) {
 		tx.deleteTimeline(b.ID)
 		tx.endedCount--
 	}
+	tx.sweepCommitRecords()
 	each(tx.builds.Root(), nil, func(b *Build) { // an older build can have the same key
 		if freedKeys[b.Key] {
 			tx.keys.Insert([]byte(b.Key), b.ID)
@@ -177,6 +178,8 @@ func (tx *txn) recallBuild(c *RecallBuild) error {
 		return fmt.Errorf("%w: the history of build %d has changed", ErrStale, r.Build.ID)
 	}
 	tx.insertRecord(r)
+	tx.storeResults(r.Build)
+	tx.migrateRecalled(r.Build)
 	tx.deleteArchived(s, func(i int) bool { return i == c.Position })
 	return nil
 }

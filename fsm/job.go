@@ -68,9 +68,14 @@ type Job struct {
 	Rollback *Rollback `json:"rollback,omitempty"`
 	// RollbackWarning is set if the job deploys an older commit to an environment that does not require a rollback.
 	RollbackWarning string `json:"rollback_warning,omitempty"`
-	// Overtaken is set if a deployment of a newer commit passed while the job ran. The job is stopped, and ends with
+	// Overtaken is set if a newer commit was deployed, or a rollback began, while the job ran. It is stopped, and ends with
 	// this message whatever the result of its attempt is.
 	Overtaken string `json:"overtaken,omitempty"`
+
+	// Requested is the Seq of the audit event of the job's last approval or reopening, or 0.
+	Requested uint64 `json:"requested,omitempty"`
+	// After lists the builds that must end before a plan job starts; see earlierBuilds.
+	After []BuildID `json:"after,omitempty"`
 
 	// Downstream is the build that a trigger job has started, or 0.
 	Downstream BuildID `json:"downstream,omitempty"`

@@ -32,6 +32,9 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if tx.waitsForGroup(j) {
 		return ErrGroupFull
 	}
+	if tx.orderWait(j) != "" {
+		return ErrGroupFull
+	}
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}
@@ -299,6 +302,7 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	tx.recordJob(j, TimelineEnded)
 	tx.recordDeployment(j)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
+	tx.endedJobs = append(tx.endedJobs, j.ID)
 	tx.noteEnded(j)
 	if j.ID.Seq != 0 {
 		tx.wakeDependents(&b, j)

@@ -37,10 +37,22 @@ func (tx *txn) notifyForge(b *Build) {
 		return
 	}
 
-	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported && !b.StatusWithheld && !tx.yieldsStatus(forge, b) {
-		reported := tx.reportedBuild(forge, b)
-		tx.notifyTarget(forge, reported)
-		tx.notifyComment(forge, reported)
+	forge, ok := tx.forgeOf(&b.Commit)
+	if !ok || b.Unreported || b.StatusWithheld {
+		return
+	}
+
+	shown := tx.shownBuild(forge, b)
+	if shown == nil {
+		return
+	}
+	tx.notifyTarget(forge, shown)
+
+	if tx.version >= stateversion.SafeDefaults && b.Commit.isOfPullRequest() { // the comment describes only its own pull request
+		shown = tx.statusesOf(forge, b).ofBuilds(func(id *sourceID) bool { return id.Ref == b.Commit.Ref && !id.Activity })
+	}
+	if shown != nil {
+		tx.notifyComment(forge, shown)
 	}
 }
 

@@ -27,8 +27,8 @@ type Repo struct {
 	DefaultBranch string `json:"default_branch,omitempty"`
 	// ProtectedBranch is the default branch of an added repository according to git. Webhooks do not change it.
 	ProtectedBranch string `json:"protected_branch,omitempty"`
-	// Fork and Private are the latest RepoFacts of these names.
-	Fork    string `json:"fork,omitempty"`
+	// IsFork and Private are the latest RepoFacts of these names.
+	IsFork  string `json:"fork,omitempty"`
 	Private string `json:"private,omitempty"`
 	// Environments is ordered by name.
 	Environments []*Environment `json:"environments,omitempty"`

@@ -238,6 +238,8 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 	tx.headCount -= len(collect(tx.heads, prefix))
 	tx.deleteCaches(r.Name)
 	deleteAll(tx.results, prefix)
+	deleteAll(tx.commitRecords, seqKey(uint64(r.ID)))
+	deleteAll(tx.branchRecords, seqKey(uint64(r.ID)))
 	deleteAll(tx.heads, prefix)
 	deleteAll(tx.secrets, prefix)
 	deleteAll(tx.settings, prefix)

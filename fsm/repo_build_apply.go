@@ -147,11 +147,11 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 		r.ForgeID = facts.ID
 	}
 	if tx.version >= stateversion.SafeDefaults {
-		r.Fork = cmp.Or(facts.Fork, r.Fork)
+		r.IsFork = cmp.Or(facts.IsFork, r.IsFork)
 		r.Private = cmp.Or(facts.Private, r.Private)
 	}
 
-	hasNewFlags := r.Fork != old.Fork || r.Private != old.Private
+	hasNewFlags := r.IsFork != old.IsFork || r.Private != old.Private
 	if hasNewFlags || r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {
 		tx.updateRepo(&r)
 	}

@@ -90,6 +90,7 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 		tx.markUnscheduled(c.Repo, c.Branch)
 	}
 	if tx.version >= stateversion.Order && c.By == ByWebhook { // the branch was deleted
+		tx.forgetBranch(c.Repo, "refs/heads/"+c.Branch)
 		tx.dropHead(c.Repo, "refs/heads/"+c.Branch)
 	}
 	return nil

@@ -64,6 +64,9 @@ type snapshotHeader struct {
 
 	WorkerTokens int `json:"worker_tokens,omitempty"`
 
+	CommitRecords int `json:"commit_records,omitempty"`
+	BranchRecords int `json:"branch_records,omitempty"`
+
 	ACME *acmeState `json:"acme,omitempty"`
 
 	IssuerKeys []IssuerKey `json:"issuer_keys,omitempty"`
@@ -125,6 +128,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
 		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(), Results: s.results.Len(),
 		WorkerTokens: s.workerTokens.Len(), RenamedPublicRead: s.renamedPublicRead,
+		CommitRecords: s.commitRecords.Len(), BranchRecords: s.branchRecords.Len(),
 	})
 	for _, write := range s.sections() {
 		if err == nil {
@@ -158,6 +162,8 @@ func (s *State) sections() []func(*cbor.Encoder) error {
 		section(s.settings),
 		section(s.results),
 		section(s.workerTokens),
+		section(s.commitRecords),
+		section(s.branchRecords),
 	}
 }
 
@@ -308,6 +314,12 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 	}
 	if err == nil {
 		err = readItems(decode, h.WorkerTokens, tx.putWorkerToken)
+	}
+	if err == nil {
+		err = readItems(decode, h.CommitRecords, func(r *commitRecord) { tx.commitRecords.Insert(r.key(), r) })
+	}
+	if err == nil {
+		err = readItems(decode, h.BranchRecords, func(r *branchRecord) { tx.branchRecords.Insert(r.key(), r) })
 	}
 	return err
 }

@@ -79,6 +79,9 @@ type State struct {
 	repos         *radix.Tree[*Repo]               // by name
 	settings      *radix.Tree[*Setting]            // by repository and name
 
+	commitRecords *radix.Tree[*commitRecord] // by repository, host and SHA
+	branchRecords *radix.Tree[*branchRecord] // by repository, host and ref
+
 	// Indexes. They are not in snapshots; Restore rebuilds them.
 	live        *radix.Tree[struct{}] // builds that have not ended, by BuildID
 	unfinished  *radix.Tree[int]      // number of builds that have not ended, by repository
@@ -133,6 +136,8 @@ func NewWithHistory(builds int) *State {
 		notifications: radix.New[*Notification](),
 		repos:         radix.New[*Repo](),
 		settings:      radix.New[*Setting](),
+		commitRecords: radix.New[*commitRecord](),
+		branchRecords: radix.New[*branchRecord](),
 		statusSlots:   radix.New[uint64](),
 		jobStatuses:   radix.New[uint64](),
 		commits:       radix.New[BuildID](),

@@ -64,6 +64,7 @@ func (tx *txn) addDownstream(j *Job, c *TriggerBuild) (BuildID, Outcome) {
 	created, _ := tx.builds.Get(r.Build.key())
 	linked := *created
 	linked.Upstream = &Upstream{Job: j.ID, Repos: upstream.triggerChain()}
+	linked.Source = tx.sourceFor(upstream, j, true)
 	linked.Interrupted = upstream.Interrupted
 	tx.putBuild(&linked)
 	return r.Build, Outcome{}
@@ -131,6 +132,9 @@ func (tx *txn) endUpstream(b *Build) {
 	case b.Outcome() == Skipped:
 		o = Outcome{Status: Failed, Cause: CauseDownstream}
 		o.Message = fmt.Sprintf("nothing ran in build %d of %s: its when conditions excluded every job", b.ID, b.Commit.Repo)
+	case b.Status == Canceled && b.Source != nil && tx.wasRefused(b):
+		o = refusedOutcome(fmt.Sprintf("build %d of %s did not deploy this commit, because of a newer deployment or a rollback; "+
+			"to deploy it anyway, run `narwhal retry %s --rollback`", b.ID, b.Commit.Repo, j.ID))
 	case b.Status != Passed:
 		o.Cause, o.Message = CauseDownstream, fmt.Sprintf("build %d of %s ended as %s", b.ID, b.Commit.Repo, b.Status)
 	}

@@ -32,6 +32,8 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 		tx.migrateProtectedBranches()
 	}
 	if reaches(stateversion.SafeDefaults) {
+		tx.migrateResults(nil)
+		tx.migrateServices()
 		tx.migrateDeployments()
 		tx.resizeQueued()
 		tx.migrateGrants()

@@ -50,10 +50,10 @@ func TestMissedPushLacksPayloadOfAnotherPush(t *testing.T) {
 
 func TestRepoKeepsFlagsOfWebhooks(t *testing.T) {
 	env := newRepoEnv(t, stateversion.SafeDefaults)
-	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{Fork: "true", Private: "true"}))
+	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{IsFork: "true", Private: "true"}))
 	env.must(pushOf("acme/api", apiURL, "b", RepoFacts{Private: "false"}))
 
-	if r, _ := env.Repo("acme/api"); r.Fork != "true" || r.Private != "false" {
-		t.Errorf("fork = %q, private = %q", r.Fork, r.Private)
+	if r, _ := env.Repo("acme/api"); r.IsFork != "true" || r.Private != "false" {
+		t.Errorf("fork = %q, private = %q", r.IsFork, r.Private)
 	}
 }

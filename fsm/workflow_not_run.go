@@ -28,11 +28,13 @@ func namesLeftToForge(forge TargetKind, jobs []*Job, c *Commit) forgeNames {
 	names := make(forgeNames)
 	for _, j := range slices.Backward(jobs) {
 		if j.workflow() != nil && j.leftToForge() {
-			names[strings.ToLower(workflowStatusName(forge, j, c))] = j
+			names[strings.ToLower(j.statusName(forge, c))] = j
 		}
 	}
 	return names
 }
+
+const ownStatusSuffix = " [narwhal]"
 
 // avoid returns the name for j's status, so that its success does not stand for a job that is not run here. A job that
 // is added after j has no effect, because the name of a status cannot change.
@@ -44,7 +46,7 @@ func (names forgeNames) avoid(name string, j *Job) string {
 	if addedLater := other.ID.Seq > j.ID.Seq && other.Parent != j.Parent; addedLater {
 		return name
 	}
-	return name + " [narwhal]"
+	return name + ownStatusSuffix
 }
 
 // endIfNotRunHere ends a blocked job that is not run here or needs such a job, and reports whether it did. r is the

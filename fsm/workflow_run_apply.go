@@ -112,7 +112,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 		tx.audit(AuditEvent{Did: auditRunSkipped, By: ByCluster, On: name, Repo: r.Name, Build: b.ID})
 	}
 	if result.Err == nil && !result.Known {
-		tx.inheritUsers(result.Build, b)
+		tx.inheritCause(result.Build, b, j)
 	}
 	if b.Interrupted { // the lost entries may have started it too
 		tx.markInterrupted(result.Build)
@@ -146,11 +146,12 @@ func (b *Build) followsOlderRun(d *Deployment) bool {
 	return own.PushedAt != 0 && own.PushedAt < other.PushedAt
 }
 
-// inheritUsers gives a workflow_run the users who started its cause. If one of them has chosen the cause's commit or
+// inheritCause gives a workflow_run the commit and the users of its cause. If one of them has chosen that commit or its
 // time, it counts as manual: its jobs may deploy that commit.
-func (tx *txn) inheritUsers(id BuildID, cause *Build) {
+func (tx *txn) inheritCause(id BuildID, cause *Build, j *Job) {
 	b, _ := tx.builds.Get(id.key())
 	next := *b
+	next.Source = tx.sourceFor(cause, j, false)
 	next.StartedBy = withUser(cause.StartedBy, cause.By)
 	next.CountsAsManual = cause.TrustedEvent() == EventManual || cause.RefState != RefCurrent
 	tx.putBuild(&next)

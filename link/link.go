@@ -147,6 +147,8 @@ type Work struct {
 	FollowUp *pipeline.FollowUp `json:"follow_up,omitempty"`
 	// OtherBases lists commits that a plan job compares Commit with, besides Commit.Before.
 	OtherBases []string `json:"other_bases,omitempty"`
+	// BaseBranch is the branch that a plan job compares a new branch with.
+	BaseBranch string `json:"base_branch,omitempty"`
 	// Pending is the pipeline.Facts.Pending of a plan job.
 	Pending map[string]pipeline.Changes `json:"pending,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
@@ -154,6 +156,7 @@ type Work struct {
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.
 	VerifyRef bool `json:"verify_ref,omitempty"`
 	// Deployed maps each environment of the repository to its current commit, or to "". It is set for a first plan job.
+	// It also has the commit of each job, under the name of the environment, a newline and the name of the job.
 	Deployed map[string]string `json:"deployed,omitempty"`
 	// Environments tells a plan job that all nodes support environments.
 	Environments bool `json:"environments,omitempty"`

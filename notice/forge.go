@@ -144,6 +144,13 @@ func describe(b *fsm.Build) string {
 	if b.AwaitsForkApproval() {
 		return fmt.Sprintf("build %d is waiting for a maintainer to approve this commit", b.ID)
 	}
+	if !b.Status.Terminal() && !b.AwaitingSince.IsZero() {
+		return fmt.Sprintf("build %d is waiting for an approval", b.ID)
+	}
+	if b.Status == fsm.Passed && b.CreatedAt.IsZero() && b.StartedAt.IsZero() { // no single build has this result
+		return fmt.Sprintf("all jobs have passed, the last in build %d", b.ID)
+	}
+
 	switch b.Status {
 	case fsm.Queued:
 		return fmt.Sprintf("build %d is queued", b.ID)

@@ -52,9 +52,8 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestManualJobDoesNotBlockStatus checks that a commit's status is "success" while a manual job awaits approval, so
-// that merging is not blocked, and also after the job is rejected.
-func TestManualJobDoesNotBlockStatus(t *testing.T) {
+// A commit in which nothing has run gets no success while its jobs await approval, or after they are rejected.
+func TestHeldJobsAreNoSuccess(t *testing.T) {
 	for _, kind := range forgeKinds {
 		t.Run(kind, func(t *testing.T) {
 			fx := newFixture(t)
@@ -65,11 +64,11 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 			fx.finishPlanJob(b, fsm.Outcome{Status: fsm.Passed,
 				Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
 			fx.waitForDelivery()
-			fx.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
+			fx.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "ann"}})
 			fx.waitForDelivery()
 			got := forge.Statuses(sha)
-			for i, want := range []string{"the remaining jobs need approval", "jobs that needed an approval or a rollback did not run"} {
-				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 ran nothing: "+want {
+			for i, want := range []string{"build 1 is waiting for an approval", "deploy: rejected by ann"} {
+				if at := len(got) - 2 + i; at < 0 || got[at].State == "success" || got[at].Description != want {
 					t.Errorf("statuses = %+v", got)
 				}
 			}

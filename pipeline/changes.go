@@ -1,9 +1,12 @@
 package pipeline
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"gopkg.in/yaml.v3"
 )
 
 // maxChangesSize limits the paths of one Changes, in bytes. It keeps the plans of 256 jobs small.
@@ -16,6 +19,10 @@ type Changes struct {
 	Paths []string `json:"paths,omitempty"`
 	// All replaces Paths if the changes were unknown or do not fit. Every filter then matches.
 	All bool `json:"all,omitempty"`
+	// Steps holds the changes that only the filters of one step see, by the name of the step.
+	Steps map[string]Changes `json:"steps,omitempty" since:"12" optional:"true"`
+	// Rerun is set only in Facts.Pending. It means that the job's own filters must not skip it.
+	Rerun bool `json:"rerun,omitempty" since:"12" optional:"true"`
 }
 
 func (c *Changes) add(path string) {
@@ -27,17 +34,27 @@ func (c *Changes) add(path string) {
 		size += len(p)
 	}
 	if size > maxChangesSize || !utf8.ValidString(path) { // a plan holds only valid text
-		*c = Changes{All: true}
+		c.setAll()
 		return
 	}
 	c.Paths = append(c.Paths, path)
 }
 
-// union returns the changes of both c and other. Its size is not limited.
-func (c Changes) union(other Changes) Changes {
+func (c *Changes) setAll() { c.Paths, c.All = nil, true }
+
+// Union returns the changes of both c and other. Its size is not limited.
+func (c Changes) Union(other Changes) Changes {
 	paths := slices.Concat(c.Paths, other.Paths)
 	slices.Sort(paths)
-	return Changes{Paths: slices.Compact(paths), All: c.All || other.All}
+
+	steps := maps.Clone(c.Steps)
+	for name, changes := range other.Steps {
+		if steps == nil {
+			steps = make(map[string]Changes)
+		}
+		steps[name] = steps[name].Union(changes)
+	}
+	return Changes{Paths: slices.Compact(paths), All: c.All || other.All, Steps: steps, Rerun: c.Rerun || other.Rerun}
 }
 
 // sharedChanges returns the pending changes that all instances of decl see: those of an instance that no longer exists,
@@ -48,10 +65,67 @@ func (decl *jobDecl) sharedChanges(pending map[string]Changes) (shared Changes) 
 			continue
 		}
 		if decl.parallel > 0 || !slices.ContainsFunc(decl.instances, func(inst instance) bool { return inst.name == name }) {
-			shared = shared.union(changes)
+			shared = shared.Union(changes)
 		}
 	}
 	return shared
+}
+
+// pendingChanges returns the pending changes of one instance of decl. shared is the result of sharedChanges.
+func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[string]Changes) Changes {
+	own, isKnown := pending[name]
+	if !isKnown && decl.parallel > 0 { // the number of copies may have changed
+		for other := range pending {
+			isKnown = isKnown || other == decl.name || strings.HasPrefix(other, decl.name+" (")
+		}
+	}
+	if !isKnown {
+		own = pending[""]
+	}
+
+	shared.Rerun = shared.Rerun && decl.parallel > 0
+	return shared.Union(own)
+}
+
+// filteredJob is like job, for a job with pending changes. It records in a push's job what its path filters have matched.
+func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts, pending Changes) Job {
+	r.filters = pathFilters{pending: pending}
+	job := r.job(f, decl, inst, base, facts)
+	if job.Skip != "" && pending.Rerun && !pending.All {
+		r.filters = pathFilters{pending: Changes{All: true}}
+		job = r.job(f, decl, inst, base, facts)
+	}
+
+	if facts.Event == "push" && !facts.Manual {
+		job.Changes = r.filters.matched
+	}
+	return job
+}
+
+// stepWhen is like when. The step's filters also see the changes for which only this step has not passed.
+func (r *reader) stepWhen(name string, n *yaml.Node, facts *Facts) whenResult {
+	job := r.filters
+	earlier, isPending := job.pending.Steps[name]
+	r.filters.matched = Changes{}
+	result := r.when(n, facts)
+
+	for _, path := range r.filters.matched.Paths {
+		job.matched.add(path)
+	}
+	if r.filters.matched.All {
+		job.matched.setAll()
+	}
+
+	if isPending {
+		r.filters = pathFilters{pending: job.pending.Union(earlier)}
+		result = r.when(n, facts)
+	}
+	if own := r.filters.matched; own.All || len(own.Paths) > 0 {
+		job.matched = job.matched.Union(Changes{Steps: map[string]Changes{name: own}})
+	}
+
+	r.filters = job
+	return result
 }
 
 // pathFilters evaluates the path filters of one job.
@@ -64,7 +138,7 @@ type pathFilters struct {
 // once maxGlobWork is exceeded.
 func (r *reader) matchesChanges(globs []string, f Facts) bool {
 	if !f.ChangedKnown || r.filters.pending.All {
-		r.filters.matched = Changes{All: true}
+		r.filters.matched.setAll()
 		return true
 	}
 	size := 0
@@ -74,7 +148,7 @@ func (r *reader) matchesChanges(globs []string, f Facts) bool {
 	for _, paths := range [][]string{r.filters.pending.Paths, f.Changed} {
 		for _, path := range paths {
 			if r.globWork += size * (len(path) + 1); r.globWork > maxGlobWork {
-				r.filters.matched = Changes{All: true}
+				r.filters.matched.setAll()
 				return true
 			}
 			if matchGlobs(globs, path) {

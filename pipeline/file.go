@@ -97,7 +97,8 @@ type Facts struct {
 	Changed []string
 	// ChangedKnown is false if Changed could not be computed. Every path then counts as changed.
 	ChangedKnown bool
-	// Pending holds the changes of earlier pushes for which a job has not passed, by the name of the job.
+	// Pending holds the changes of earlier pushes for which a job has not passed, by the name of the job. The entry with
+	// an empty name applies to the jobs that have none.
 	Pending map[string]Changes
 	// Expressions holds the contexts github, vars, secrets and needs. If it is nil, an "if" that depends on them skips
 	// nothing.

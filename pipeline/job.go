@@ -57,6 +57,10 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		job.NeedOptions = r.needOptions(e.value)
 	case "fail_fast":
 		r.boolean(&job.FailFast, e.value, "fail_fast")
+	case "blocking":
+		r.boolean(&job.Blocking, e.value, "blocking")
+	case "auxiliary":
+		r.boolean(&job.Auxiliary, e.value, "auxiliary")
 	case "trigger":
 		job.Trigger = r.trigger(e.value)
 	case "generate":

@@ -103,6 +103,11 @@ type Job struct {
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
 
+	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.
+	Blocking bool `json:"blocking,omitempty" since:"12"`
+	// Auxiliary means that nothing ran in a build in which only this job did.
+	Auxiliary bool `json:"auxiliary,omitempty" since:"12" optional:"true"`
+
 	// ExplicitRerun is true if the file has "on_node_loss: rerun". The default value does not rerun a deployment.
 	ExplicitRerun bool `json:"explicit_rerun,omitempty" since:"12" optional:"true"`
 

@@ -71,12 +71,8 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	for _, decl := range f.jobs {
 		shared := decl.sharedChanges(facts.Pending)
 		for _, inst := range decl.instances {
-			r.filters = pathFilters{pending: shared.union(facts.Pending[inst.name])}
-			job := r.job(f, decl, inst, base, &facts)
-			if facts.Event == "push" && !facts.Manual {
-				job.Changes = r.filters.matched
-			}
-			p.Jobs = append(p.Jobs, job)
+			pending := decl.pendingChanges(inst.name, shared, facts.Pending)
+			p.Jobs = append(p.Jobs, r.filteredJob(f, decl, inst, base, &facts, pending))
 			if r.tooManyErrors() || r.exhaustedAt != nil {
 				return p
 			}

@@ -54,6 +54,12 @@ func (j Job) write(b *strings.Builder) {
 	if j.Shard.Total > 0 {
 		r("parallel", fmt.Sprintf("%d of %d", j.Shard.Index, j.Shard.Total))
 	}
+	if j.Blocking {
+		r("blocking", "the commit cannot pass without it")
+	}
+	if j.Auxiliary {
+		r("auxiliary", "it only prepares other jobs")
+	}
 	if j.FailFast {
 		r("fail fast", "cancels the other jobs of "+j.Of)
 	}

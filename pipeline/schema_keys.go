@@ -54,6 +54,8 @@ var (
 		{"outputs", &shape{kind: isMap, elem: text, names: anyNames}, "Outputs for other jobs, usually from ${{ steps.ID.outputs.NAME }}."},
 		{"generate", either(text, object(generateSection)), "A pipeline file that the steps write; its jobs join the build."},
 		{"parallel", number(1, maxJobs), "Run this many copies of the job; narwhal split divides the tests between them."},
+		{"blocking", boolean, "If true, the commit stays pending while the job awaits approval, and does not pass without it."},
+		{"auxiliary", boolean, "If true, the job only prepares others, so a build in which only it ran is skipped."},
 		{"fail_fast", boolean, "If true, the first failure of a matrix or parallel job cancels the others."},
 		{"trigger", object(triggerSection), "Start a build of another repository, instead of running steps."},
 		{"environment", either(text, object(environmentSection)), "The environment that the job deploys to. It selects secrets, allowed refs and approvers."},

@@ -58,13 +58,15 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 
 // step reads a step. The caller has set the step's scope.
 func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
+	if i := slices.IndexFunc(all, func(e entry) bool { return e.key == "name" }); i >= 0 { // "when" needs it
+		if s, ok := r.line(all[i].value, "name", maxNameLen); ok {
+			step.Name = s
+		}
+	}
+
 	var command *entry
 	for _, e := range all {
 		switch e.key {
-		case "name":
-			if s, ok := r.line(e.value, "name", maxNameLen); ok {
-				step.Name = s
-			}
 		case "command", "commands":
 			if command != nil {
 				r.errorf(e.at, `step: set only one of "command" and "commands"`)
@@ -98,7 +100,7 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 	switch e.key {
 	case "when":
-		result := r.when(e.value, facts)
+		result := r.stepWhen(step.Name, e.value, facts)
 		step.When, step.Skip = result.When, result.skip
 	case "image":
 		step.Image, _ = r.image(e.value)

@@ -14,6 +14,7 @@ const maxTriggerName = 255
 // triggerJobKeys lists the keys that apply to a job with "trigger", which runs on no node.
 var triggerJobKeys = []string{
 	"trigger", "needs", "when", "if", "env", "matrix", "fail_fast", "allow_failure", "concurrency", "environment", "extends",
+	"blocking", "auxiliary",
 }
 
 // checkTriggerJob rejects the keys that would have no effect in a job with "trigger".
@@ -85,7 +86,7 @@ func withoutNodeSettings(j *Job) Job {
 		Name: j.Name, Of: j.Of, Matrix: j.Matrix, NeedOptions: j.NeedOptions, When: j.When, Skip: j.Skip,
 		Concurrency: j.Concurrency, AllowFailure: j.AllowFailure, AllowErrors: j.AllowErrors, FailFast: j.FailFast,
 		Environment: j.Environment, EnvironmentURL: j.EnvironmentURL, OnNodeLoss: NodeLossRerun, Trigger: j.Trigger,
-		Pipeline: j.Pipeline,
+		Pipeline: j.Pipeline, Blocking: j.Blocking, Auxiliary: j.Auxiliary,
 	}
 }
 

@@ -57,7 +57,7 @@ func (f *filteredBranch) planFile(b fsm.BuildID) {
 func (f *filteredBranch) run(b fsm.BuildID, failing string) string {
 	var names []string
 	for {
-		jobs := jobsOf(f.s, b)
+		jobs := slices.Collect(f.s.Jobs(b))
 		i := slices.IndexFunc(jobs, func(j *fsm.Job) bool { return j.Status == fsm.Queued })
 		if i < 0 {
 			break
@@ -128,7 +128,7 @@ func TestPendingChangesSurviveNewJobNames(t *testing.T) {
 	const jobs = "  m: {extends: .x, when: {path: api}, %s}\n  m2: {extends: .x, when: {path: api}}"
 	for _, tt := range []struct{ before, failing, after, want string }{
 		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [1, 2]}", "m (1)"},
-		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [1, 3]}", "m (1)"},
+		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [1, 3]}", "m (1) m (3)"},
 		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [2, 3]}", "m (2) m (3)"},
 		{"matrix: {v: [1]}", "m (1)", "matrix: {v: [1], w: [a]}", "m (1, a)"},
 		{"matrix: {v: [1]}", "m (1)", "", "m"},
@@ -211,5 +211,52 @@ func TestUnplannedPushIsAnotherBase(t *testing.T) {
 	w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.push("b", "c")}})
 	if w.Commit.Before != "a" || !slices.Equal(w.OtherBases, []string{"b"}) {
 		t.Errorf("the bases are %q and %q, want a and b", w.Commit.Before, w.OtherBases)
+	}
+}
+
+// A step's changes must wait for that step, without repeating the others.
+func TestSkippedStepKeepsItsChanges(t *testing.T) {
+	const job = `  ship:
+    env: {READY: %q}
+    steps:
+      - {name: stage, command: x, when: {path: api}}
+      - {name: release, command: x, when: {path: api, env: {READY: "yes"}}}`
+
+	f := newFilteredBranch(t, fmt.Sprintf(job, "no"))
+	for i, push := range []struct{ path, ready, want string }{
+		{"api", "no", "stage"}, {"docs", "no", ""}, {"docs", "yes", "release"}, {"docs", "yes", ""},
+	} {
+		f.setJobs(fmt.Sprintf(job, push.ready))
+		b := f.commit(push.path)
+		f.planFile(b)
+		f.run(b, "")
+
+		got := ""
+		j, _ := f.s.Job(fsm.JobID{Build: b, Seq: 1})
+		for _, step := range j.Spec.Steps {
+			if step.Skip == "" {
+				got += step.Name
+			}
+		}
+		if got != push.want {
+			t.Errorf("push %d ran the steps %q, want %q", i+1, got, push.want)
+		}
+	}
+}
+
+func TestFailedJobRunsAfterItsDefinitionChanges(t *testing.T) {
+	for after, want := range map[string]string{
+		"  renamed: {extends: .x, when: {path: api}}": "renamed",
+		"  api: {extends: .x, when: {path: other}}":   "api",
+	} {
+		f := newFilteredBranch(t, "  api: {extends: .x, when: {path: api}}")
+		f.planFile(f.commit("api"))
+		f.run(1, "api")
+
+		f.setJobs(after)
+		f.planFile(f.commit("narwhal.yml"))
+		if got := f.run(2, ""); got != want {
+			t.Errorf("%s: ran %q, want %q", after, got, want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,8 +28,11 @@ func plannedMerge(s *fsm.State, b *fsm.Build, plan *fsm.Job) fsm.Merge {
 		return b.Merge
 	}
 	hasWorkflows := false
-	for _, j := range plannedBy(jobsOf(s, b.ID), fsm.PlanName) {
-		spec := specOf(j)
+	for j := range s.Jobs(b.ID) {
+		spec := cmp.Or(j.Placeholder, j.Spec)
+		if spec == nil || j.Parent != 0 {
+			continue
+		}
 		if spec.Workflow == nil && spec.Clone.Merge {
 			return b.Merge
 		}

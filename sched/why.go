@@ -32,6 +32,9 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed 
 		r.Message += silentNodeNote(s, fleet, j)
 		return []fsm.Reason{r}
 	}
+	if message := s.OrderWait(j); message != "" {
+		return []fsm.Reason{{Code: fsm.ReasonGroup, Message: message}}
+	}
 	if r, waiting := groupReason(sel, now, j); waiting {
 		r.Message += silentHoldersNote(s, fleet, j)
 		return []fsm.Reason{r}

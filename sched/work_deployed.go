@@ -14,6 +14,9 @@ func deployedCommits(s *fsm.State, repo string) map[string]string {
 		if env.Current != nil {
 			deployed[env.Name] = env.Current.SHA
 		}
+		for _, d := range env.Jobs {
+			deployed[env.Name+"\n"+d.JobName] = d.SHA
+		}
 	}
 	return nilIfEmpty(deployed)
 }

@@ -22,7 +22,7 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 	}
 	if repo, ok := s.Repo(b.Commit.Repo); ok {
 		run.RepositoryID = repo.ForgeID
-		run.Fork = repo.Fork
+		run.IsFork = repo.IsFork
 		run.Private = repo.Private
 	}
 	for other := range s.Builds(b.ID + 1) {
@@ -40,4 +40,12 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 func firstRun(s *fsm.State, b *fsm.Build) fsm.BuildID {
 	oldest := originalOf(s, b)
 	return cmp.Or(oldest.RetryOf, oldest.ID)
+}
+
+// originalOf returns the oldest build in the state that b is or retries.
+func originalOf(s *fsm.State, b *fsm.Build) *fsm.Build {
+	if old, ok := s.Build(b.RetryOf); ok {
+		return originalOf(s, old)
+	}
+	return b
 }

@@ -47,7 +47,8 @@ func TestSkippedJobOfAWorkflowLeavesNoPendingChanges(t *testing.T) {
 			f.plan(b, job("test", jobspec.Succeeded), job("report", jobspec.Failed))
 			f.end(b, 1, fsm.Outcome{Status: tt.test})
 		}
-		if got := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.commit("b")}}).Pending; (len(got) > 0) != tt.pending {
+		got := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.commit("b")}}).Pending
+		if c := got["ci/test"].Union(got["ci/report"]); (c.All || len(c.Paths) > 0) != tt.pending {
 			t.Errorf("test %s: pending changes %v", tt.test, got)
 		}
 	}

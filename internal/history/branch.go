@@ -8,9 +8,9 @@ import (
 
 // BranchStatus is what a branch shows. It is the zero value if no build counts.
 type BranchStatus struct {
-	// Build is the newest build that has or had a result, or nil.
+	// Build is the newest build that has or had a result, or that of a job which has not passed since. It may be nil.
 	Build *fsm.Build
-	// Result is the last result of Build, and the branch's status.
+	// Result is the branch's status.
 	Result fsm.Status
 	// Running is true if Build or a newer build is queued or running.
 	Running bool
@@ -34,7 +34,7 @@ func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
 			for b := range v.Builds(Query{Repo: repo, Ref: ref, Class: class | classRan}) {
 				st.Running = st.Running || !b.Result().Terminal()
 				if result, ok := lastResult(b); ok {
-					st.Build, st.Result = b, result
+					st.Build, st.Result = v.branchResult(b, result)
 					break
 				}
 			}
@@ -44,6 +44,21 @@ func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
 		}
 	}
 	return st
+}
+
+// branchResult returns BranchStatus.Build and Result for the branch's newest build with a result.
+func (v *View) branchResult(newest *fsm.Build, own fsm.Status) (*fsm.Build, fsm.Status) {
+	result, id := v.state.BranchResult(newest, own)
+	if id == newest.ID {
+		return newest, result
+	}
+
+	if e, ok := v.Lookup(id); ok {
+		if b, ok := v.Build(e); ok {
+			return b, result
+		}
+	}
+	return newest, result
 }
 
 // lastResult returns the result of a build or, while it runs again after it has awaited approval, its earlier result.

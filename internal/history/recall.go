@@ -23,7 +23,8 @@ const (
 // Recall prepares the proposal of commands. It returns the commands that must be proposed before them, which are
 // usually none. Until the caller calls done, no build leaves the state.
 func (a *Archiver) Recall(ctx context.Context, commands []fsm.Command) (recalls []fsm.Command, done func()) {
-	if !slices.ContainsFunc(commands, func(c fsm.Command) bool { return c.AddBuild != nil || namedBuild(&c) != 0 }) {
+	readsBuilds := func(c fsm.Command) bool { return c.AddBuild != nil || c.FireSchedule != nil || namedBuild(&c) != 0 }
+	if !slices.ContainsFunc(commands, readsBuilds) {
 		return nil, func() {}
 	}
 	a.proposing.RLock()
@@ -65,9 +66,14 @@ func (v *View) recalls(commands []fsm.Command) (recalls []fsm.Command) {
 	}
 	for i := range commands {
 		recall(v.Lookup(namedBuild(&commands[i])))
+		if c, ok := v.scheduledCommit(commands[i].FireSchedule); ok {
+			for _, e := range v.earlierBuilds(&c, false) {
+				recall(e, true)
+			}
+		}
 		if add := commands[i].AddBuild; add != nil {
 			add = v.state.Resolved(add)
-			for _, e := range v.latestPushes(&add.Commit) {
+			for _, e := range v.earlierBuilds(&add.Commit, add.RetryOf != 0) {
 				recall(e, true)
 			}
 			recall(v.ByKey(add.Key))
@@ -77,6 +83,47 @@ func (v *View) recalls(commands []fsm.Command) (recalls []fsm.Command) {
 		}
 	}
 	return recalls
+}
+
+// scheduledCommit returns the commit that a schedule, which may be nil, is expected to build.
+func (v *View) scheduledCommit(fire *fsm.FireSchedule) (c fsm.Commit, ok bool) {
+	if fire == nil {
+		return c, false
+	}
+
+	for s := range v.state.Schedules() {
+		if s.Repo == fire.Repo && s.Branch == fire.Branch {
+			c = s.Commit
+			c.Event = fsm.EventSchedule
+			return c, true
+		}
+	}
+	return c, false
+}
+
+// earlierBuilds returns the archived builds that a new build of c depends on: the latest pushes, and the builds of the
+// same commit with which it shares a status or a badge. A commit has no index, so the usual cases skip that search.
+func (v *View) earlierBuilds(c *fsm.Commit, isRetry bool) []Entry {
+	found := v.latestPushes(c)
+	isNewPush := c.Event == fsm.EventPush && !isRetry
+	_, hasForge := v.state.ForgeOf(*c)
+
+	sharesStatus := hasForge && c.Event != fsm.EventSchedule && !(isNewPush && c.Ref == v.state.DefaultRef(c.Repo))
+	sharesBadge := len(found) > 0 && !isNewPush
+	if c.SHA == "" || !sharesStatus && !sharesBadge {
+		return found
+	}
+
+	limit := len(found) + recentPushes
+	v.newMerger(Query{Repo: c.Repo, SHA: c.SHA}).yieldAbove(0, func(e Entry) bool {
+		event := e.segment.index.Events[e.segment.index.rows[e.position].Event]
+		movesRef := event == fsm.EventPush || event == fsm.EventTag || event == fsm.EventPullRequest
+		if movesRef || event == c.Event && e.Ref != c.Ref {
+			found = append(found, e)
+		}
+		return len(found) < limit
+	})
+	return found
 }
 
 // latestPushes returns the archived pushes that a new build of c's ref is compared with: those back to the latest one

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -140,6 +141,13 @@ func showEnvironments(w io.Writer, all []api.Environment) {
 			older = "need --rollback"
 		}
 		terminal.Row(w, env.Repo, env.Name, env.Allowed(), approvers, deployed, by, age, older)
+
+		if len(env.Jobs) > 1 {
+			for _, d := range env.Jobs {
+				commit := fmt.Sprintf("%s: %.10s (job %s)", d.JobName, cmp.Or(d.SourceSHA, d.SHA), d.Job)
+				terminal.Row(w, env.Repo, env.Name, "", "", commit, d.Trigger(), terminal.Age(d.EndedAt), "")
+			}
+		}
 	}
 }
 

@@ -68,7 +68,7 @@ func TestFactsOfTheLeader(t *testing.T) {
 	w.Workflow = &jobspec.Assignment{Run: jobspec.Run{
 		ID: 3, Attempt: 2, Actor: "bob", TriggeringActor: "eve", Protected: true, Forge: "github",
 		ServerURL: "https://ghe.test", APIURL: "https://ghe.test/api/v3", Repository: "corp/api", RepositoryID: "12",
-		Fork: "false", Private: "true",
+		IsFork: "false", Private: "true",
 	}}
 	wantMembers(t, "retry", w, `run_id=3 | run_attempt=2 | actor=bob | triggering_actor=eve | ref_protected=true |
 		event.repository.fork=false | event.repository.private=true |

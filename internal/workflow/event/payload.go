@@ -157,8 +157,8 @@ func repositoryObject(w *link.Work, run jobspec.Run) expr.Value {
 		"html_url", run.ServerURL+"/"+run.Repository, "clone_url", cloneURL(run),
 	).With("owner", texts("login", owner(run.Repository)))
 
-	if run.Fork != "" {
-		repo = repo.With("fork", expr.Boolean(run.Fork == "true"))
+	if run.IsFork != "" {
+		repo = repo.With("fork", expr.Boolean(run.IsFork == "true"))
 	}
 	if run.Private != "" {
 		repo = repo.With("private", expr.Boolean(run.Private == "true"))

@@ -20,8 +20,8 @@ type Run struct {
 	APIURL       string `json:"api_url,omitempty"`
 	Repository   string `json:"repository,omitempty"` // its path below ServerURL
 	RepositoryID string `json:"repository_id,omitempty"`
-	// Fork and Private are those of fsm.Repo.
-	Fork    string `json:"fork,omitempty"`
+	// IsFork and Private are those of fsm.Repo.
+	IsFork  string `json:"fork,omitempty"`
 	Private string `json:"private,omitempty"`
 
 	// Loops is true for the plan job of a push that continues a chain of MaxPushChain builds.

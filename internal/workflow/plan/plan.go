@@ -13,7 +13,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -47,6 +46,8 @@ type Input struct {
 	Open func(file, uses string) (pipeline.Tree, error)
 	// Prepare, if set, completes a job or a placeholder that can run. It may set the job's Failure.
 	Prepare func(job *pipeline.Job, steps Steps) error
+
+	pipelines []string // of all workflows
 }
 
 // Steps holds the unevaluated steps of a job.
@@ -63,6 +64,8 @@ type Result struct {
 	// Found is the number of workflow files. Skipped says for each one without jobs why it does not start.
 	Found   int
 	Skipped []string
+	// Idle lists the pipelines of the workflows that the event or its changes do not start.
+	Idle []string
 }
 
 // Workflows plans the workflows that a build starts.
@@ -79,10 +82,12 @@ func Workflows(in Input) (r Result, err error) {
 		r.Skipped = append(r.Skipped, c.Workflow+": the commit has no such workflow")
 	}
 	r.Found = len(paths)
-	names := slices.Clone(in.Reserved)
-	for _, file := range paths {
-		name := pipelineName(file, names)
-		names = append(names, name) // also if it is skipped, so that the setting renames no other workflow's jobs
+	for _, file := range paths { // also if it is skipped, so that the setting renames no other workflow's jobs
+		in.pipelines = append(in.pipelines, pipelineName(file, slices.Concat(in.Reserved, in.pipelines)))
+	}
+
+	for i, file := range paths {
+		name := in.pipelines[i]
 		if reason := in.Work.Workflow.Skip.Reason(file); reason != "" {
 			r.Skipped = append(r.Skipped, reason)
 		} else if err := r.add(newPlanner(&in, name, file)); err != nil {
@@ -121,6 +126,7 @@ func (r *Result) add(p *planner) error {
 		return err
 	case match.Skip != "":
 		r.Skipped = append(r.Skipped, p.base.File+": "+match.Skip)
+		r.Idle = append(r.Idle, p.pipeline)
 		r.Warnings = append(r.Warnings, errs[:min(len(errs), 1)]...)
 		return nil
 	case len(errs) > 0:
@@ -151,23 +157,6 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 		w = &workflow.Workflow{Path: p.base.File, On: []workflow.Event{{Name: "push"}, {Name: "pull_request"}}}
 	}
 	return event.Match(w, p.input.Work, p.changedPaths)
-}
-
-// changedPaths returns the commit's changes, after those for which a job of the workflow has not passed yet.
-func (p *planner) changedPaths() (paths []string, known bool, err error) {
-	if p.input.Changed == nil {
-		return nil, false, nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(p.input.Work.Pending)) {
-		if pending := p.input.Work.Pending[name]; strings.HasPrefix(name, p.pipeline+"/") {
-			if pending.All {
-				return nil, false, nil
-			}
-			paths = append(paths, pending.Paths...)
-		}
-	}
-	changed, known, err := p.input.Changed()
-	return append(slices.Compact(paths), changed...), known, err
 }
 
 // start returns the jobs of a workflow that the build starts, and the name of its run.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -21,28 +23,38 @@ type historyReader interface {
 // generated job can only have the environment of its generator, so the first plan names all environments.
 func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*fsm.CommitHistory, error) {
 	deployed := make(map[string]bool)
+	triggers := false
 	for i := range plan.Jobs {
 		j := &plan.Jobs[i]
 		if j.Environment != "" && j.Skip == "" {
-			deployed[p.work.Deployed[j.Environment]] = true
+			p.addDeployed(deployed, j.Environment, j.Name)
 		}
+		triggers = triggers || (j.Trigger != nil || j.Generate.AllowsTriggers()) && j.Skip == ""
 		if j.Workflow != nil {
 			for _, name := range j.Workflow.Environments {
-				deployed[p.work.Deployed[name]] = true
+				p.addDeployed(deployed, name, j.Name)
 			}
 		}
 	}
 	c := p.work.Commit
 	git, ok := p.cfg.Checkout.(historyReader)
-	if !ok || len(deployed) == 0 || p.plansFork() || p.work.Deployed == nil {
+	deploys := len(deployed) > 0 && p.work.Deployed != nil
+	if !ok || !deploys && !triggers || p.plansFork() {
 		return nil, nil //nolint:nilnil // the plan cannot deploy
 	}
 	if err := p.requireGit(); err != nil {
 		return nil, err
 	}
 	history, err := git.History(ctx, c)
-	if err != nil || c.Bundle != "" { // a bundle has no remote from which to fetch a deployed commit
-		return history, err
+	if err != nil {
+		return nil, err
+	}
+
+	if p.work.StateVersion >= stateversion.SafeDefaults {
+		history.Jobs = p.deployingJobs(plan)
+	}
+	if c.Bundle != "" { // a bundle has no remote from which to fetch a deployed commit
+		return history, nil
 	}
 	for _, sha := range slices.Sorted(maps.Keys(deployed)) {
 		if sha == "" || slices.ContainsFunc(history.Log, func(l fsm.LoggedCommit) bool { return l.SHA == sha }) {
@@ -56,4 +68,33 @@ func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*
 		}
 	}
 	return history, ctx.Err()
+}
+
+// addDeployed adds the current commit of an environment, and those that a job or the jobs that it adds have deployed.
+func (p *Planner) addDeployed(commits map[string]bool, environment, job string) {
+	commits[p.work.Deployed[environment]] = true
+	for key, sha := range p.work.Deployed {
+		if strings.HasPrefix(key, environment+"\n"+job) {
+			commits[sha] = true
+		}
+	}
+}
+
+// deployingJobs returns fsm.CommitHistory.Jobs. The plan lacks the details of a skipped job, so each is listed.
+func (p *Planner) deployingJobs(plan *pipeline.Pipeline) (names []string) {
+	for _, name := range p.idle {
+		names = append(names, name+"/")
+	}
+
+	for i := range plan.Jobs {
+		j := &plan.Jobs[i]
+		isUnknown := j.Deferred != nil || j.Skip != ""
+		if j.Environment != "" || j.Trigger != nil || isUnknown {
+			names = append(names, j.Name)
+		}
+		if j.Generate != nil || j.Workflow != nil && isUnknown {
+			names = append(names, j.Name+"/")
+		}
+	}
+	return names
 }

@@ -73,6 +73,7 @@ type Planner struct {
 	attempt int
 
 	actions    *actions.Resolver // nil until resolver is called
+	idle       []string          // the pipelines of the workflows that the build does not start
 	verified   bool              // the remote has confirmed the commit
 	onNoBranch bool              // the job is for a pull request whose commit is on no branch
 
@@ -320,7 +321,7 @@ func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, e
 	}
 	c := p.work.Commit
 	for _, c.Before = range append([]string{c.Before}, p.work.OtherBases...) {
-		paths, known, err := p.cfg.Checkout.Changed(ctx, c)
+		paths, known, err := p.cfg.Checkout.Changed(ctx, withBaseBranch(c, p.work.BaseBranch))
 		if err != nil || !known {
 			return nil, false, err
 		}
@@ -329,6 +330,14 @@ func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, e
 		all = slices.Compact(all)
 	}
 	return all, true, nil
+}
+
+// withBaseBranch returns the first push of a branch as a pull request, which is compared with its merge base.
+func withBaseBranch(c fsm.Commit, branch string) fsm.Commit {
+	if c.Before == "" && branch != "" {
+		c.Event, c.Base = fsm.EventPullRequest, branch
+	}
+	return c
 }
 
 // commitFacts returns the facts about the job's commit, except for the changed paths.

@@ -29,6 +29,7 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 		return o
 	}
 	own, found := parts.own, parts.found
+	p.idle = found.Idle
 	for _, reason := range found.Skipped {
 		p.logf("not started: %s", reason)
 	}

@@ -95,6 +95,8 @@ func (j *jobDef) text(v variant) string {
 	f.add(j.Parallel > 0, "parallel", strconv.Itoa(j.copies(v)))
 	f.add(j.FailFast, "fail_fast", "true")
 	f.add(j.Generate != nil, "generate", "{file: jobs.yml, allow: [concurrency, trigger]}")
+	f.add(j.Blocking, "blocking", "true")
+	f.add(j.Auxiliary, "auxiliary", "true")
 	f.add(j.AllowFailure, "allow_failure", "true")
 	f.add(j.Retry == retryAny, "retry", "1")
 	f.add(j.Retry == exitTemporary, "retry", "{max: 1, when: [failure], exit_codes: [75]}")

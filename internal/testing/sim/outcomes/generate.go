@@ -100,6 +100,7 @@ func (g *generator) jobs(n int, others []string, o jobOptions) (jobs []jobDef) {
 
 func (g *generator) fillJob(j *jobDef, o jobOptions) {
 	j.When, j.AllowFailure = g.when(j, o), g.use("allow_failure", 0.15)
+	j.Blocking, j.Auxiliary = g.use("blocking", 0.15), g.use("auxiliary", 0.1)
 	if g.use("if", 0.3) {
 		j.If = g.jobIf(j, o)
 	}

@@ -53,6 +53,9 @@ type model struct {
 	schedule  *pipelineDef            // the pipeline of appRepo whose schedule is registered
 	deployed  map[environment]*job    // the current deployments
 	results   map[resultKey]jobResult // for "reuse"
+	services  map[environment][]*job
+	branches  map[ref]*branchState
+	clock     int // the number of events
 
 	hasReadMain bool     // a valid file of appRepo's main branch was planned
 	ended       []*job   // since the last startWorkflowRuns
@@ -76,13 +79,17 @@ type build struct {
 	push     *build // the build of the push that this is or retries
 	previous *build // of the push before that
 	before   *commit
-	retries  []*build
 	retryOf  *build
 	partial  bool // it retries only some jobs of that build
 	old      bool // its commit was not the head when it was created
 	offRef   bool // its commit was no longer on its ref when it was planned
 	headAt   int  // the build that made or found its commit the head
-	rollback []*commit
+	rollback int  // the time of its rollback
+	source   *sourceCommit
+
+	createdAt, plannedAt, activeAt int
+	changed                        bool // since the last updateBranch
+	hasWorked                      bool // a job was queued, or it has a result
 
 	interrupted bool // it was unfinished or due at a restore, or follows from such a build
 
@@ -105,6 +112,9 @@ type job struct {
 	parent *job // the job that added it
 	before *job // its last run with a result, if it was retried
 	run
+
+	lastResult *job        // its last run that has passed or failed, if it was retried
+	deployment *deployment // only in model.services
 }
 
 type need struct {
@@ -123,10 +133,15 @@ type run struct {
 	deploying      bool // it has begun, and was not held since
 	survivor       bool // its attempt began before a restore
 	retried, taken bool // within its build; from an earlier build
+	failedAt       int
 	failedOnce     bool
 	tries, losses  int
 	ranShort       bool // a node has run out of memory
-	rollbackOver   []*commit
+	rollbackOver   int  // the time of its rollback
+	requestedAt    int  // of its approval or reopening
+	endedAt        int
+	refused        bool // for the lack of a rollback
+	wasHeld        bool
 	downstream     *build
 	replaced       []*job // with cancel_in_progress
 	jobResult
@@ -145,6 +160,7 @@ func newModel(s *scenario, git *remote) *model {
 	return &model{
 		git: git, pipelines: s.byRepo(), pushes: map[ref][]*build{}, heads: map[ref]*commit{},
 		deployed: map[environment]*job{}, results: map[resultKey]jobResult{},
+		services: map[environment][]*job{}, branches: map[ref]*branchState{},
 	}
 }
 
@@ -171,6 +187,7 @@ func (m *model) apply(e *event, w *webhook, elapsed time.Duration) (accepted boo
 			b.duration += elapsed
 		}
 	}
+	m.clock++
 	defer m.settle()
 	switch b, j := m.find(e); {
 	case w != nil:
@@ -183,7 +200,7 @@ func (m *model) apply(e *event, w *webhook, elapsed time.Duration) (accepted boo
 	case e.Do == doRestore:
 		m.restore(e)
 	case e.Do == doStart:
-		m.start(&build{ref: branchOf(e), when: e.Event, input: e.Input, rollback: m.rollback(e.repo(), e)})
+		m.start(&build{ref: branchOf(e), when: e.Event, input: e.Input, rollback: m.rollback(e)})
 	case e.Do == doFinish:
 		m.finish(j, e)
 	case e.Do == doApprove || e.Do == doReject:
@@ -200,6 +217,7 @@ func (m *model) apply(e *event, w *webhook, elapsed time.Duration) (accepted boo
 func (m *model) addBuild(b *build) *build {
 	m.builds = append(m.builds, b)
 	b.id, b.commit, b.when = len(m.builds), m.git.heads[b.ref], cmp.Or(b.when, b.event)
+	b.createdAt = m.clock
 	b.headAt = cmp.Or(m.lastPush(b.ref, b.commit), b.id)
 	m.heads[b.ref] = b.commit
 	return b
@@ -269,13 +287,14 @@ func (m *model) decide(j *job, e *event) bool {
 	}
 	earlier := j.rollbackOver
 	if e.Rollback {
-		j.rollbackOver = m.rollback(j.ref.repo, e)
+		j.rollbackOver = m.rollback(e)
 	}
 	if j.denied() || m.needsRollback(j) {
 		j.rollbackOver = earlier
 		return false
 	}
-	j.approved = true
+	j.approved, j.changed = true, true
+	j.requestedAt = m.clock
 	m.enqueue(j)
 	return true
 }

@@ -153,7 +153,7 @@ func (m *model) addActivity(b *build) bool {
 func (m *model) neededJobs(jobs []*job) (names []string) {
 	for _, j := range jobs {
 		trial := *j
-		m.evaluate(&trial, nil, jobs)
+		trial.evaluate(m.changesFor(&trial, nil, jobs))
 		trial.applyIf(nil)
 		for _, other := range jobs {
 			if !trial.excluded && j.dependsOn(func(need *job) bool { return need == other }) {
@@ -193,7 +193,8 @@ func (m *model) startWorkflowRuns() {
 			run.branch = "a tag"
 		}
 		if run.result != "" {
-			m.addActivity(&build{ref: j.ref.main(), event: workflowRun, activity: run, interrupted: j.interrupted})
+			source := m.sourceFor(j.jobs[slices.IndexFunc(j.jobs, sameRun)], nil)
+			m.addActivity(&build{ref: j.ref.main(), event: workflowRun, activity: run, interrupted: j.interrupted, source: source})
 		}
 	}
 }
@@ -209,7 +210,7 @@ func conclusionOf(all []*job, selected func(*job) bool) string {
 			return ""
 		default:
 			runs = append(runs, cmp.Or(j.lastRun(), j))
-			ran = ran || !j.taken && !j.isPlan() && j.works && j.status != skipped && !j.unreleased()
+			ran = ran || !j.taken && !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped && !j.unreleased()
 		}
 	}
 	if !ran {

@@ -4,45 +4,100 @@ package outcomes
 
 import "slices"
 
-// changesFor returns the directories that count as changed for a job. The arguments are those of evaluate.
-func (m *model) changesFor(j, planner *job, jobs []*job) (changed dirSet) {
+// pending holds what a job has not passed for.
+type pending struct {
+	job, step dirSet // step is seen only by the filter of its step
+	rerun     bool   // its own filter must not skip it
+}
+
+func (p pending) with(other pending) pending {
+	return pending{p.job | other.job, p.step | other.step, p.rerun || other.rerun}
+}
+
+func (j *job) matched() pending { return pending{job: j.changes, step: j.stepChanges} }
+
+// pendingOf holds the pending changes of a job of an earlier build.
+type pendingOf struct {
+	of *job
+	pending
+}
+
+// changesFor returns the directories that count as changed for a job. The arguments are those of decideOn.
+func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 	switch {
 	case j.event == doPullRequest:
-		return j.commit.diff(j.commit.mergeBase(m.git.heads[j.ref.main()]))
+		return pending{job: j.commit.diff(j.commit.mergeBase(m.git.heads[j.ref.main()]))}
 	case j.event != doPush:
-		return allDirs
+		return pending{job: allDirs}
+	}
+
+	last := m.branch(j.ref).plans[planner.planName()]
+	changed, isNew := m.changesSince(last, j.push)
+
+	var earlier []pendingOf
+	runsUnknown := false
+	switch {
+	case last != nil && !j.old:
+		earlier = m.branch(j.ref).pending(j.push, planner, func(e *branchJob) bool { return e.known })
+		runsUnknown = last.id < j.push.id
+	case last == nil && isNew:
+		earlier = m.branch(j.ref.main()).pending(j.push, planner, func(e *branchJob) bool { return e.onPush })
+		runsUnknown = true
+	}
+
+	if planner != nil && planner.kind == placeholder {
+		earlier = append(earlier, pendingOf{planner, planner.matched()})
+		runsUnknown = false
 	}
 	for b := j.retryOf; b != nil; b = b.retryOf { // a retry sees what the original build saw
-		if earlier, planned := b.plannedBy(planner); planned {
-			changed = changesOf(j, jobs, earlier)
+		if retried, planned := b.plannedBy(planner); planned {
+			for _, old := range retried {
+				earlier = append(earlier, pendingOf{old, old.matched()})
+			}
 			break
 		}
 	}
-	if planner != nil && planner.kind == placeholder && planner.suffix != "" {
-		changed |= planner.changes // they include those that it shares with other copies
+
+	own, isKnown := j.shareOf(earlier, jobs)
+	if runsUnknown && !isKnown {
+		changed = allDirs
 	}
-	push := j.push
-	for ; push.previous != nil; push = push.previous {
-		pending, planned := push.previous.pending(planner)
-		if planned || push.previous.open() || slices.ContainsFunc(push.previous.jobs, func(j *job) bool { return j.released }) {
-			changed |= j.commit.diff(push.previous.commit)
-		}
-		if planned {
-			return changed | changesOf(j, jobs, pending)
-		}
-	}
-	return changed | j.commit.diff(push.before)
+	return own.with(pending{job: changed})
 }
 
-// changesOf returns the changes that j, one of jobs, gets from the jobs of an earlier build: its own, those of its
-// parallel copies, and those of a combination that no longer exists.
-func changesOf(j *job, jobs, earlier []*job) (changed dirSet) {
-	for _, other := range earlier {
-		if other.isSame(j) || other.declared == j.declared && (j.def.Parallel > 0 || !slices.ContainsFunc(jobs, other.isSame)) {
-			changed |= other.changes
+// changesSince compares a push with the last one that was planned, which may be nil, and with the unfinished ones since.
+// isNew is true if it is compared with main instead.
+func (m *model) changesSince(last, push *build) (changed dirSet, isNew bool) {
+	base := push.before
+	for p := push.previous; p != nil && (last == nil || p.id > last.id); p = p.previous {
+		base = p.before
+		if p.open() || last == nil && p.unplanned == "" {
+			changed |= push.commit.diff(p.commit)
 		}
 	}
-	return changed
+
+	if last != nil && last.id < push.id {
+		base = last.commit
+	}
+	if isNew = base == nil && push.ref.name != mainRef; isNew {
+		base = push.commit.mergeBase(m.git.heads[push.ref.main()])
+	}
+	return changed | push.commit.diff(base), isNew
+}
+
+// shareOf returns what j, one of jobs, gets from earlier jobs: its own changes, those of its parallel copies, and those
+// of a combination that no longer exists.
+func (j *job) shareOf(earlier []pendingOf, jobs []*job) (own pending, isKnown bool) {
+	for _, p := range earlier {
+		switch {
+		case p.of.declared != j.declared:
+		case p.of.isSame(j), j.def.Parallel > 0:
+			own, isKnown = own.with(p.pending), true
+		case !slices.ContainsFunc(jobs, p.of.isSame):
+			own = own.with(pending{job: p.job, step: p.step})
+		}
+	}
+	return own, isKnown
 }
 
 // isSame reports whether two jobs are one combination of one job. Its "if" can make only one of them a placeholder.
@@ -61,53 +116,37 @@ func (b *build) plannedBy(planner *job) (jobs []*job, planned bool) {
 	return slices.DeleteFunc(slices.Clone(b.jobs), func(j *job) bool { return j.parent != parent }), b.unplanned == ""
 }
 
-// pending returns the jobs of a push that are incomplete in its build and in all retries.
-func (b *build) pending(planner *job) (pending []*job, planned bool) {
-	for _, run := range slices.Concat([]*build{b}, b.retries) {
-		jobs, ok := run.plannedBy(planner)
-		ok = ok && !passesOnChanges(jobs)
-		open := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.changes == 0 || j.complete() })
-		if ok && !planned {
-			pending, planned = open, true
-		} else if ok {
-			pending = slices.DeleteFunc(pending, func(j *job) bool {
-				return !slices.ContainsFunc(open, func(other *job) bool {
-					return other.isSame(j) || other.declared == j.declared && !slices.ContainsFunc(jobs, j.isSame)
-				})
-			})
-		}
-	}
-	return pending, planned
-}
-
-// passesOnChanges reports whether no filter of the jobs matched, and one of them was or may still be canceled.
-func passesOnChanges(jobs []*job) bool {
-	return !slices.ContainsFunc(jobs, func(j *job) bool { return j.changes != 0 }) && slices.ContainsFunc(jobs, func(j *job) bool {
-		replaceable := j.groupName() != "" && j.group.Cancel && j.status.open()
-		return (j.stop != 0 || replaceable) && (j.incomplete() || j.neededAgain())
-	})
-}
-
 // complete reports whether the changes of j are no longer pending. Only its placeholder can add a skipped job again.
 func (j *job) complete() bool {
-	return j.status == passed && !j.neededAgain() && !j.has(func(other *job) bool {
+	return j.status == passed && !j.neededBy((*job).incomplete) && !j.has(func(other *job) bool {
 		return other.parent == j && j.kind == placeholder && other.status == skipped && other.changes != 0
 	})
 }
 
-// neededAgain reports whether an incomplete job cannot run in the next build unless j does.
-func (j *job) neededAgain() bool {
+// neededBy reports whether a matching job cannot run in the next build unless j does.
+func (j *job) neededBy(match func(*job) bool) bool {
 	return slices.ContainsFunc(j.jobs, func(other *job) bool {
-		return (other.parent == j || other.after == "" && other.requires(j)) && (other.incomplete() || other.neededAgain())
+		return (other.parent == j || other.after == "" && other.requires(j)) && (match(other) || other.neededBy(match))
 	})
 }
 
 func (j *job) incomplete() bool {
-	return j.status != passed && j.status != skipped && (j.changes != 0 || !j.succeeded() && !j.unapproved())
+	isOptional := func(j *job) bool { return j.needsApproval() && j.cause != byNeeds && !j.blocks() }
+	return j.status != passed && j.status != skipped && (j.changes != 0 || !j.succeeded() && !j.isBehind(isOptional))
 }
 
-// unapproved reports whether j has not run for the lack of its own approval, or that of a dependency.
-func (j *job) unapproved() bool {
-	own := j.needsApproval() && j.status != skipped && j.cause != byNeeds
-	return !j.released && (own || slices.ContainsFunc(j.needs, func(n need) bool { return n.unapproved() }))
+// isBehind reports whether j has not run for the lack of a rollback, or of the approval of a job that isGate selects.
+func (j *job) isBehind(isGate func(*job) bool) bool {
+	if j.cause == byRejection || j.isPlan() && j.needsApproval() && (j.status.open() || j.status == canceled) {
+		return true
+	}
+
+	waited := !j.released && j.status != skipped && j.status != errored
+	return waited && (isGate(j) || j.has(func(other *job) bool { return j.waitsFor(other) && other.isBehind(isGate) }))
 }
+
+func (j *job) isBehindApproval() bool {
+	return j.isBehind(func(j *job) bool { return j.needsApproval() || j.wasHeld })
+}
+
+func (j *job) blocks() bool { return j.def.Blocking && j.kind != plansFile }

@@ -1,6 +1,6 @@
 package outcomes
 
-// This file has the rules of concurrency groups and of environments.
+// This file has the rules of concurrency groups.
 
 import "slices"
 
@@ -30,6 +30,9 @@ func (m *model) holders(group string) (jobs []*job, builds []*build) {
 }
 
 func (m *model) hasSlot(j *job) bool {
+	if m.waitsForRival(j) {
+		return false
+	}
 	if j.groupName() == "" {
 		return true
 	}
@@ -110,93 +113,3 @@ func (j *job) trustedToStop(older *job) bool {
 func (b *build) protected() bool { return b.ref.name == mainRef && !b.offRef && !b.lowered() }
 
 func (b *build) lowered() bool { return b.activity != nil && b.activity.lowered }
-
-// environment returns the environment that j deploys to. A job without a step to run deploys nothing.
-func (j *job) environment() (env environment, deploys bool) {
-	return environment{j.ref.repo, j.def.Environment}, j.kind == runsSteps && j.works && j.def.Environment != ""
-}
-
-// denied reports whether j names an environment that does not exist.
-func (j *job) denied() bool {
-	return j.kind == runsSteps && !slices.Contains([]string{"", staging, production, legacy}, j.def.Environment)
-}
-
-// deployments returns the current deployment of an environment, and those that have started and not ended.
-func (m *model) deployments(env environment) []*job {
-	all := slices.DeleteFunc(m.openJobs(), func(j *job) bool {
-		own, deploys := j.environment()
-		return !deploys || own != env || !j.deploying
-	})
-	if current := m.deployed[env]; current != nil {
-		all = append(all, current)
-	}
-	return all
-}
-
-// rollback returns the commits that an event with --rollback may replace.
-func (m *model) rollback(repo string, e *event) (commits []*commit) {
-	for _, name := range []string{staging, production, legacy} {
-		for _, d := range m.deployments(environment{repo, name}) {
-			if e.Rollback {
-				commits = append(commits, d.commit)
-			}
-		}
-	}
-	return commits
-}
-
-// lastPush returns the build of the last push of a commit to a ref, or 0.
-func (m *model) lastPush(r ref, c *commit) (id int) {
-	for _, b := range m.pushes[r] {
-		if b.commit == c {
-			id = b.id
-		}
-	}
-	return id
-}
-
-// conflicts reports whether j would replace the deployment d with an older commit, and has no rollback for that.
-func (m *model) conflicts(j, d *job) bool {
-	for p := j; p != nil; p = p.parent {
-		if slices.Contains(p.rollbackOver, d.commit) {
-			return false
-		}
-	}
-	switch {
-	case j.def.Environment == legacy || slices.Contains(j.rollback, d.commit):
-		return false
-	case j.followsOlderRun(d.build):
-		return true
-	case j.commit == d.commit:
-		return false
-	}
-	own, other := max(j.headAt, m.lastPush(j.ref, j.commit)), m.lastPush(j.ref, d.commit)
-	if d.ref == j.ref {
-		other = max(other, d.headAt)
-	}
-	return d.commit.contains(j.commit) || own < other
-}
-
-func (m *model) needsRollback(j *job) bool {
-	env, deploys := j.environment()
-	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool { return m.conflicts(j, d) })
-}
-
-// refuseOlder refuses the queued jobs that need a rollback.
-func (m *model) refuseOlder() {
-	for _, j := range m.openJobs() {
-		if j.status == queued && m.needsRollback(j) {
-			m.end(j, canceled, byRejection)
-		}
-	}
-}
-
-// stopOvertaken stops the running deployments that are older than d, which has passed.
-func (m *model) stopOvertaken(env environment, d *job) {
-	for _, j := range m.deployments(env) {
-		if j.status == running && m.conflicts(j, d) {
-			j.overtaken = true
-			m.stop(j, byNewer)
-		}
-	}
-}

@@ -13,7 +13,12 @@ func (m *model) settle() {
 		m.refuseOlder()
 		for _, b := range slices.Backward(m.builds) { // a downstream build comes before its trigger
 			if !slices.Contains(m.unplanned, b) {
+				old := b.result
 				b.update()
+				if b.changed || b.result != old {
+					m.updateBranch(b)
+				}
+				b.changed = false
 			}
 		}
 		if j := m.first((*job).hasDownstreamResult); j != nil {
@@ -120,7 +125,7 @@ func (m *model) advance(j *job) {
 	case m.deadlocks(j), j.denied() && !j.manual:
 		m.end(j, errored, 0)
 	case j.kind == runsSteps && (j.needsApproval() || j.needsConfirmation()):
-		j.status = held
+		j.status, j.wasHeld = held, true
 	default:
 		m.enqueue(j)
 	}
@@ -131,8 +136,8 @@ func (j *job) needsApproval() bool {
 }
 
 func (m *model) enqueue(j *job) {
-	if m.needsRollback(j) {
-		m.end(j, canceled, byRejection)
+	if m.needsRollback(j) || m.undoesRollback(j) {
+		m.refuse(j)
 		return
 	}
 	j.status, j.released = queued, true
@@ -152,6 +157,7 @@ func (m *model) begin(j *job) {
 		m.followUp(j)
 	case j.def.Trigger:
 		j.downstream = &build{ref: ref{downstreamRepo, mainRef}, input: true, upstream: j, interrupted: j.interrupted}
+		j.downstream.source = m.sourceFor(j, j)
 		if !j.def.Wait {
 			m.end(j, passed, 0)
 		}
@@ -176,6 +182,8 @@ func (m *model) endTrigger(j *job) {
 	case awaitingApproval:
 		m.conclude(j, j.downstream.result)
 	default:
+		wasRefused := j.downstream.has(func(d *job) bool { return d.refused || d.overtaken })
+		j.refused = wasRefused && (j.downstream.result == passed || j.downstream.result == skipped)
 		m.conclude(j, j.downstream.outcome)
 	}
 }
@@ -187,6 +195,7 @@ func (m *model) finish(j *job, e *event) {
 	case exitFail, exitTemporary:
 		st, again = failed, j.tries == 0 && (j.def.Retry == retryAny || j.def.Retry == e.Exit)
 		j.tries, j.failedOnce = j.tries+count(again), true
+		j.failedAt = m.clock
 	case exitLost, exitUnstarted, exitDrained, exitShortage:
 		st, again = errored, j.survives(e.Exit)
 	case exitError:
@@ -231,7 +240,7 @@ func (m *model) conclude(j *job, st status) {
 	if st = j.conclusion(st); st == canceled {
 		why = j.stop
 	}
-	if j.overtaken && j.stop != byUser {
+	if j.overtaken && j.stop != byUser || j.refused && j.stop == 0 {
 		why = byRejection
 	}
 	if st == passed && j.def.Generate != nil {
@@ -246,9 +255,15 @@ func (m *model) conclude(j *job, st status) {
 
 func (m *model) end(j *job, st status, why cause) {
 	j.status, j.cause, m.ended = st, why, append(m.ended, j)
+	j.endedAt, j.changed = m.clock, true
+	if j.began {
+		j.activeAt = m.clock
+	}
+	m.recordResult(j)
+
 	env, deploys := j.environment()
 	if deploys && st == passed {
-		m.deployed[env] = j
+		m.recordDeployment(env, j)
 	}
 	for _, other := range slices.DeleteFunc(slices.Clone(j.jobs), func(other *job) bool { return !other.waitsFor(j) }) {
 		m.advance(other)

@@ -25,6 +25,8 @@ type definition struct {
 	reads    string // the value of the output "flag" that it gets
 	changes  dirSet // the changes that its path filters matched
 
+	stepChanges dirSet // those that the filter of its step matched
+
 	group    *groupDef
 	topGroup bool // the group counts builds
 }
@@ -39,6 +41,9 @@ const (
 
 func (m *model) plan(b *build) {
 	b.started, b.offRef = true, b.event != doPullRequest && !m.git.heads[b.ref].contains(b.commit)
+	b.plannedAt, b.changed = m.clock, true
+	defer func() { m.recordResult(b.planJob()) }()
+
 	if b.commit.broken {
 		b.unplanned = errored
 		return
@@ -56,10 +61,9 @@ func (m *model) plan(b *build) {
 		if j.group == nil && j.pipeline.Group != nil {
 			j.group, j.topGroup = j.pipeline.Group, true
 		}
-		m.evaluate(j, nil, jobs)
-		j.excluded = j.excluded || !scheduled(j, jobs)
-		j.applyIf(nil)
+		m.decideOn(j, nil, jobs)
 	}
+	m.recordPlan(b, nil, jobs)
 	m.add(b, jobs)
 }
 
@@ -136,10 +140,22 @@ func (j *job) qualify(name string) string {
 	return strings.TrimSuffix(j.declared, j.def.Name) + name
 }
 
-// evaluate applies the conditions of a job, of its step and of its pipeline. planner, which is nil in the first plan,
-// adds j as one of jobs.
-func (m *model) evaluate(j, planner *job, jobs []*job) {
-	changed := m.changesFor(j, planner, jobs)
+// decideOn applies all conditions of a job. planner, which is nil in the first plan, adds j as one of jobs.
+func (m *model) decideOn(j, planner *job, jobs []*job) {
+	own := m.changesFor(j, planner, jobs)
+	for _, changes := range []pending{own, {job: allDirs}} {
+		j.evaluate(changes)
+		j.excluded = j.excluded || planner == nil && !scheduled(j, jobs)
+		j.applyIf(planner)
+		if !j.excluded || !own.rerun {
+			return
+		}
+	}
+}
+
+// evaluate applies the "when" of a job, of its step and of its pipeline.
+func (j *job) evaluate(p pending) {
+	changed := p.job
 	matching := func(all []condition) []condition {
 		if all == nil {
 			return []condition{{}}
@@ -156,7 +172,12 @@ func (m *model) evaluate(j, planner *job, jobs []*job) {
 	}
 	gateOpen := j.pipeline.Name == "" || !inRepository || len(gate) > 0
 	entries := j.asking(matching(when), gate, inRepository)
-	j.excluded, j.works = !gateOpen || len(entries) == 0, len(matching(j.def.Step)) > 0 && j.def.StepIf.holdsFor(j.build)
+	j.excluded = !gateOpen || len(entries) == 0
+
+	own := j.changes
+	j.changes, changed = 0, p.job|p.step
+	j.works = len(matching(j.def.Step)) > 0 && j.def.StepIf.holdsFor(j.build)
+	j.changes, j.stepChanges = own|j.changes&p.job, j.changes
 	j.after, j.manual = combine(entries)
 }
 
@@ -207,9 +228,9 @@ func (m *model) followUp(p *job) {
 	}
 	for _, j := range jobs {
 		j.needs = slices.Concat(p.needs, j.needs)
-		m.evaluate(j, p, jobs)
-		j.applyIf(p)
+		m.decideOn(j, p, jobs)
 	}
+	m.recordPlan(p.build, p, jobs)
 	m.extend(p, jobs)
 	m.end(p, passed, 0)
 	m.replaceLate(p.build)

@@ -39,12 +39,14 @@ func (j *job) deploysOrIsManual() bool {
 
 // hold makes a job that was queued or running wait for a new approval. A failed attempt counts until it runs again.
 func (j *job) hold() {
+	j.wasHeld, j.changed = true, true
 	if j.failedOnce {
 		j.before = new(*j)
-		j.before.status = failed
+		j.before.status, j.before.endedAt = failed, j.failedAt
+		j.lastResult = j.before
 	}
 	if j.approved {
-		j.rollbackOver = nil
+		j.rollbackOver = 0
 	}
 	j.status, j.approved, j.released, j.deploying, j.survivor = held, false, false, false, false
 }

@@ -22,7 +22,7 @@ func worst(jobs []*job) status {
 
 // unreleased reports whether j waits for an approval or a dependency, or was canceled for the lack of one.
 func (j *job) unreleased() bool {
-	return j.status == blocked || j.status == held || j.cause == byRejection || j.cause == byNeeds
+	return j.status == blocked || j.status == held || (j.cause == byRejection || j.cause == byNeeds) && !j.blocks()
 }
 
 // lastRun returns the run of j that counts, or nil. A retried job keeps its earlier result while it is unreleased.
@@ -49,7 +49,7 @@ func (b *build) resultSoFar() status {
 			jobs = append(jobs, j.before)
 		}
 	}
-	ran := func(j *job) bool { return !j.isPlan() && j.works && j.status != skipped }
+	ran := func(j *job) bool { return !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped }
 	if worst(jobs) == passed && !slices.ContainsFunc(jobs, ran) {
 		return skipped
 	}
@@ -90,9 +90,20 @@ func (b *build) update() {
 			b.outcome = b.result
 		}
 	}
+
+	works := func(j *job) bool {
+		j = j.lastRun()
+		return j != nil && !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped
+	}
+	b.hasWorked = b.hasWorked || b.has(works) || !b.result.open() && b.result != skipped
+
+	isUnapproved := b.has(func(j *job) bool { return j.blocks() && j.status == canceled })
+	if b.outcome == canceled && isUnapproved && (b.result == passed || b.result == skipped) {
+		b.result = canceled
+	}
 }
 
-// badge returns the result of a branch's newest build that has one. Builds of older commits count only if there is no
+// badge starts from a branch's newest build that has a result. Builds of older commits count only if there is no
 // other build.
 func (m *model) badge(r ref) (result status) {
 	for _, withOld := range []bool{false, true} {
@@ -100,9 +111,9 @@ func (m *model) badge(r ref) (result status) {
 			switch {
 			case b.ref != r || b.activity != nil || b.offRef && b.event == manual || b.old && !withOld || b.result == skipped || b.unplanned == canceled:
 			case !b.result.open():
-				return b.result
+				return m.branchResult(b, b.result)
 			case b.lastResult != "" && b.lastResult != skipped:
-				return b.lastResult
+				return m.branchResult(b, b.lastResult)
 			default:
 				result = running
 			}

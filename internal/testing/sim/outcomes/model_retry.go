@@ -53,9 +53,9 @@ func (m *model) canRetry(j *job, e *event) bool {
 	}
 	// A job that is retried in its build keeps the rollbacks of that build and of its generator.
 	b, next := *j.build, *j
-	next.build, next.kind, next.rollbackOver = &b, runsSteps, nil
+	next.build, next.kind, next.rollbackOver = &b, runsSteps, 0
 	if !b.open() {
-		b.rollback, next.parent = nil, nil
+		b.rollback, next.parent = 0, nil
 	}
 	return e.Rollback || j.kind == plansFile || !m.needsRollback(&next)
 }
@@ -74,11 +74,11 @@ func (m *model) addRetry(old *build, e *event) *build {
 	b := &build{
 		id: len(m.builds) + 1, ref: old.ref, commit: old.commit, event: old.event, when: old.when, input: old.input,
 		only: old.only, push: old.push, retryOf: old, headAt: old.headAt, offRef: old.offRef,
-		old: old.commit != m.heads[old.ref], rollback: m.rollback(old.ref.repo, e), interrupted: old.interrupted,
-		activity: old.activity, needed: old.needed,
+		old: old.commit != m.heads[old.ref], rollback: m.rollback(e), interrupted: old.interrupted,
+		activity: old.activity, needed: old.needed, createdAt: m.clock, plannedAt: old.plannedAt, activeAt: m.clock, changed: true,
 	}
-	if b.push != nil {
-		b.push.retries = append(b.push.retries, b)
+	if s := old.source; s != nil {
+		b.source = &sourceCommit{build: s.build, trigger: s.trigger, headAt: s.headAt}
 	}
 	m.builds = append(m.builds, b)
 	return b
@@ -111,7 +111,7 @@ func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 			c.inheritFailure(j)
 		} else {
 			c.run, c.taken, c.downstream, b.jobs = j.run, true, nil, append(b.jobs, c)
-			c.before = j.before
+			c.before, c.lastResult = j.before, j.lastResult
 		}
 	}
 	m.add(b, open)
@@ -131,13 +131,17 @@ func (m *model) reopen(b *build, again func(*job) bool, e *event) bool {
 		return false
 	}
 	jobs := slices.DeleteFunc(slices.Clone(b.jobs), func(j *job) bool { return !again(j) || j.excluded })
-	rollback := m.rollback(b.ref.repo, e)
+	b.changed = true
+	rollback := m.rollback(e)
 	for _, j := range jobs {
 		if !j.status.open() && !j.unreleased() {
 			j.before = new(*j)
 		}
+		if j.hasResult() {
+			j.lastResult = new(*j)
+		}
 		if j.status != blocked {
-			j.run = run{status: blocked, retried: true, released: j.isPlan()}
+			j.run = run{status: blocked, retried: true, released: j.isPlan(), requestedAt: m.clock}
 		}
 		if e.Rollback {
 			j.rollbackOver = rollback

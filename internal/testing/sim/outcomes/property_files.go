@@ -118,7 +118,7 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 		}[j.events()]}
 	}
 	when.add(j.Filter, "path", `"`+j.dir()+`/**"`)
-	when.add(j.Gate == gateJob, "manual", "true")
+	when.add(j.Gate == gateJob || j.Gate == gateBlocking, "manual", "true")
 	f.add(when != nil, "when", when.String())
 
 	var needs []string
@@ -137,6 +137,7 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel_in_progress: %t}", j.groupName("${NARWHAL_REF}"), j.Cancel))
 
 	step := fields{"name: " + commandStep, "command: make"}
+	f.add(j.Gate == gateBlocking, "blocking", "true")
 	step.add(j.Gate == gateStep, "when", "manual")
 	f.add(!j.Trigger, "steps", "["+step.String()+"]")
 	f.add(j.Trigger, "trigger", fmt.Sprintf(

@@ -121,7 +121,7 @@ func (g *generator) gate(p float64) string {
 	if !g.use("approvals", p) {
 		return ""
 	}
-	return pick(g, gateJob, gateJob, gateStep, gateEnvironment)
+	return pick(g, gateJob, gateBlocking, gateStep, gateEnvironment)
 }
 
 func (g *generator) statusCondition() string {

@@ -163,7 +163,7 @@ func (o *observer) checkGreenBranch(r ref) {
 func (o *observer) checkHasRun(j *propertyJob, r ref) {
 	head := o.git.heads[r]
 	jobs := o.revisions[head].jobs
-	if !jobs.isWanted(j, r) || jobs.anyUpstream(j, func(u *propertyJob) bool { return u.Gate != "" }) {
+	if !jobs.isWanted(j, r) || jobs.anyUpstream(j, func(u *propertyJob) bool { return u.Gate != "" && u.Gate != gateBlocking }) {
 		return
 	}
 

@@ -63,6 +63,7 @@ const (
 // The values of propertyJob.Gate.
 const (
 	gateJob         = "job"
+	gateBlocking    = "blocking" // the job, and the commit cannot pass without it
 	gateStep        = "step"
 	gateEnvironment = "environment"
 )

@@ -58,6 +58,8 @@ type jobDef struct {
 	Dynamic  bool     `yaml:"dynamic,omitempty"` // its matrix is the output "list"
 	Generate []jobDef `yaml:"generate,omitempty"`
 
+	Blocking     bool   `yaml:"blocking,omitempty"`
+	Auxiliary    bool   `yaml:"auxiliary,omitempty"`
 	AllowFailure bool   `yaml:"allow_failure,omitempty"`
 	Retry        string `yaml:"retry,omitempty"`         // one retry: retryAny, or only after exitTemporary
 	FailOnLoss   bool   `yaml:"fail_on_loss,omitempty"`  // on_node_loss: fail

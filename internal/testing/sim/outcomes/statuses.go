@@ -7,6 +7,7 @@ package outcomes
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -33,7 +34,7 @@ func checkStatuses(before, after *fsm.State) error {
 		}
 		shown := n.Build.Result()
 		switch {
-		case !shown.Terminal() && !mayBePending(after, b), shown.Terminal() && shown != b.Result():
+		case !shown.Terminal() && !mayBePending(after, b), shown.Terminal() && shown != b.Result() && !hasJobResult(after, b, shown):
 			return fmt.Errorf("the status of build %d is %s, but its result is %s", b.ID, shown, b.Result())
 		case isSuccess(shown) && failed[n.StatusSlot()] && !hasNewResult(before, after, b):
 			return fmt.Errorf("the old result of build %d has replaced a failure", b.ID)
@@ -42,14 +43,30 @@ func checkStatuses(before, after *fsm.State) error {
 	return nil
 }
 
-// mayBePending reports whether a build has no result yet, or has a job that waits in the middle of its work.
+// mayBePending reports whether a build has no result yet, waits in the middle of a job, or cannot pass without an approval.
 func mayBePending(s *fsm.State, b *fsm.Build) bool {
 	for j := range s.Jobs(b.ID) {
-		if j.Status.Placed() {
+		if j.Status.Placed() || !j.Status.Terminal() && (b.Result() == fsm.Skipped || j.Spec != nil && j.Spec.Blocking) {
 			return true
 		}
 	}
 	return !b.Result().Terminal()
+}
+
+// hasJobResult reports whether a job of b has or had a result. TestProperties checks which job's result must count.
+func hasJobResult(s *fsm.State, b *fsm.Build, result fsm.Status) bool {
+	for j := range s.Jobs(b.ID) {
+		statuses := []fsm.Status{j.Status}
+		for _, run := range j.EarlierRuns {
+			statuses = append(statuses, run.Status)
+		}
+
+		isAllowed := j.Spec != nil && j.Spec.AllowFailure && result == fsm.Passed
+		if slices.Contains(statuses, result) || isAllowed || j.RunCanceled != nil && result == fsm.Canceled {
+			return true
+		}
+	}
+	return false
 }
 
 // hasNewResult reports whether an event has changed the result of a build, or has let one of its jobs pass.
@@ -72,6 +89,10 @@ func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
 		return nil
 	}
 	for j := range s.Jobs(b.ID) {
+		if hasOtherResult(s, b, j) {
+			continue
+		}
+
 		failed := (j.Status == fsm.Failed || j.Status == fsm.Errored) && !j.Allowed()
 		if j.Spec != nil && j.Spec.Workflow != nil {
 			notRun := j.Cause == fsm.CauseNeeds || j.Cause == fsm.CauseCanceled
@@ -83,6 +104,25 @@ func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
 		}
 	}
 	return nil
+}
+
+// hasOtherResult reports whether another build of b's commit has passed j after its failure, or is a retry that has
+// passed without j. If j has not failed, any pass counts.
+func hasOtherResult(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
+	hasFailed := j.Status == fsm.Failed || j.Status == fsm.Errored
+	for other := range s.Builds(0) {
+		if other.ID == b.ID || other.Commit.SHA != b.Commit.SHA || hasFailed && other.Commit.Ref != b.Commit.Ref {
+			continue
+		}
+
+		for later := range s.Jobs(other.ID) {
+			replaces := later.Name == j.Name || other.RetryOf != 0 && other.Result() == fsm.Passed
+			if replaces && later.CountsAsPassed() && (!hasFailed || !later.EndedAt.Before(j.EndedAt)) {
+				return true
+			}
+		}
+	}
+	return !hasFailed && len(j.EarlierRuns) > 0 && j.EarlierRuns[0].Status == fsm.Passed
 }
 
 // hasOpenNamesake reports whether a build of b's commit has an unfinished job of a workflow with this title. The builds

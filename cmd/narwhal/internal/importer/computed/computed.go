@@ -108,6 +108,7 @@ func (v *Values) Finish() {
 		v.pipeline.Jobs = slices.DeleteFunc(v.pipeline.Jobs, func(j *draft.Job) bool { return j == v.job })
 		return
 	}
+	v.job.Auxiliary = true
 	v.job.When, v.job.Clone = buildsOf(dependents), draft.Clone{Skip: true}
 	if slices.ContainsFunc(used, func(ref string) bool { return slices.Contains(v.readers, draft.Ref(ref)) }) {
 		v.job.Clone = draft.Clone{Depth: 1}

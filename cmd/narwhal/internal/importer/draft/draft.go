@@ -78,6 +78,8 @@ type Job struct {
 	Matrix         Matrix
 	Parallel       int
 	FailFast       bool
+	Blocking       bool
+	Auxiliary      bool
 	AllowFailure   Text // "true" or a reference
 	Environment    Text
 	EnvironmentURL Text

@@ -147,7 +147,7 @@ func (e *encoder) job(j *Job) node {
 		flag(j.Clone.LFS).as("lfs"), flag(j.Clone.Merge).as("merge"), flag(j.Clone.Skip).as("skip"))
 	return mapOf(slices.Concat([]node{
 		listOf(j.Needs, e.need).as("needs"), e.when(j.When, e.condition).as("when"), e.expression(j.If).as("if"),
-		e.matrix(j.Matrix).as("matrix"),
+		flag(j.Blocking).as("blocking"), flag(j.Auxiliary).as("auxiliary"), e.matrix(j.Matrix).as("matrix"),
 		number(j.Parallel).as("parallel"), flag(j.FailFast).as("fail_fast"),
 		e.boolean(j.AllowFailure).as("allow_failure"), environment.as("environment"),
 	}, e.container(j.Container), []node{

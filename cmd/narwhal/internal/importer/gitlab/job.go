@@ -42,6 +42,7 @@ func (c *converter) convert(original, n *source.Node, v variant, variables []*so
 	if s.parallel > 1 {
 		out.Parallel = s.parallel
 	}
+	j.out.Blocking = !v.optional && !v.builds["manual"].IsEmpty()
 	if v.allowFailure {
 		out.AllowFailure = "true"
 	}

@@ -1,4 +1,4 @@
-# A deployment that a user has canceled counts as canceled, even if a newer one overtakes it.
+# A deployment that a user has canceled counts as canceled, even if it passes, and a newer one waits for it.
 pipelines:
     - jobs:
         - {name: j1, environment: staging}
@@ -6,5 +6,5 @@ events:
     - {do: tag}
     - {do: cancel, build: 1, job: j1}
     - {do: push}
-    - {do: finish, build: 2, job: j1}
     - {do: finish, build: 1, job: j1}
+    - {do: finish, build: 2, job: j1}

@@ -1,0 +1,99 @@
+package fsm
+
+// This file has the permission to deploy an older commit.
+
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
+// Rollback is a user's permission to deploy an older commit.
+type Rollback struct {
+	By string `json:"by"`
+	// At is when it was requested. It covers the work that began before, and no later fix.
+	At moment `json:"at,omitzero"`
+	// From lists the commits that were deployed or being deployed then. It replaces At before state version 12.
+	From []string `json:"from,omitempty"`
+}
+
+// newRollback returns the permission for a request, or nil if it is not a rollback.
+func (tx *txn) newRollback(requested bool, repo, by string) *Rollback {
+	r, ok := tx.repos.Get(nameKey(repo))
+	if !requested || !ok || tx.version < stateversion.Outcomes {
+		return nil
+	}
+	var from []string
+	for _, env := range r.Environments {
+		for _, d := range env.active() {
+			from = append(from, d.SHA)
+		}
+	}
+	slices.Sort(from)
+	return &Rollback{By: by, At: tx.present(), From: slices.Compact(from)}
+}
+
+// allowRollback applies the rollback of the retry c to the jobs that it has reopened, and to those that wait for them.
+func (tx *txn) allowRollback(reopened []*Job, c *AddBuild) {
+	r := tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
+	if r == nil || len(reopened) == 0 {
+		return
+	}
+	seqs := make([]uint32, len(reopened))
+	for i, j := range reopened {
+		seqs[i] = j.ID.Seq
+	}
+	covered := tx.jobsToRerun(tx.buildOf(reopened[0]), seqs...)
+	for _, j := range collect(tx.jobs, c.RetryOf.key()) {
+		if covered[j.ID.Seq] && j.Status == Blocked {
+			next := *j
+			next.Rollback = r
+			tx.putJob(&next)
+		}
+	}
+}
+
+// covers reports whether r, which may be nil, permits replacing d.
+func (r *Rollback) covers(d *Deployment) bool {
+	if r != nil && r.At == (moment{}) {
+		return slices.Contains(r.From, d.SHA)
+	}
+	return r != nil && d.Began.precedes(r.At)
+}
+
+// rollbacksOf returns the permissions of a job, of the jobs that added it, and of its build. Each may be nil.
+func (tx *txn) rollbacksOf(j *Job) []*Rollback {
+	if parent, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()); ok && j.Parent != 0 {
+		return append([]*Rollback{j.Rollback}, tx.rollbacksOf(parent)...)
+	}
+	return []*Rollback{j.Rollback, tx.buildOf(j).Rollback}
+}
+
+// rollbackOf returns the latest rollback that a job belongs to, also through its source, or nil.
+func (tx *txn) rollbackOf(j *Job) *Rollback {
+	for _, r := range tx.rollbacksOf(j) {
+		if r != nil && r.At != (moment{}) {
+			return r
+		}
+	}
+
+	if s := tx.buildOf(j).Source; s != nil {
+		return s.Rollback
+	}
+	return nil
+}
+
+// rollbackOver returns the permission with which j may replace d, or nil. That of its source does not permit an older
+// commit of j's own repository.
+func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
+	for _, r := range tx.rollbacksOf(j) {
+		if r.covers(d) {
+			return r
+		}
+	}
+
+	if b := tx.buildOf(j); b.Source != nil && b.Source.Rollback.covers(d) && !b.olderThan(d, tx.pushesOf(&b.Commit)) {
+		return b.Source.Rollback
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package fsm
+
+// Several jobs can deploy to one environment, each its own service. This file decides which deployments replace each
+// other, and which commit a deployment stands for if a trigger or a workflow_run has started its build.
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
+// maxServices limits Environment.Jobs. Above it, the oldest is dropped.
+const maxServices = 256
+
+// buildSource is the commit for which a build was started by another one: the first in a chain of triggers, or that of
+// the run that it follows.
+type buildSource struct {
+	Repo    string         `json:"repo"`
+	RepoID  RepoID         `json:"repo_id"`
+	SHA     string         `json:"sha"`
+	Ref     string         `json:"ref"`
+	HeadAt  BuildID        `json:"head_at,omitempty"`
+	History *CommitHistory `json:"history,omitempty"` // without the log, which is private to Repo
+
+	// Trigger and Of are the name and the matrix of the first trigger job, if there is one.
+	Trigger string `json:"trigger,omitempty"`
+	Of      string `json:"of,omitempty"`
+	// Verified, Message and Author are set only within one repository.
+	Verified bool   `json:"verified,omitempty"`
+	Message  string `json:"message,omitempty"`
+	Author   string `json:"author,omitempty"`
+
+	// Began and Rollback are those of the job that started the build. A retry has neither.
+	Began    moment    `json:"began,omitzero"`
+	Rollback *Rollback `json:"rollback,omitempty"`
+}
+
+// sourceFor returns the source of a build that the job j of b starts, as a trigger or by ending a run.
+func (tx *txn) sourceFor(b *Build, j *Job, isTrigger bool) *buildSource {
+	if tx.version < stateversion.SafeDefaults {
+		return nil
+	}
+
+	c := &b.Commit
+	s := buildSource{
+		Repo: c.Repo, RepoID: tx.repoID(c.Repo), SHA: c.SHA, Ref: c.Ref, HeadAt: max(tx.pushedAt(b), b.HeadAt),
+		Verified: b.Verification == Verified, Message: c.Message, Author: c.Author,
+	}
+	if h := b.History; h != nil {
+		s.History = &CommitHistory{Ancestors: h.Ancestors, Jobs: h.Jobs}
+	}
+	if b.Source != nil {
+		s = *b.Source
+	}
+
+	if isTrigger && s.Trigger == "" {
+		s.Trigger, s.Of = j.Name, j.Spec.Of
+		s.Verified, s.Message, s.Author = false, "", ""
+	}
+	s.Began = tx.beginningOf(j)
+	s.Rollback = tx.rollbackOf(j)
+	return &s
+}
+
+// olderThan reports whether s is an earlier commit of the same repository as other. Both may be nil.
+func (s *buildSource) olderThan(other *buildSource) bool {
+	if s == nil || other == nil || s.RepoID != other.RepoID || s.SHA == other.SHA {
+		return false
+	}
+	return other.History.hasAncestor(s.SHA) || s.Ref == other.Ref && s.HeadAt != 0 && s.HeadAt < other.HeadAt
+}
+
+// service identifies what a job deploys.
+type service struct {
+	job     jobIdentity
+	repo    RepoID      // of the trigger
+	trigger jobIdentity // zero if there is none
+}
+
+// jobIdentity is a job's name at a commit.
+type jobIdentity struct {
+	name, of string
+	commit   *CommitHistory
+}
+
+func newService(name, of string, commit *CommitHistory, source *buildSource) service {
+	s := service{job: jobIdentity{name, of, commit}}
+	if source != nil && source.Trigger != "" {
+		s.repo = source.RepoID
+		s.trigger = jobIdentity{source.Trigger, source.Of, source.History}
+	}
+	return s
+}
+
+func (d *Deployment) service() service { return newService(d.JobName, d.Of, d.History, d.Source) }
+
+func (b *Build) serviceOf(j *Job) service { return newService(j.Name, j.Spec.Of, b.History, b.Source) }
+
+// mayBecome reports whether s, at an older commit, may deploy the same service as newer.
+func (s service) mayBecome(newer service) bool {
+	isDirect := s.trigger.name == "" || newer.trigger.name == ""
+	return s.job.mayBecome(newer.job) && (isDirect || s.repo == newer.repo && s.trigger.mayBecome(newer.trigger))
+}
+
+// mayBecome reports whether newer is the same job, or may be its new name because the newer commit no longer has it.
+func (j jobIdentity) mayBecome(newer jobIdentity) bool {
+	if j.name == newer.name {
+		return true
+	}
+	if !newer.commit.listsJobs() {
+		return !j.commit.hasJob(newer)
+	}
+	return !newer.commit.hasJob(j)
+}
+
+// is reports whether two jobs have the same name, or each commit lacks the other's job.
+func (j jobIdentity) is(other jobIdentity) bool {
+	areListed := j.commit.listsJobs() && other.commit.listsJobs()
+	return j.name == other.name || areListed && !j.commit.hasJob(other) && !other.commit.hasJob(j)
+}
+
+func (h *CommitHistory) listsJobs() bool { return h != nil && len(h.Jobs) > 0 }
+
+// hasJob reports whether the commit has a job, or the matrix, generator, call or workflow that it comes from.
+func (h *CommitHistory) hasJob(j jobIdentity) bool {
+	return h != nil && slices.ContainsFunc(h.Jobs, func(name string) bool {
+		return name == j.name || name == j.of || strings.HasSuffix(name, "/") && strings.HasPrefix(j.name, name)
+	})
+}
+
+// setDeployed records a deployment that has passed. Work from before an earlier rollback still cannot replace it.
+func (e *Environment) setDeployed(d *Deployment) {
+	last, own := *d, d.service()
+	others := slices.DeleteFunc(slices.Clone(e.Jobs), func(old *Deployment) bool {
+		s := old.service()
+		isReplaced := s.job.is(own.job) && s.repo == own.repo && s.trigger.is(own.trigger)
+		if isReplaced {
+			last.RolledBack = cmp.Or(last.RolledBack, old.RolledBack)
+		}
+		return isReplaced
+	})
+
+	e.Jobs = slices.Insert(others[:min(len(others), maxServices-1)], 0, &last)
+}
+
+// deployedBy returns the last deployment of the service of b's job j, or nil.
+func (e *Environment) deployedBy(b *Build, j *Job) *Deployment {
+	if len(e.Jobs) == 0 {
+		return e.Current
+	}
+
+	own := b.serviceOf(j)
+	i := slices.IndexFunc(e.Jobs, func(d *Deployment) bool {
+		return own.mayBecome(d.service()) && d.service().mayBecome(own)
+	})
+	if i < 0 {
+		return nil
+	}
+	return e.Jobs[i]
+}

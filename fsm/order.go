@@ -1,0 +1,197 @@
+package fsm
+
+// This file keeps older work from ending after newer work: deployments of one service run one after another, and a
+// rollback and the closing of a pull request stop or outwait what began before them.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
+// moment orders the requests for work without a clock: builds by their IDs, and approvals and retries within a build by
+// their audit events.
+type moment struct {
+	Build BuildID `json:"build,omitempty"`
+	Audit uint64  `json:"audit,omitempty"`
+}
+
+// present returns the moment of the command, before it adds a build or an audit event.
+func (tx *txn) present() moment {
+	if tx.version < stateversion.SafeDefaults {
+		return moment{}
+	}
+	return moment{tx.nextBuild, tx.nextAuditSeq}
+}
+
+func (m moment) precedes(other moment) bool { return m.Build < other.Build && m.Audit < other.Audit }
+
+// beginningOf returns the last request that has led to a job: that for its build, or for one of its dependencies.
+func (tx *txn) beginningOf(j *Job) moment {
+	m := moment{Build: j.ID.Build}
+	if s := tx.buildOf(j).Source; s != nil {
+		m = cmp.Or(s.Began, m)
+	}
+
+	var seen seqSet
+	for queue := []*Job{j}; len(queue) > 0; queue = queue[1:] {
+		m.Audit = max(m.Audit, queue[0].Requested)
+		for _, seq := range append([]uint32{queue[0].Parent}, queue[0].Needs...) {
+			if need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key()); ok && seen.add(seq) {
+				queue = append(queue, need)
+			}
+		}
+	}
+	return m
+}
+
+// OrderWait returns why a queued job must wait for earlier work, or "".
+func (s *State) OrderWait(j *Job) string {
+	if !j.mayWaitForOrder(s.version) {
+		return ""
+	}
+	return begin(s, s.index).orderWait(j)
+}
+
+func (j *Job) mayWaitForOrder(version uint) bool {
+	return version >= stateversion.SafeDefaults && (len(j.After) > 0 || j.Environment() != "")
+}
+
+func (tx *txn) orderWait(j *Job) string {
+	if !j.mayWaitForOrder(tx.version) {
+		return ""
+	}
+
+	for _, id := range j.After {
+		if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
+			return fmt.Sprintf("waiting for build %d of the same pull request; to stop it, run `narwhal cancel %d`", id, id)
+		}
+	}
+
+	env, ok := tx.policy().environment(j.Repo, j.Environment())
+	if !ok || !env.RequireRollback && tx.rollbackOf(j) == nil {
+		return ""
+	}
+	for _, other := range collect(tx.placed, nil) {
+		// Users approve the manual steps of several commits in any order, and each approval is checked.
+		if tx.areRivals(j, other) && (other.Overtaken != "" || !other.awaitsStep()) {
+			return fmt.Sprintf("waiting for job %s, which is deploying another commit to %s", other.ID, env.Name)
+		}
+	}
+	return ""
+}
+
+// areRivals reports whether two jobs deploy an older and a newer commit of one service.
+func (tx *txn) areRivals(a, b *Job) bool {
+	if a.Repo != b.Repo || a.Environment() != b.Environment() || a.ID.Build == b.ID.Build || a.SkipsAllSteps() || b.SkipsAllSteps() {
+		return false
+	}
+	return tx.wouldRevert(a, tx.deploymentOf(b)) || tx.wouldRevert(b, tx.deploymentOf(a))
+}
+
+// deploymentOf returns the fields of a job's deployment that order it.
+func (tx *txn) deploymentOf(j *Job) *Deployment {
+	b := tx.buildOf(j)
+	return &Deployment{
+		Job: j.ID, JobName: j.Name, Of: j.Spec.Of, SHA: b.Commit.SHA, Ref: b.Commit.Ref,
+		History: b.History, HeadAt: b.headAt(), Run: b.Commit.run(), Source: b.Source,
+	}
+}
+
+// undoneRollback returns a rollback that j would replace with a newer commit although j began before it, or nil.
+func (tx *txn) undoneRollback(j *Job) *Deployment {
+	env, ok := tx.policy().environment(j.Repo, j.Environment())
+	if !ok || j.SkipsAllSteps() {
+		return nil
+	}
+
+	for _, d := range env.active() {
+		if d.RolledBack == (moment{}) || !tx.beginningOf(j).precedes(d.RolledBack) {
+			continue
+		}
+
+		own := tx.deploymentOf(j)
+		rolledBack := &Build{Commit: Commit{SHA: d.SHA, Ref: d.Ref}, History: d.History, HeadAt: d.HeadAt}
+		isNewer := rolledBack.olderThan(own, nil) || d.Source.olderThan(own.Source)
+		if isNewer && d.service().mayBecome(own.service()) {
+			return d
+		}
+	}
+	return nil
+}
+
+func rolledBackMessage(j *Job, rollback JobID) string {
+	return fmt.Sprintf("job %s is a later rollback of %s; to deploy this commit anyway, run `narwhal retry %s`",
+		rollback, j.Environment(), j.ID)
+}
+
+// stopWorkBeforeRollback stops the deployments among others that began before a queued or running rollback.
+func (tx *txn) stopWorkBeforeRollback(j *Job, others []JobID) {
+	isActive := func(j *Job) bool { return (j.Status == Queued || j.Status.Placed()) && j.Overtaken == "" }
+	r := tx.rollbackOf(j)
+	if r == nil || !isActive(j) || j.CanceledBy != "" {
+		return
+	}
+
+	for _, id := range others {
+		old, ok := tx.jobs.Get(id.key())
+		if !ok || !isActive(old) || !tx.beginningOf(old).precedes(r.At) || !tx.areRivals(j, old) {
+			continue
+		}
+
+		other := *old
+		if other.Status == Queued {
+			tx.endJob(&other, refusedOutcome(notDeployed+rolledBackMessage(old, j.ID)))
+			continue
+		}
+		tx.stopOvertaken(&other, "stopped: "+rolledBackMessage(old, j.ID), j.ID.Build)
+	}
+}
+
+// closesPullRequest reports whether c is for the closing of a pull request.
+func (c *Commit) closesPullRequest() bool {
+	return c.isPullRequestActivity() && c.Action == activity.Closed
+}
+
+// earlierBuilds returns Job.After for the plan of a new build. The clean-up of a pull request follows all its other
+// builds, and those after a reopening follow the clean-up.
+func (tx *txn) earlierBuilds(b *Build) (ids []BuildID) {
+	c := &b.Commit
+	if tx.version < stateversion.SafeDefaults || c.Event != EventPullRequest || c.Bundle != "" || b.RetryOf != 0 {
+		return nil
+	}
+
+	wasReopened := func(push *Build) bool { return push.Commit.Reopened && !push.Status.Terminal() }
+	if !c.closesPullRequest() && !slices.ContainsFunc(tx.pushesOf(c), wasReopened) {
+		return nil
+	}
+
+	tx.eachLive(func(other *Build) bool {
+		o := &other.Commit
+		if other.ID < b.ID && o.Event == EventPullRequest && sameRef(c, o) && (c.closesPullRequest() || o.closesPullRequest()) {
+			ids = append(ids, other.ID)
+		}
+		return true
+	})
+
+	tx.dirtyBuilds = append(tx.dirtyBuilds, ids...)
+	return ids
+}
+
+// stopIfOutwaited cancels a build that awaits approval while a later build of its pull request waits for it.
+func (tx *txn) stopIfOutwaited(id BuildID) {
+	b, ok := tx.builds.Get(id.key())
+	if !ok || b.Commit.Event != EventPullRequest || b.Outcome() != AwaitingApproval {
+		return
+	}
+
+	for _, plan := range collect(tx.queued, nil) {
+		if slices.Contains(plan.After, id) {
+			tx.stopBuild(b, buildName(plan.ID.Build), plan.ID.Build)
+			return
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package fsm
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestEachJobIsComparedWithItsOwnDeployment(t *testing.T) {
+	web := changed(deploys, func(j *pipeline.Job) { j.Name = "web" })
+	skipped := changed(deploys, func(j *pipeline.Job) { j.Skip = "when" })
+
+	env := newRollbackEnv(t, StateVersion)
+	env.run(env.push("v2", "ab", skipped, web), Passed)
+	env.wantStatus(env.push("v1", "a", deploys), Queued)
+
+	renamed := newRollbackEnv(t, StateVersion)
+	renamed.run(renamed.push("v2", "ab", web), Passed)
+	renamed.wantRefused(renamed.push("v1", "a", deploys), "ab")
+}
+
+func (env rollbackEnv) wantWait(id, other JobID) {
+	env.t.Helper()
+	if reason := env.OrderWait(env.job(id)); !strings.Contains(reason, other.String()) {
+		env.t.Errorf("job %s has the reason %q, want it to wait for %s", id, reason, other)
+	}
+
+	for n := range env.Nodes() {
+		assign := Command{AssignJob: &AssignJob{Job: id, N: 1, Node: n.ID, Incarnation: n.Incarnation}}
+		if _, results := Apply(env.State, env.Index()+1, 1, []Command{assign}); !errors.Is(results[0].Err, ErrGroupFull) {
+			env.t.Errorf("placing job %s: %v", id, results[0].Err)
+		}
+	}
+}
+
+func TestNewerDeploymentWaitsForARunningOne(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	older := env.start(env.push("main", "ab", deploys))
+	env.run(env.push("unrelated", "ax", deploys), Passed)
+
+	newer := env.push("main", "abc", deploys)
+	env.wantWait(newer, older.Job)
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: older, Outcome: Outcome{Status: Passed}}})
+	env.run(newer, Passed)
+}
+
+func TestRollbackEndsAfterAllEarlierWork(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	good := env.deploy("main", "a")
+	running := env.start(env.push("main", "ab", deploys))
+	tested := env.push("main", "abc", runsTests, deploysAfterTest)
+
+	rollback := JobID{Build: env.must(env.retryJob(good, true)).Build, Seq: good.Seq}
+	env.wantWait(rollback, running.Job)
+	if env.job(running.Job).CanceledBy == "" {
+		t.Error("the running deployment was not stopped")
+	}
+
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: running, Outcome: Outcome{Status: Passed}}})
+	env.run(rollback, Passed)
+	env.run(JobID{Build: tested.Build, Seq: 1}, Passed)
+	env.wantStatus(tested, Canceled)
+	env.wantStatus(env.push("main", "abcd", deploys), Queued)
+}

@@ -1,0 +1,269 @@
+package fsm
+
+// This file describes what the results on a branch mean for its next commit.
+//
+// A path filter compares with the commit at which its job last passed. The record holds the result of that comparison,
+// one path for each filter that matched, up to the last planned push. A plan therefore needs one diff however many jobs
+// it has, and a change still counts if it was partly deployed and then reverted.
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// branchRecord holds the jobs that a branch has for pushes, and the others that have failed.
+type branchRecord struct {
+	Repo    RepoID  `json:"repo"`
+	Host    string  `json:"host,omitempty"`
+	Ref     string  `json:"ref"`
+	Updated BuildID `json:"updated"` // State.nextBuild at the last change
+	// Decided is the newest push that has a result.
+	Decided position     `json:"decided,omitzero"`
+	Plans   []branchPlan `json:"plans,omitempty"`
+	Jobs    []*branchJob `json:"jobs,omitempty"` // ordered by name
+
+	modified bool // the slices are copies
+}
+
+// position is a commit's place on its branch.
+type position struct {
+	Build BuildID `json:"build,omitempty"` // the build that made or found it the head, or 0
+	SHA   string  `json:"sha,omitempty"`
+}
+
+func (p position) precedes(other position) bool { return p.SHA != other.SHA && p.Build < other.Build }
+
+// branchPlan is the newest push in which a plan job has passed.
+type branchPlan struct {
+	Name string   `json:"name,omitempty"` // see planName
+	At   position `json:"at"`
+}
+
+// branchJob is one job of a branch.
+type branchJob struct {
+	Name     string `json:"name"`               // from recordName
+	Plan     string `json:"plan,omitempty"`     // the planName of the job that adds it
+	Workflow string `json:"workflow,omitempty"` // its pipeline, if that is a workflow
+
+	Known    bool `json:"known,omitempty"`    // its filters have seen all changes up to the last plan
+	OnPush   bool `json:"on_push,omitempty"`  // a push has selected it
+	Filtered bool `json:"filtered,omitempty"` // a path filter has selected it
+
+	// Ran is the commit of its last real result.
+	Ran position `json:"ran,omitzero"`
+	// Changes holds what has changed since it last passed, beginning with the push Since. SettledBy is the build in
+	// which it has passed for the last plan, or 0.
+	Changes   pipeline.Changes `json:"changes,omitzero"`
+	Since     BuildID          `json:"since,omitempty"`
+	SettledBy BuildID          `json:"settled_by,omitempty"`
+	// Rerun is set if its last run has failed, or has deployed an older commit.
+	Rerun *rerun `json:"rerun,omitempty"`
+}
+
+// rerun makes the next push run a job, even if no file has changed.
+type rerun struct {
+	Result   *jobRecord       `json:"result"`
+	At       position         `json:"at"`
+	Changes  pipeline.Changes `json:"changes,omitzero"`   // that its filters saw
+	Needs    []string         `json:"needs,omitempty"`    // the jobs without which it cannot run
+	Filtered bool             `json:"filtered,omitempty"` // it or one of those has a path filter
+}
+
+func (r *branchRecord) key() []byte { return recordKey(r.Repo, r.Host, r.Ref) }
+
+// isOfBranch reports whether the results of b count for its branch.
+func (b *Build) isOfBranch() bool {
+	c := &b.Commit
+	isOnRef := b.RefState == RefCurrent || b.RefState == RefBehind
+	return isOnRef && c.Branch() != "" && c.Event != EventPullRequest && c.Activity == nil && c.Bundle == "" && !c.fromFork()
+}
+
+// branchOf returns a copy of the record of c's branch, or an empty one.
+func (tx *txn) branchOf(c *Commit) *branchRecord {
+	r := &branchRecord{Repo: tx.repoID(c.Repo), Host: c.host(), Ref: c.Ref}
+	if old, ok := tx.branchRecords.Get(r.key()); ok {
+		*r = *old
+	}
+	return r
+}
+
+func (tx *txn) positionOf(b *Build) position {
+	id := originOf(tx.builds.Get, b)
+	origin, ok := tx.builds.Get(id.key())
+	if ok && b.RefState == RefBehind && origin.RefState != RefCurrent {
+		id = origin.HeadAt
+	}
+	return position{id, b.Commit.SHA}
+}
+
+// planName identifies a plan job in its build. It is empty for the first one.
+func (j *Job) planName() string {
+	if j.ID.Seq == 0 {
+		return ""
+	}
+	return j.recordName()
+}
+
+// plan returns the last push in which a plan job has passed. ok is false if there is none.
+func (r *branchRecord) plan(name string) (at position, ok bool) {
+	if i := slices.IndexFunc(r.Plans, func(p branchPlan) bool { return p.Name == name }); i >= 0 {
+		return r.Plans[i].At, true
+	}
+	return at, false
+}
+
+func (r *branchRecord) find(name string) (i int, found bool) {
+	return slices.BinarySearchFunc(r.Jobs, name, func(j *branchJob, name string) int { return strings.Compare(j.Name, name) })
+}
+
+// job returns the entry with a name, or nil.
+func (r *branchRecord) job(name string) *branchJob {
+	if i, found := r.find(name); found {
+		return r.Jobs[i]
+	}
+	return nil
+}
+
+// PathChanges returns what the path filters of a push's plan job see: the differences from each of bases, and
+// pipeline.Facts.Pending. If the first base is empty, the commit is compared with baseBranch, or else everything matches.
+func (s *State) PathChanges(b *Build, plan *Job) (bases []string, baseBranch string, pending map[string]pipeline.Changes) {
+	tx, c := begin(s, s.index), b.Commit
+	if s.version < stateversion.SafeDefaults { // nothing is stored yet
+		tx.migrateResults(&c)
+	}
+
+	r, own := tx.branchOf(&c), tx.positionOf(b)
+	last, planned := r.plan(plan.planName())
+	bases, isNew := tx.basesOf(b, own, last)
+
+	changes := pendingChanges{plan: plan, byName: make(map[string]pipeline.Changes)}
+	switch {
+	case planned && (b.RetryOf == 0 || b.RefState != RefBehind):
+		changes.addRecord(r, own, func(j *branchJob) bool { return j.Known })
+		if last.Build < own.Build {
+			changes.runUnknownJobs()
+		}
+	case !planned && isNew && c.Ref != tx.defaultRef(c.Repo):
+		c.Ref = tx.defaultRef(c.Repo)
+		changes.addRecord(tx.branchOf(&c), own, func(j *branchJob) bool { return j.OnPush })
+		changes.runUnknownJobs()
+	}
+	if base := tx.defaultRef(c.Repo); isNew && b.Commit.Ref != base {
+		baseBranch = cutRef(base, "refs/heads/")
+	}
+
+	if plan.IsFollowUp() && !plansGeneratedFile(plan.Placeholder) {
+		changes.add(plan.Placeholder.Name, plan.Placeholder.Changes)
+	}
+	tx.addRetriedChanges(changes, b)
+	return bases, baseBranch, changes.byName
+}
+
+// basesOf returns the last planned commit before b, and the later ones whose builds can still run jobs. isNew is true if
+// b's branch has no such commit because it was just created.
+func (tx *txn) basesOf(b *Build, own, last position) (bases []string, isNew bool) {
+	bases = []string{b.Commit.Before}
+	if last.Build >= own.Build {
+		return bases, bases[0] == ""
+	}
+
+	earlier := pushesOf(tx.pushes.Root(), tx.builds.Get, &b.Commit, own.Build-1)
+	isComplete := len(earlier) < recentPushes
+	for _, push := range earlier {
+		if push.ID <= last.Build || last.Build == 0 && bases[0] == "" {
+			isComplete = true
+			break
+		}
+		if push.RefState != RefCurrent && !push.awaitsCheck() {
+			continue
+		}
+
+		bases[0] = push.Commit.Before
+		if !push.Status.Terminal() || last.Build == 0 && push.Jobs > 1 {
+			bases = append(bases, push.Commit.SHA)
+		}
+	}
+
+	switch {
+	case !isComplete && (last.Build == 0 || len(bases) > len(earlier)):
+		return []string{""}, false
+	case last.Build != 0:
+		bases[0] = last.SHA
+	}
+	return bases, bases[0] == ""
+}
+
+// addRetriedChanges makes a retry run the same jobs, even if they have passed in another build since.
+func (tx *txn) addRetriedChanges(changes pendingChanges, b *Build) {
+	for ok := true; ok && b.RetryOf != 0 && b.RetryOf < b.ID; b, ok = tx.builds.Get(b.RetryOf.key()) {
+		jobs := collect(tx.jobs, b.RetryOf.key())
+		plan := jobNamed(jobs, changes.plan.recordName())
+		if plan == nil || plan.Status != Passed {
+			continue
+		}
+
+		for _, j := range addedBy(plan, jobs) {
+			changes.add(j.declared().Name, j.declared().Spec.Changes)
+		}
+		return
+	}
+}
+
+// addedBy returns the jobs that a plan job has added to jobs.
+func addedBy(plan *Job, jobs []*Job) []*Job {
+	return slices.DeleteFunc(slices.Clone(jobs[1:]), func(j *Job) bool { return j.Parent != plan.ID.Seq })
+}
+
+// pendingChanges collects the pipeline.Facts.Pending of a plan job.
+type pendingChanges struct {
+	plan   *Job
+	byName map[string]pipeline.Changes
+}
+
+// add adds to the changes of a job, under the name that it has in its file.
+func (p pendingChanges) add(name string, c pipeline.Changes) {
+	name = strings.TrimPrefix(name, followUpName(""))
+	switch spec := p.plan.Placeholder; {
+	case spec == nil:
+	case plansGeneratedFile(spec):
+		name = strings.TrimPrefix(name, strings.TrimPrefix(spec.Name, followUpName(""))+"/")
+	case spec.GeneratedBy != "":
+		name = strings.TrimPrefix(name, spec.GeneratedBy+"/")
+	}
+
+	p.byName[name] = p.byName[name].Union(c)
+}
+
+// addRecord adds what the jobs of r have not passed for, unless it is from a later push than own.
+func (p pendingChanges) addRecord(r *branchRecord, own position, isKnown func(*branchJob) bool) {
+	add := func(j *branchJob, c pipeline.Changes) {
+		if j != nil && j.Plan == p.plan.planName() && isKnown(j) {
+			p.add(j.Name, c)
+		}
+	}
+
+	for _, j := range r.Jobs {
+		if j.Since <= own.Build {
+			add(j, j.Changes)
+		} else {
+			add(j, pipeline.Changes{})
+		}
+
+		if j.Rerun != nil && !own.precedes(j.Rerun.At) {
+			add(j, j.Rerun.Changes.Union(pipeline.Changes{Rerun: true}))
+			for _, name := range j.Rerun.Needs {
+				add(r.job(name), pipeline.Changes{Rerun: true})
+			}
+		}
+	}
+}
+
+// runUnknownJobs makes every filter of a job without a record match. A placeholder has decided that for its jobs.
+func (p pendingChanges) runUnknownJobs() {
+	if !p.plan.IsFollowUp() || plansGeneratedFile(p.plan.Placeholder) {
+		p.byName[""] = pipeline.Changes{All: true}
+	}
+}

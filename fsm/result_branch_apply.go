@@ -1,0 +1,265 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// branchUpdate applies one build to the record of its branch.
+type branchUpdate struct {
+	*branchRecord
+	tx    *txn
+	build *Build
+	at    position
+	jobs  []*Job
+}
+
+// updateBranch records the jobs of a build that have ended since the last call, and its result so far.
+func (tx *txn) updateBranch(id BuildID) {
+	var ended []uint32
+	tx.endedJobs = slices.DeleteFunc(tx.endedJobs, func(j JobID) bool {
+		if j.Build == id {
+			ended = append(ended, j.Seq)
+		}
+		return j.Build == id
+	})
+
+	b, ok := tx.builds.Get(id.key())
+	if !ok || tx.version < stateversion.SafeDefaults || !b.isOfBranch() {
+		return
+	}
+
+	u := tx.newBranchUpdate(b)
+	for _, seq := range ended {
+		u.recordPlan(u.jobs[seq])
+	}
+	for _, seq := range ended {
+		u.recordResult(u.jobs[seq])
+	}
+	u.finish()
+}
+
+func (tx *txn) newBranchUpdate(b *Build) branchUpdate {
+	return branchUpdate{tx.branchOf(&b.Commit), tx, b, tx.positionOf(b), collect(tx.jobs, b.ID.key())}
+}
+
+// finish applies the build's result so far, and stores the record.
+func (u branchUpdate) finish() {
+	u.settleChanges()
+	u.dropReruns()
+	if !u.modified {
+		return
+	}
+
+	u.modified = false
+	u.Updated = u.tx.nextBuild
+	if _, existed := u.tx.branchRecords.Insert(u.key(), u.branchRecord); !existed {
+		u.tx.evictBranchRecord(u.build.Commit.Repo)
+	}
+}
+
+func (r *branchRecord) prepareChange() {
+	if !r.modified {
+		r.Plans, r.Jobs = slices.Clone(r.Plans), slices.Clone(r.Jobs)
+		r.modified = true
+	}
+}
+
+// modify returns an entry that the caller may change, and adds it if there is room.
+func (r *branchRecord) modify(name string) *branchJob {
+	r.prepareChange()
+
+	j := &branchJob{Name: name}
+	if i, found := r.find(name); found {
+		*j = *r.Jobs[i]
+		r.Jobs[i] = j
+	} else if len(r.Jobs) < maxRecordedJobs {
+		r.Jobs = slices.Insert(r.Jobs, i, j)
+	}
+	return j
+}
+
+// isPush reports whether the build is or retries a push.
+func (u branchUpdate) isPush() bool { return u.build.Commit.Event == EventPush }
+
+// recordPlan records the jobs that a plan job has added to the newest push. It ignores other jobs.
+func (u branchUpdate) recordPlan(plan *Job) {
+	b := u.build
+	if plan.Kind != KindPlan || plan.Status != Passed || !u.isPush() || b.RefState != RefCurrent {
+		return
+	}
+
+	name := plan.planName()
+	last, planned := u.plan(name)
+	if u.at.Build < last.Build || b.RetryOf == 0 && !b.IsPush() {
+		return
+	}
+
+	u.prepareChange()
+	u.Plans = slices.DeleteFunc(u.Plans, func(p branchPlan) bool { return p.Name == name })
+	u.Plans = append(u.Plans[:min(len(u.Plans), maxRecordedJobs)], branchPlan{name, u.at})
+
+	added := addedBy(plan, u.jobs)
+	u.dropRemovedJobs(name, added)
+	for _, j := range added {
+		if last.Build == u.at.Build && u.job(j.recordName()) != nil { // a retry
+			continue
+		}
+
+		spec, entry := j.declared().Spec, u.modify(j.recordName())
+		entry.Plan = name
+		if spec.Workflow != nil {
+			entry.Workflow = spec.Pipeline
+		}
+
+		entry.Filtered = entry.Filtered || j.hasChanges()
+		entry.OnPush = entry.OnPush || entry.Filtered || spec.Skip == ""
+		entry.Known = entry.Known || entry.OnPush || !planned
+		entry.setChanges(spec.Changes, u.at.Build, 0)
+	}
+}
+
+func (j *branchJob) setChanges(c pipeline.Changes, push, settledBy BuildID) {
+	j.Changes, j.SettledBy = c, settledBy
+	j.Since = cmp.Or(j.Since, push)
+	if isUnchanged(c) {
+		j.Since = 0
+	}
+}
+
+func isUnchanged(c pipeline.Changes) bool { return !c.All && len(c.Paths) == 0 && len(c.Steps) == 0 }
+
+// hasChanges reports whether a path filter of the job or of a step has matched.
+func (j *Job) hasChanges() bool {
+	spec := j.declared().Spec
+	return spec != nil && (spec.Changes.All || len(spec.Changes.Paths) > 0)
+}
+
+// dropRemovedJobs deletes the jobs that a plan no longer has, and those that they would add. A failure stays until the
+// push has a result. So does a workflow that its path filter may have kept from starting.
+func (u branchUpdate) dropRemovedJobs(plan string, added []*Job) {
+	names, started := make(map[string]bool, len(added)), make(map[string]bool)
+	for _, j := range added {
+		names[j.recordName()] = true
+		started[j.pipeline()] = true
+	}
+	mayReturn := func(name string) bool {
+		return slices.ContainsFunc(added, func(j *Job) bool { return j.mayAdd(name) })
+	}
+
+	for _, j := range slices.Clone(u.Jobs) {
+		isRemoved := j.Plan == plan && !names[j.Name] || plan == "" && j.Plan != "" && !mayReturn(j.Name)
+		isIdle := j.Workflow != "" && !started[j.Workflow]
+
+		switch {
+		case !isRemoved, isIdle && u.tx.SentByApp(&u.build.Commit): // such a push starts no workflow
+		case j.Rerun == nil && !(isIdle && j.Filtered):
+			i, _ := u.find(j.Name)
+			u.Jobs = slices.Delete(u.Jobs, i, i+1)
+		case !isUnchanged(j.Changes):
+			u.modify(j.Name).setChanges(pipeline.Changes{}, 0, 0)
+		}
+	}
+
+	if plan == "" {
+		u.Plans = slices.DeleteFunc(u.Plans, func(p branchPlan) bool { return p.Name != "" && !mayReturn(p.Name) })
+	}
+}
+
+// recordResult records a job that has ended.
+func (u branchUpdate) recordResult(j *Job) {
+	old := u.job(j.recordName())
+	if !isRealResult(j.Status) || j.Status == Passed && j.SkipsAllSteps() || j.hasFailed() && u.build.Unreported {
+		return
+	}
+	if old == nil && (!j.hasFailed() || u.build.Commit.Workflow != "") {
+		return
+	}
+
+	switch {
+	case old != nil && u.at.precedes(old.Ran):
+		if deploys := j.Environment() != "" || j.IsTrigger(); deploys && old.Rerun == nil && j.Cause != CauseDenied {
+			r := u.newRerun(j)
+			r.At = old.Ran
+			r.Result.Allowed = true // it says nothing about the head
+			u.modify(old.Name).Rerun = r
+		}
+	case j.hasFailed():
+		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil {
+			entry := u.modify(r.Result.Name)
+			entry.Ran, entry.Rerun = u.at, r
+		}
+	case old.Rerun == nil || u.isPush() && old.Rerun.At.precedes(u.at) || !newJobRecord(u.build, 0, j).omits(old.Rerun.Result):
+		entry := u.modify(old.Name)
+		entry.Ran, entry.Rerun = u.at, nil
+	}
+}
+
+func (u branchUpdate) newRerun(j *Job) *rerun {
+	r := &rerun{Result: newJobRecord(u.build, u.at.Build, j), At: u.at, Changes: pipeline.Changes{All: true}}
+	r.Result.Message = ""
+	if u.isPush() && j.ID.Seq != 0 {
+		r.Changes = j.declared().Spec.Changes
+	}
+
+	own := u.job(r.Result.Name)
+	if own == nil || !own.OnPush {
+		return r
+	}
+
+	required := make([]bool, len(u.jobs))
+	markRequired(u.jobs, j.ID.Seq, required)
+	for seq, other := range u.jobs {
+		entry := u.job(other.recordName())
+		if !required[seq] || entry == nil {
+			continue
+		}
+
+		r.Filtered = r.Filtered || entry.Filtered
+		if other != j && entry.Filtered {
+			r.Needs = append(r.Needs, entry.Name)
+		}
+	}
+	return r
+}
+
+// dropReruns ends the failures that a build with a result has made obsolete, because it no longer runs their jobs.
+func (u branchUpdate) dropReruns() {
+	b := u.build
+	result := b.Result()
+	decides := u.isPush() || len(u.Plans) == 0 && b.Commit.Workflow == "" && result != Skipped
+	if !result.Terminal() || result == Canceled || u.jobs[0].Status != Passed {
+		return
+	}
+
+	if decides && u.Decided.Build < u.at.Build && len(u.Plans)+len(u.Jobs) > 0 {
+		u.prepareChange()
+		u.Decided = u.at
+	}
+
+	for _, entry := range u.Jobs {
+		switch r := entry.Rerun; {
+		case r == nil:
+		case decides && r.At.precedes(u.at) && !u.stillAwaits(r),
+			result == Passed && r.At == u.at && r.Result.hasFailed() && hasNoJobFor(r.Result, u.jobs):
+			u.modify(entry.Name).Rerun = nil
+		}
+	}
+}
+
+// stillAwaits reports whether the build, which is of a newer commit, has not settled a failure. An approval that is
+// missing counts only with a path filter, because any commit changes the files of other jobs.
+func (u branchUpdate) stillAwaits(r *rerun) bool {
+	if plan, _ := u.jobs[0].Current(); r.Filtered && r.Result.EndedAt.After(plan.AssignedAt) {
+		return true // the plan did not know about it
+	}
+
+	behind := u.tx.behindApproval(u.jobs)
+	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
+		isOpen := !j.Status.Terminal() || j.Status == Canceled || j.Cause == CauseNeeds
+		return isOpen && (j.recordName() == r.Result.Name || j.mayAdd(r.Result.Name)) && (r.Filtered || !behind(j))
+	})
+}

@@ -1,0 +1,107 @@
+package fsm
+
+// This file decides when a job has passed for the changes that its path filters matched.
+
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// settleChanges clears the changes of the jobs that have passed in the last planned push, or in a retry of it.
+func (u branchUpdate) settleChanges() {
+	var unsettled []bool
+	for _, j := range u.jobs[1:] {
+		changes := j.declared().Spec.Changes
+		if isUnchanged(changes) {
+			continue
+		}
+
+		entry := u.job(j.recordName())
+		if entry == nil {
+			continue
+		}
+		if last, _ := u.plan(entry.Plan); last != u.at {
+			continue
+		}
+
+		if unsettled == nil {
+			unsettled = u.unsettledJobs()
+		}
+		settled := j.Status == Passed && !unsettled[j.ID.Seq] || j.isSkippedByWorkflow(u.jobs)
+
+		switch {
+		case settled && entry.SettledBy == 0:
+			u.modify(entry.Name).setChanges(j.skippedStepChanges(), u.at.Build, u.build.ID)
+		case !settled && entry.SettledBy == u.build.ID: // a dependent was approved, or the job was reopened
+			u.modify(entry.Name).setChanges(changes, u.at.Build, 0)
+		}
+	}
+}
+
+// skippedStepChanges returns the changes of the steps that another condition has skipped although their filters matched.
+func (j *Job) skippedStepChanges() (c pipeline.Changes) {
+	a, _ := j.Current()
+	for _, step := range j.Spec.Steps {
+		changes, matched := j.Spec.Changes.Steps[step.Name]
+		skipped := step.Skip != "" || runsWithoutFailure(step) && slices.ContainsFunc(a.Steps, func(r StepResult) bool {
+			return r.Name == step.Name && r.Status == Skipped
+		})
+
+		if matched && skipped {
+			c = c.Union(pipeline.Changes{Steps: map[string]pipeline.Changes{step.Name: changes}})
+		}
+	}
+	return c
+}
+
+// isSkippedByWorkflow reports whether j was skipped in a workflow that has run. The path filter belongs to the whole
+// workflow, which would otherwise start again for every push.
+func (j *Job) isSkippedByWorkflow(jobs []*Job) bool {
+	return j.Status == Skipped && j.Cause != CauseNeeds && j.workflow() != nil && slices.ContainsFunc(jobs, func(other *Job) bool {
+		return other.Kind == KindRun && other.Status == Passed && other.pipeline() == j.pipeline()
+	})
+}
+
+// unsettledJobs reports for each job whether it must run in the next build: it has not passed yet, or a job that cannot
+// run without it has not. A job that may never be approved counts only if its own filters matched.
+func (u branchUpdate) unsettledJobs() []bool {
+	unsettled, isOptional := make([]bool, len(u.jobs)), u.optionalJobs()
+	for _, j := range u.jobs[1:] {
+		switch parent := u.jobs[j.Parent]; {
+		case j.Status == Passed:
+		case j.Status == Skipped:
+			if j.hasChanges() && parent.IsFollowUp() && !plansGeneratedFile(parent.Placeholder) {
+				unsettled[j.Parent] = true // only its placeholder can add it again
+			}
+		case j.hasChanges() || !j.Allowed() && !isOptional(j):
+			markRequired(u.jobs, j.ID.Seq, unsettled)
+		}
+	}
+	return unsettled
+}
+
+// optionalJobs returns a function that reports whether a job lacks only an approval that its file or environment asks
+// for, and the commit can pass without it.
+func (u branchUpdate) optionalJobs() func(*Job) bool {
+	return u.tx.behindJobs(u.jobs, func(j *Job) bool {
+		isDeclared := j.NeedsApprover || j.Spec != nil && j.Spec.When.Manual
+		return isDeclared && j.Cause != CauseNeeds && !j.blocksCommit()
+	})
+}
+
+// markRequired marks a job and those without which it cannot run.
+func markRequired(jobs []*Job, seq uint32, marked []bool) {
+	if seq == 0 || marked[seq] {
+		return
+	}
+
+	j := jobs[seq]
+	marked[seq] = true
+	markRequired(jobs, j.Parent, marked)
+	if j.Spec.When.On == pipeline.OnSuccess {
+		for _, need := range j.Needs {
+			markRequired(jobs, need, marked)
+		}
+	}
+}

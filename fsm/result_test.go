@@ -1,0 +1,121 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestCommitStatusCombinesResultsOfJobs(t *testing.T) {
+	bothFail := "PUSH" + planned(1, "unit,lint") + ran("1.1", Failed) + ran("1.2", Failed)
+	for name, tt := range map[string]struct {
+		script string
+		want   Status
+	}{
+		"another branch lacks the job": {bothFail + "PUSH branch=other" + planned(2, "docs") + ran("2.1", Passed), Failed},
+		"a retry passes":               {bothFail + "PUSH retry=1" + planned(2, "unit,lint") + ran("2.1", Passed) + ran("2.2", Passed), Passed},
+		"a retry is canceled":          {bothFail + "PUSH retry=1" + planned(2, "unit,lint") + ran("2.1", Passed) + "cancel 2", Failed},
+		"a retry holds the job":        {bothFail + "PUSH retry=1" + planned(2, "unit,lint;manual") + ran("2.1", Passed), Failed},
+		"a retry no longer has it":     {bothFail + "PUSH retry=1" + planned(2, "unit") + ran("2.1", Passed), Passed},
+		"a pass is retried and canceled": {
+			"PUSH" + planned(1, "unit") + ran("1.1", Passed) + "PUSH retry=1" + planned(2, "unit") + "cancel 2", Passed,
+		},
+	} {
+		if got := newForgeEnv(t, tt.script).lastStatuses()[""]; got != tt.want {
+			t.Errorf("%s: the status is %s, want %s", name, got, tt.want)
+		}
+	}
+}
+
+func TestBlockingJobKeepsTheCommitPending(t *testing.T) {
+	for approve, want := range map[bool]Status{true: Passed, false: Canceled} {
+		forge, statuses := newDeployingForgeEnv(t)
+		env := forge.trustEnv
+		b, j := env.plan(request(EventPush, mainRef, nil), atHead,
+			runsTests, pipeline.Job{Name: "gate", When: pipeline.When{Manual: true}, Blocking: true})
+		env.run(j.ID, Passed)
+		if got := statuses()[""]; got != Running {
+			t.Errorf("the status is %s before the decision", got)
+		}
+
+		gate := JobID{Build: b.ID, Seq: 2}
+		env.must(Command{DecideJob: &DecideJob{Job: gate, Approve: approve, By: "ann"}})
+		if approve {
+			env.run(gate, Passed)
+		}
+		if b, _ = env.Build(b.ID); statuses()[""] != want || b.Result() != want {
+			t.Errorf("the status is %s and the result %s, want %s", statuses()[""], b.Result(), want)
+		}
+	}
+}
+
+func TestFailureOfDeletedBranchYieldsOnlyToAResult(t *testing.T) {
+	for job, want := range map[*pipeline.Job]Status{&runsTests: Passed, &skipsTests: Failed} {
+		forge, statuses := newDeployingForgeEnv(t)
+		env := forge.trustEnv
+		_, j := env.plan(request(EventPush, "refs/heads/old", nil), atHead, runsTests)
+		env.run(j.ID, Failed)
+		if _, j = env.plan(request(EventPush, topicRef, nil), atHead, *job); j.Status == Queued {
+			env.run(j.ID, Passed)
+		}
+
+		env.must(Command{DropSchedules: &DropSchedules{Repo: j.Repo, Branch: "old", By: ByWebhook}})
+		if got := statuses(); got[""] != want || got["test"] != want {
+			t.Errorf("the statuses are %v, want %s", got, want)
+		}
+	}
+}
+
+func TestResultsSurviveUpgradeSnapshotAndRemovalOfBuilds(t *testing.T) {
+	env := rollbackEnv{newTrustEnv(t)}
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.Outcomes}})
+	env.must(setProduction(nil))
+	env.deploy("main", "a")
+	failed := env.push("main", "ab", pipeline.Job{Name: "api", Changes: pipeline.Changes{Paths: []string{"api/x"}}})
+	env.run(failed, Failed)
+
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+	env.must(Command{ChangeHistory: &ChangeHistory{Expire: &ExpireBuilds{Builds: []BuildID{1, failed.Build}}}})
+	manual := env.build(request(EventManual, mainRef, func(c *AddBuild) { c.Commit.SHA, c.Commit.Unverified = "ab", false }), runsTests)
+	env.run(manual, Passed)
+	next := env.must(request(EventPush, mainRef, func(c *AddBuild) { c.Commit.SHA = "abc" })).Build
+
+	var snapshot bytes.Buffer
+	must(env.WriteTo(&snapshot))
+	s := must(Restore(&snapshot))
+
+	b, _ := s.Build(manual.Build)
+	if status, from := s.BranchResult(b, Passed); status != Failed || from != failed.Build {
+		t.Errorf("the branch is %s, from build %d", status, from)
+	}
+	b, _ = s.Build(next)
+	if bases, _, pending := s.PathChanges(b, env.job(JobID{Build: next})); bases[0] != "ab" || len(pending["api"].Paths) != 1 {
+		t.Errorf("the next push has the bases %q and the changes %v", bases, pending)
+	}
+	if e, _ := s.Environment("acme/api", "production"); len(e.Jobs) != 1 || e.Jobs[0].SHA != "a" {
+		t.Errorf("the jobs have deployed %v", e.Jobs)
+	}
+}
+
+func TestOtherBranchesDoNotEvictTheDefaultBranch(t *testing.T) {
+	tx := begin(newRollbackEnv(t, StateVersion).State, 1)
+	record := func(ref string) *branchRecord { return tx.branchOf(&Commit{Repo: "acme/api", Ref: ref}) }
+	add := func(ref string) {
+		r := record(ref)
+		r.Updated = tx.nextBuild
+		tx.nextBuild++
+		tx.branchRecords.Insert(r.key(), r)
+		tx.evictBranchRecord("acme/api")
+	}
+
+	add(mainRef)
+	for i := range maxBranchRecords {
+		add(fmt.Sprint(topicRef, i))
+	}
+	if record(mainRef).Updated == 0 || record(topicRef+"0").Updated != 0 || record(topicRef+"1").Updated == 0 {
+		t.Error("another record than that of the oldest unprotected branch was evicted")
+	}
+}

@@ -1,0 +1,301 @@
+package outcomes
+
+// This file keeps the results of a branch's jobs across builds.
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+type branchState struct {
+	plans   map[string]*build // the last push that each plan job has planned
+	jobs    map[string]*branchJob
+	decided *build // the last push with a result
+}
+
+type branchJob struct {
+	job                     *job
+	plan                    string
+	known, onPush, filtered bool
+
+	changes   pending
+	since     int
+	settledBy *build
+
+	ran   *build
+	rerun *rerun
+}
+
+// rerun describes a failure, or the deployment of an older commit.
+type rerun struct {
+	at       *build
+	status   status // empty unless it is a failure
+	endedAt  int
+	changes  pending
+	needs    []string
+	filtered bool
+}
+
+const firstPlan = "plan "
+
+func (m *model) branch(r ref) *branchState {
+	if m.branches[r] == nil {
+		m.branches[r] = &branchState{plans: map[string]*build{}, jobs: map[string]*branchJob{}}
+	}
+	return m.branches[r]
+}
+
+func (j *job) planName() string {
+	if j == nil {
+		return ""
+	}
+	return j.name
+}
+
+func (b *build) origin() *build {
+	if b.retryOf == nil {
+		return b
+	}
+	return b.retryOf.origin()
+}
+
+// precedes reports whether b is of an earlier commit of its branch than other, which may be nil.
+func (b *build) precedes(other *build) bool {
+	return other != nil && b.commit != other.commit && b.origin().id < other.origin().id
+}
+
+func (b *build) isOfBranch() bool {
+	return b.ref.branch() != "" && b.activity == nil && !(b.offRef && b.event == manual) && b.unplanned != canceled
+}
+
+// mayAdd reports whether a job with this name can come from j.
+func (j *job) mayAdd(name string) bool {
+	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "plan "), strings.TrimSuffix(strings.TrimPrefix(j.name, "plan "), "/"))
+	return ok && (j.kind != runsSteps || j.def.Generate != nil) && (rest == "" || rest[0] == '/' || rest[0] == ' ')
+}
+
+func (s *branchState) pending(push *build, planner *job, isKnown func(*branchJob) bool) (all []pendingOf) {
+	add := func(e *branchJob, p pending) {
+		if e != nil && e.plan == planner.planName() && isKnown(e) {
+			all = append(all, pendingOf{e.job, p})
+		}
+	}
+
+	for _, e := range s.jobs {
+		add(e, pending{})
+		if e.since <= push.id {
+			add(e, e.changes)
+		}
+		if e.rerun != nil && !push.precedes(e.rerun.at) {
+			add(e, e.rerun.changes.with(pending{rerun: true}))
+			for _, name := range e.rerun.needs {
+				add(s.jobs[name], pending{rerun: true})
+			}
+		}
+	}
+	return all
+}
+
+// recordPlan records the jobs that planner, or else the first plan, is about to add to b.
+func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
+	s, plan := m.branch(b.ref), planner.planName()
+	last := s.plans[plan]
+	if b.event != doPush || b.old || last != nil && last.id > b.push.id {
+		return
+	}
+
+	s.plans[plan] = b.push
+	mayReturn := func(name string) bool { return slices.ContainsFunc(jobs, func(j *job) bool { return j.mayAdd(name) }) }
+	maps.DeleteFunc(s.plans, func(name string, _ *build) bool { return plan == "" && name != "" && !mayReturn(name) })
+	maps.DeleteFunc(s.jobs, func(name string, e *branchJob) bool {
+		isListed := slices.ContainsFunc(jobs, func(j *job) bool { return j.name == name })
+		isRemoved := e.plan == plan && !isListed || plan == "" && e.plan != "" && !mayReturn(name)
+		if isRemoved {
+			e.setChanges(pending{}, b, nil)
+		}
+		return isRemoved && e.rerun == nil
+	})
+
+	for _, j := range jobs {
+		if s.jobs[j.name] == nil {
+			s.jobs[j.name] = &branchJob{}
+		} else if last == b.push {
+			continue
+		}
+
+		e := s.jobs[j.name]
+		e.job, e.plan = j, plan
+		e.filtered = e.filtered || j.changes != 0
+		e.onPush = e.onPush || e.filtered || !j.excluded
+		e.known = e.known || e.onPush || last == nil
+		e.setChanges(j.matched(), b, nil)
+	}
+}
+
+func (e *branchJob) setChanges(p pending, b, settledBy *build) {
+	e.changes, e.settledBy = p, settledBy
+	if p == (pending{}) {
+		e.since = 0
+	} else if e.since == 0 {
+		e.since = b.push.id
+	}
+}
+
+// hasResult reports whether j has passed or failed, and did not merely skip its step.
+func (j *job) hasResult() bool {
+	return j.status == failed || j.status == errored || j.status == passed && (j.works || j.isPlan())
+}
+
+// planJob returns the first plan job of b.
+func (b *build) planJob() *job {
+	j := &job{build: b, definition: definition{def: &jobDef{}, kind: plansFile, name: firstPlan}}
+	j.status, j.endedAt = passed, b.plannedAt
+	if b.unplanned != "" {
+		j.status = b.unplanned
+	}
+	return j
+}
+
+// recordResult records a job that has ended.
+func (m *model) recordResult(j *job) {
+	s := m.branch(j.ref)
+	e := s.jobs[j.name]
+	if !j.isOfBranch() || !j.hasResult() || e == nil && !j.hasFailed() {
+		return
+	}
+
+	r := &rerun{at: j.build, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
+	if j.event == doPush {
+		r.changes = j.matched()
+	}
+	for _, other := range j.jobs {
+		isNeeded := other == j || other.neededBy(func(dependent *job) bool { return dependent == j })
+		if o := s.jobs[other.name]; isNeeded && e != nil && e.onPush && o != nil && o.filtered {
+			r.needs, r.filtered = append(r.needs, other.name), true
+		}
+	}
+
+	switch {
+	case e != nil && j.precedes(e.ran):
+		if (j.def.Environment != "" || j.def.Trigger) && !j.isPlan() && e.rerun == nil && !j.denied() {
+			r.at, r.status = e.ran, ""
+			e.rerun = r
+		}
+	case !j.hasFailed():
+		isSchedulesPlan := j.name == firstPlan && j.event == schedule && e.rerun != nil && e.rerun.at.event != schedule
+		if !isSchedulesPlan {
+			e.ran, e.rerun = j.build, nil
+		}
+	case j.precedes(s.decided) && !r.filtered:
+	case e == nil:
+		s.jobs[j.name] = &branchJob{ran: j.build, rerun: r}
+	default:
+		e.ran, e.rerun = j.build, r
+	}
+}
+
+// updateBranch applies the jobs and the result of a build that has changed.
+func (m *model) updateBranch(b *build) {
+	s := m.branch(b.ref)
+	for _, j := range b.jobs {
+		switch e := s.jobs[j.name]; {
+		case e == nil || j.matched() == (pending{}) || s.plans[e.plan] != b.push:
+		case j.complete() && e.settledBy == nil && !j.works && !j.isPlan():
+			e.setChanges(pending{step: j.stepChanges}, b, b)
+		case j.complete() && e.settledBy == nil:
+			e.setChanges(pending{}, b, b)
+		case !j.complete() && e.settledBy == b:
+			e.setChanges(j.matched(), b, nil)
+		}
+	}
+	if !b.isOfBranch() || b.result.open() || b.result == canceled || b.unplanned != "" {
+		return
+	}
+
+	decides := b.event == doPush || len(s.plans) == 0 && b.result != skipped
+	if decides && len(s.plans)+len(s.jobs) > 0 && (s.decided == nil || s.decided.id < b.origin().id) {
+		s.decided = b.origin()
+	}
+
+	for name, e := range s.jobs {
+		switch r := e.rerun; {
+		case r == nil:
+		case decides && r.at.precedes(b) && !b.stillAwaits(name, r),
+			r.status != "" && r.at.origin() == b.origin() && b.passesWithout(name):
+			e.rerun = nil
+		}
+	}
+}
+
+func (b *build) stillAwaits(name string, r *rerun) bool {
+	return r.filtered && r.endedAt > b.plannedAt || b.has(func(j *job) bool {
+		isOpen := j.status.open() || j.status == canceled
+		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval())
+	})
+}
+
+// passesWithout reports whether b has passed, and has decided not to run a job.
+func (b *build) passesWithout(name string) bool {
+	if b.result != passed || name == firstPlan {
+		return false
+	}
+	if j := b.job(name); j != nil {
+		return !j.taken && (j.status == skipped || j.status == passed && !j.hasResult())
+	}
+	return !b.has(func(j *job) bool { return j.unreleased() && j.mayAdd(name) })
+}
+
+// branchResult returns the status of a branch whose newest build with a result is newest.
+func (m *model) branchResult(newest *build, own status) status {
+	builds := slices.DeleteFunc(slices.Clone(m.builds), func(b *build) bool {
+		return b.ref != newest.ref || b.commit != newest.commit || !b.isOfBranch() || b.event != doPush && !b.hasWorked
+	})
+
+	var counted []*job
+	for _, j := range lastResults(builds, newest) {
+		if !j.isPlan() && !j.def.Auxiliary || !j.succeeded() {
+			counted = append(counted, j)
+		}
+	}
+	for _, e := range m.branch(newest.ref).jobs {
+		if e.rerun != nil && e.rerun.status != "" {
+			counted = append(counted, &job{definition: definition{def: &jobDef{}}, run: run{status: e.rerun.status}})
+		}
+	}
+
+	isRunning := slices.ContainsFunc(builds, func(b *build) bool { return b.result.open() })
+	if result := worst(counted); result == failed || result == errored || len(counted) > 0 && !isRunning {
+		return result
+	}
+	return own
+}
+
+// lastResults returns the last real result of each job in builds. A job without one counts if it was canceled, and a push
+// or the build newest required it.
+func lastResults(builds []*build, newest *build) map[string]*job {
+	last := make(map[string]*job)
+	for _, b := range builds {
+		for _, j := range append([]*job{b.planJob()}, b.jobs...) {
+			isOptional := (j.isBehindApproval() && (j.unreleased() || b.canceled) || b.result == passed || b.result == skipped) && !j.blocks()
+			isRequired := j.status == canceled && !isOptional && (b.event == doPush || b == newest)
+			if j.status != skipped && j.status != passed && !j.hasResult() && j.lastResult != nil {
+				j = j.lastResult
+			}
+
+			isObsolete := j.status != passed && slices.ContainsFunc(builds, func(retry *build) bool {
+				retries := retry.retryOf != nil && retry.origin() == b.origin() && retry.activeAt >= j.endedAt
+				follows := j.status == canceled && retry.event == b.event && retry.id > b.id
+				return (retries || follows) && retry.passesWithout(j.name)
+			})
+			switch old := last[j.name]; {
+			case isObsolete:
+			case j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt), isRequired && old == nil:
+				last[j.name] = j
+			case old != nil && !old.hasResult() && old.event == j.event && old.offRef == j.offRef && !isRequired && (j.status.open() || j.status == canceled):
+				delete(last, j.name)
+			}
+		}
+	}
+	return last
+}

@@ -1,0 +1,233 @@
+package outcomes
+
+// This file has the rules of environments.
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// environment returns the environment that j deploys to. A job without a step to run deploys nothing.
+func (j *job) environment() (env environment, deploys bool) {
+	return environment{j.ref.repo, j.def.Environment}, j.kind == runsSteps && j.works && j.def.Environment != ""
+}
+
+// denied reports whether j names an environment that does not exist.
+func (j *job) denied() bool {
+	return j.kind == runsSteps && !slices.Contains([]string{"", staging, production, legacy}, j.def.Environment)
+}
+
+// deployments returns the last deployment of each service of an environment, and those that have started and not ended.
+func (m *model) deployments(env environment) []*job {
+	all := slices.DeleteFunc(m.openJobs(), func(j *job) bool {
+		own, deploys := j.environment()
+		return !deploys || own != env || !j.deploying
+	})
+	return append(all, m.services[env]...)
+}
+
+// lastPush returns the build of the last push of a commit to a ref, or 0.
+func (m *model) lastPush(r ref, c *commit) (id int) {
+	for _, b := range m.pushes[r] {
+		if b.commit == c {
+			id = b.id
+		}
+	}
+	return id
+}
+
+func (m *model) needsRollback(j *job) bool {
+	env, deploys := j.environment()
+	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool { return m.conflicts(j, d) })
+}
+
+// refuseOlder refuses the queued jobs that need a rollback.
+func (m *model) refuseOlder() {
+	for _, j := range m.openJobs() {
+		if j.status == queued && m.needsRollback(j) {
+			m.refuse(j)
+		}
+		m.stopWorkBefore(j)
+	}
+}
+
+// stopOvertaken stops the running deployments that are older than d, which has passed.
+func (m *model) stopOvertaken(env environment, d *job) {
+	for _, j := range m.deployments(env) {
+		if j.status == running && m.conflicts(j, d) {
+			j.overtaken = true
+			m.stop(j, byNewer)
+		}
+	}
+}
+
+func (m *model) refuse(j *job) {
+	j.refused = true
+	m.end(j, canceled, byRejection)
+}
+
+// sourceCommit is the build whose commit a triggered build or a workflow_run deploys.
+type sourceCommit struct {
+	build           *build
+	trigger         *job
+	headAt          int
+	began, rollback int
+}
+
+// sourceFor returns the source of a build that j starts. trigger is j or nil.
+func (m *model) sourceFor(j, trigger *job) *sourceCommit {
+	s := *cmp.Or(j.source, &sourceCommit{build: j.build, headAt: m.lastPush(j.ref, j.commit)})
+	if j.source == nil && j.readsHistory() {
+		s.headAt = max(s.headAt, j.headAt)
+	}
+
+	s.trigger = cmp.Or(s.trigger, trigger)
+	s.began, s.rollback = j.beganAt(), j.rollbackAt()
+	return &s
+}
+
+// readsHistory reports whether the plan of b has asked git for the ancestors of its commit.
+func (b *build) readsHistory() bool {
+	return b.has(func(j *job) bool { return j.parent == nil && !j.excluded && j.def.mayDeploy() }) ||
+		b.retryOf != nil && b.retryOf.readsHistory()
+}
+
+func (s *sourceCommit) olderThan(other *sourceCommit) bool {
+	if s == nil || other == nil || s.build.commit == other.build.commit {
+		return false
+	}
+
+	isAncestor := other.build.readsHistory() && other.build.commit.contains(s.build.commit)
+	return isAncestor || s.build.ref == other.build.ref && s.headAt != 0 && s.headAt < other.headAt
+}
+
+// rollback returns the time of an event with --rollback, or 0.
+func (m *model) rollback(e *event) int { return m.clock * count(e.Rollback) }
+
+// rollbackAt returns the time of the rollback that j belongs to, or 0.
+func (j *job) rollbackAt() int {
+	if j.parent != nil {
+		return cmp.Or(j.rollbackOver, j.parent.rollbackAt())
+	}
+	return cmp.Or(j.rollbackOver, j.rollback, cmp.Or(j.source, &sourceCommit{}).rollback)
+}
+
+// beganAt returns the time of the last request that has led to j.
+func (j *job) beganAt() int {
+	at := max(cmp.Or(cmp.Or(j.source, &sourceCommit{}).began, j.createdAt), j.requestedAt)
+	for _, n := range j.needs {
+		at = max(at, n.beganAt())
+	}
+	if j.parent != nil {
+		at = max(at, j.parent.beganAt())
+	}
+	return at
+}
+
+// declares reports whether the files of b have j.
+func (b *build) declares(j *job) bool {
+	return b.has(func(own *job) bool {
+		name := own.declared + own.suffix
+		return own.parent == nil && (name == j.declared+j.suffix || name == j.declared || strings.HasPrefix(j.declared, name+"/"))
+	})
+}
+
+func (j *job) trigger() *job { return cmp.Or(j.source, &sourceCommit{}).trigger }
+
+// mayBecome reports whether newer may deploy the service of j: it is the same job, or its commit lacks j.
+func (j *job) mayBecome(newer *job) bool {
+	isDirect := j.trigger() == nil || newer.trigger() == nil
+	return (j.isSame(newer) || !newer.declares(j)) && (isDirect || j.trigger().mayBecome(newer.trigger()))
+}
+
+// recordDeployment records a job that has passed.
+func (m *model) recordDeployment(env environment, j *job) {
+	d := *j
+	d.deployment = &deployment{j.beganAt(), j.rollbackAt()}
+	m.services[env] = slices.DeleteFunc(m.services[env], func(old *job) bool {
+		isReplaced := old.mayBecome(j) && j.mayBecome(old) && (old.trigger() == nil) == (j.trigger() == nil)
+		if isReplaced {
+			d.deployment.rolledBack = cmp.Or(d.deployment.rolledBack, old.deployment.rolledBack)
+		}
+		return isReplaced
+	})
+	m.services[env] = append(m.services[env], &d)
+	m.deployed[env] = j
+}
+
+// deployment holds the times that order the deployment of a job.
+type deployment struct{ began, rolledBack int }
+
+func (j *job) times() *deployment {
+	return cmp.Or(j.deployment, &deployment{j.beganAt(), j.rollbackAt()})
+}
+
+// hasOlderCommit reports whether j is of an older commit than d.
+func (m *model) hasOlderCommit(j, d *job) bool {
+	own, other := max(j.headAt, m.lastPush(j.ref, j.commit)), m.lastPush(j.ref, d.commit)
+	if d.ref == j.ref {
+		other = max(other, d.headAt)
+	}
+	return j.commit != d.commit && (d.commit.contains(j.commit) || own < other)
+}
+
+// reverts reports whether j would replace the deployment d with an older commit.
+func (m *model) reverts(j, d *job) bool {
+	return j.mayBecome(d) && (m.hasOlderCommit(j, d) || j.followsOlderRun(d.build) || j.source.olderThan(d.source))
+}
+
+// conflicts reports whether j would revert d, and has no rollback for that.
+func (m *model) conflicts(j, d *job) bool {
+	rollback := j.rollback
+	for p := j; p != nil; p = p.parent {
+		rollback = max(rollback, p.rollbackOver)
+	}
+	if j.source != nil && !m.hasOlderCommit(j, d) {
+		rollback = max(rollback, j.source.rollback)
+	}
+	return j.def.Environment != legacy && d.times().began >= rollback && m.reverts(j, d)
+}
+
+// undoesRollback reports whether j began before a rollback that it would replace with a newer commit.
+func (m *model) undoesRollback(j *job) bool {
+	env, deploys := j.environment()
+	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool {
+		isNewer := d.commit != j.commit && (j.commit.contains(d.commit) || d.ref == j.ref && d.headAt < j.headAt)
+		return j.beganAt() < d.times().rolledBack && d.mayBecome(j) && (isNewer || d.source.olderThan(j.source))
+	})
+}
+
+func (m *model) areRivals(a, b *job) bool {
+	env, deploys := a.environment()
+	other, alsoDeploys := b.environment()
+	return deploys && alsoDeploys && env == other && a.build != b.build && (m.reverts(a, b) || m.reverts(b, a))
+}
+
+func (m *model) waitsForRival(j *job) bool {
+	isRival := func(other *job) bool { return other.status == running && !other.def.Trigger && m.areRivals(j, other) }
+	return j.def.Environment != "" && (j.def.Environment != legacy || j.rollbackAt() != 0) && m.first(isRival) != nil
+}
+
+// stopWorkBefore stops the deployments that began before j, if that is a rollback.
+func (m *model) stopWorkBefore(j *job) {
+	isActive := func(j *job) bool { return (j.status == queued || j.status == running) && !j.overtaken }
+	if !isActive(j) || j.stop != 0 || j.rollbackAt() == 0 {
+		return
+	}
+
+	for _, other := range m.openJobs() {
+		switch {
+		case !isActive(other) || other.beganAt() >= j.rollbackAt() || !m.areRivals(j, other):
+		case other.status == queued:
+			m.refuse(other)
+		default:
+			other.overtaken = true
+			m.stop(other, byNewer)
+		}
+	}
+}
+
+func (j *jobDef) mayDeploy() bool {
+	return j.Trigger || j.Environment != "" || j.Generate != nil
+}

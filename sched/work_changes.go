@@ -1,0 +1,18 @@
+package sched
+
+import (
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+)
+
+// addChanges sets what the path filters of a push see.
+func addChanges(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
+	if b.Commit.Event != fsm.EventPush {
+		return
+	}
+
+	bases, baseBranch, pending := s.PathChanges(b, plan)
+	w.Commit.Before, w.OtherBases = bases[0], bases[1:]
+	w.BaseBranch = baseBranch
+	w.Pending = nilIfEmpty(pending)
+}

@@ -123,7 +123,7 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		return fmt.Errorf("%w: the webhook does not have the ID of the linked repository", activity.ErrIgnored)
 	}
 	if c.closesPullRequest() && tx.version >= stateversion.SafeDefaults {
-		tx.markGone(c)
+		tx.markRefGone(*c)
 	}
 
 	push := tx.pushesOf(c).current()

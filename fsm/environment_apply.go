@@ -158,6 +158,7 @@ func (tx *txn) recordDeployment(j *Job) {
 		env.Current = &current
 	}
 	if d.Status == Passed && tx.version >= stateversion.SafeDefaults {
+		tx.rerunAfterRollback(old, j)
 		env.setDeployed(d)
 	}
 	if d.Status.Terminal() {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // maxServices limits Environment.Jobs. Above it, the oldest is dropped.
@@ -112,7 +113,17 @@ func (j jobIdentity) mayBecome(newer jobIdentity) bool {
 	if !newer.commit.listsJobs() {
 		return !j.commit.hasJob(newer)
 	}
+
+	// The jobs that a follow-up plan adds can have other names in each build, so they differ only if one build had both.
+	if slices.ContainsFunc(newer.commit.Jobs, func(name string) bool { return j.comesFrom(name) && newer.comesFrom(name) }) {
+		return !newer.commit.namesJob(j) && !j.commit.namesJob(newer)
+	}
 	return !newer.commit.hasJob(j)
+}
+
+// comesFrom reports whether an entry of CommitHistory.Jobs is the job's matrix, generator or call.
+func (j jobIdentity) comesFrom(name string) bool {
+	return name == j.of || strings.HasSuffix(name, "/") && strings.HasPrefix(j.name, name)
 }
 
 // is reports whether two jobs have the same name, or each commit lacks the other's job.
@@ -123,11 +134,28 @@ func (j jobIdentity) is(other jobIdentity) bool {
 
 func (h *CommitHistory) listsJobs() bool { return h != nil && len(h.Jobs) > 0 }
 
-// hasJob reports whether the commit has a job, or the matrix, generator, call or workflow that it comes from.
+func (h *CommitHistory) namesJob(j jobIdentity) bool {
+	return h != nil && slices.Contains(h.Jobs, j.name)
+}
+
 func (h *CommitHistory) hasJob(j jobIdentity) bool {
-	return h != nil && slices.ContainsFunc(h.Jobs, func(name string) bool {
-		return name == j.name || name == j.of || strings.HasSuffix(name, "/") && strings.HasPrefix(j.name, name)
-	})
+	return h.namesJob(j) || h != nil && slices.ContainsFunc(h.Jobs, j.comesFrom)
+}
+
+// withJobs returns h, which may be nil, with the jobs of a follow-up plan.
+func (h *CommitHistory) withJobs(jobs []pipeline.Job) *CommitHistory {
+	if !h.listsJobs() {
+		return h
+	}
+
+	next := *h
+	next.Jobs = slices.Clone(h.Jobs)
+	for i := range jobs {
+		if len(next.Jobs) < maxRecordedJobs && !slices.Contains(next.Jobs, jobs[i].Name) {
+			next.Jobs = append(next.Jobs, jobs[i].Name)
+		}
+	}
+	return &next
 }
 
 // setDeployed records a deployment that has passed. Work from before an earlier rollback still cannot replace it.

@@ -84,12 +84,27 @@ func (tx *txn) orderWait(j *Job) string {
 	return ""
 }
 
-// areRivals reports whether two jobs deploy an older and a newer commit of one service.
+// areRivals reports whether two jobs deploy an older and a newer commit of one service, or compete with a rollback.
 func (tx *txn) areRivals(a, b *Job) bool {
 	if a.Repo != b.Repo || a.Environment() != b.Environment() || a.ID.Build == b.ID.Build || a.SkipsAllSteps() || b.SkipsAllSteps() {
 		return false
 	}
-	return tx.wouldRevert(a, tx.deploymentOf(b)) || tx.wouldRevert(b, tx.deploymentOf(a))
+
+	first, second := tx.deploymentOf(a), tx.deploymentOf(b)
+	isRollback := tx.rollbackOf(a) != nil || tx.rollbackOf(b) != nil
+	return isRollback && first.competesWith(second) || tx.wouldRevert(a, second) || tx.wouldRevert(b, first)
+}
+
+// competesWith reports whether two deployments put different commits on one service. Each pull request has its own
+// preview.
+func (d *Deployment) competesWith(other *Deployment) bool {
+	own, theirs := cmp.Or(d.Source, &buildSource{Ref: d.Ref}), cmp.Or(other.Source, &buildSource{Ref: other.Ref})
+	isPreview := func(ref string) bool { return cutRef(ref, "refs/heads/")+cutRef(ref, "refs/tags/") == "" }
+	if own.Ref != theirs.Ref && (isPreview(own.Ref) || isPreview(theirs.Ref)) {
+		return false
+	}
+
+	return (d.SHA != other.SHA || own.SHA != theirs.SHA) && d.service().mayBecome(other.service())
 }
 
 // deploymentOf returns the fields of a job's deployment that order it.
@@ -101,7 +116,7 @@ func (tx *txn) deploymentOf(j *Job) *Deployment {
 	}
 }
 
-// undoneRollback returns a rollback that j would replace with a newer commit although j began before it, or nil.
+// undoneRollback returns a rollback that j would replace although j began before it, or nil.
 func (tx *txn) undoneRollback(j *Job) *Deployment {
 	env, ok := tx.policy().environment(j.Repo, j.Environment())
 	if !ok || j.SkipsAllSteps() {
@@ -109,14 +124,7 @@ func (tx *txn) undoneRollback(j *Job) *Deployment {
 	}
 
 	for _, d := range env.active() {
-		if d.RolledBack == (moment{}) || !tx.beginningOf(j).precedes(d.RolledBack) {
-			continue
-		}
-
-		own := tx.deploymentOf(j)
-		rolledBack := &Build{Commit: Commit{SHA: d.SHA, Ref: d.Ref}, History: d.History, HeadAt: d.HeadAt}
-		isNewer := rolledBack.olderThan(own, nil) || d.Source.olderThan(own.Source)
-		if isNewer && d.service().mayBecome(own.service()) {
+		if d.RolledBack != (moment{}) && tx.beginningOf(j).precedes(d.RolledBack) && d.competesWith(tx.deploymentOf(j)) {
 			return d
 		}
 	}
@@ -171,7 +179,8 @@ func (tx *txn) earlierBuilds(b *Build) (ids []BuildID) {
 
 	tx.eachLive(func(other *Build) bool {
 		o := &other.Commit
-		if other.ID < b.ID && o.Event == EventPullRequest && sameRef(c, o) && (c.closesPullRequest() || o.closesPullRequest()) {
+		isOwn := o.Event == EventPullRequest && sameRef(c, o) || o.Repo == c.Repo && o.run() != nil && o.run().Ref == c.Ref
+		if other.ID < b.ID && isOwn && (c.closesPullRequest() || o.closesPullRequest()) {
 			ids = append(ids, other.ID)
 		}
 		return true
@@ -181,10 +190,21 @@ func (tx *txn) earlierBuilds(b *Build) (ids []BuildID) {
 	return ids
 }
 
+// inheritWaiters makes the builds that wait for cause also wait for a workflow_run that follows it.
+func (tx *txn) inheritWaiters(id, cause BuildID) {
+	for _, plan := range collect(tx.queued, nil) {
+		if slices.Contains(plan.After, cause) {
+			next := *plan
+			next.After = append(slices.Clip(plan.After), id)
+			tx.putJob(&next)
+		}
+	}
+}
+
 // stopIfOutwaited cancels a build that awaits approval while a later build of its pull request waits for it.
 func (tx *txn) stopIfOutwaited(id BuildID) {
 	b, ok := tx.builds.Get(id.key())
-	if !ok || b.Commit.Event != EventPullRequest || b.Outcome() != AwaitingApproval {
+	if !ok || b.Commit.Event != EventPullRequest && b.Commit.run() == nil || b.Outcome() != AwaitingApproval {
 		return
 	}
 

@@ -64,3 +64,24 @@ func TestRollbackEndsAfterAllEarlierWork(t *testing.T) {
 	env.wantStatus(tested, Canceled)
 	env.wantStatus(env.push("main", "abcd", deploys), Queued)
 }
+
+func TestRollbackToAnotherBranchStopsEarlierWork(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	hotfix := env.deploy("release", "ax")
+	running := env.start(env.push("main", "ab", deploys))
+
+	env.wantWait(JobID{Build: env.must(env.retryJob(hotfix, true)).Build, Seq: hotfix.Seq}, running.Job)
+}
+
+func TestJobsOfADynamicMatrixDifferOnlyIfOneBuildHadBoth(t *testing.T) {
+	job := func(names ...string) jobIdentity {
+		return jobIdentity{names[0], "deploy", &CommitHistory{Jobs: append(names, "deploy")}}
+	}
+
+	if !job("deploy (v1)").mayBecome(job("deploy (v2)")) {
+		t.Error("two versions count as two services")
+	}
+	if job("deploy (api)", "deploy (web)").mayBecome(job("deploy (web)")) {
+		t.Error("two services count as one")
+	}
+}

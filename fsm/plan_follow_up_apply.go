@@ -103,6 +103,7 @@ func (tx *txn) concludeFollowUp(j *Job, o Outcome) {
 		return
 	}
 	b := *tx.buildOf(j)
+	b.History = b.History.withJobs(o.Plan.Jobs)
 	tx.addWarnings(&b, o.Plan.Warnings)
 	tx.putBuild(&b)
 	tx.appendJobs(j, o.Plan.Jobs, j.Needs)

@@ -115,6 +115,7 @@ func newJobRecord(b *Build, origin BuildID, j *Job) *jobRecord {
 		r.Status = Queued
 	case j.Status == Skipped && j.Cause == CauseNeeds:
 		r.Status = Canceled
+	case j.workflow() != nil && b.Commit.Event == EventPullRequest: // a check of labels passes by skipping its step
 	case j.Status == Passed && j.SkipsAllSteps():
 		r.Status, r.Message = Skipped, "its conditions excluded every step"
 	}
@@ -181,7 +182,8 @@ func (r *jobRecord) replaces(old *jobRecord) bool {
 
 // omits reports whether r is a pass for another event that has left out the work in which failure has failed.
 func (r *jobRecord) omits(failure *jobRecord) bool {
-	if r.Event == failure.Event || r.hasFailed() || !failure.hasFailed() {
+	isOfPullRequest := strings.HasPrefix(string(r.Event), string(EventPullRequest)) // a label can satisfy the step
+	if r.Event == failure.Event || isOfPullRequest || r.hasFailed() || !failure.hasFailed() {
 		return false
 	}
 

@@ -49,7 +49,7 @@ type branchJob struct {
 	Workflow string `json:"workflow,omitempty"` // its pipeline, if that is a workflow
 
 	Known    bool `json:"known,omitempty"`    // its filters have seen all changes up to the last plan
-	OnPush   bool `json:"on_push,omitempty"`  // a push has selected it
+	OnPush   bool `json:"on_push,omitempty"`  // a push has selected it or, in a workflow, has run it
 	Filtered bool `json:"filtered,omitempty"` // a path filter has selected it
 
 	// Ran is the commit of its last real result.
@@ -148,7 +148,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (bases []string, baseBranch str
 		}
 	case !planned && isNew && c.Ref != tx.defaultRef(c.Repo):
 		c.Ref = tx.defaultRef(c.Repo)
-		changes.addRecord(tx.branchOf(&c), own, func(j *branchJob) bool { return j.OnPush })
+		changes.addRecord(tx.branchOf(&c), own, func(j *branchJob) bool { return j.OnPush || j.Workflow != "" })
 		changes.runUnknownJobs()
 	}
 	if base := tx.defaultRef(c.Repo); isNew && b.Commit.Ref != base {

@@ -20,10 +20,23 @@ func (tx *txn) forgetBranch(repo, ref string) {
 	}
 
 	c := &Commit{Repo: repo, CloneURL: remote.CloneURL, Ref: ref}
-	tx.branchRecords.Delete(recordKey(tx.repoID(repo), c.host(), ref))
+	if r := tx.branchOf(c); r.Updated != 0 { // its deployments remain, so the next branch of that name is compared with it
+		r.Jobs = nil
+		tx.branchRecords.Insert(r.key(), r)
+	}
+
 	if head, ok := tx.heads.Get(nameKey(repo, ref)); ok {
 		c.SHA = head.SHA
-		tx.markGone(c)
+	}
+	tx.markRefGone(*c)
+}
+
+// markRefGone calls markGone for c, and for the recent commits of its ref.
+func (tx *txn) markRefGone(c Commit) {
+	tx.markGone(&c)
+	for _, push := range tx.pushesOf(&c) {
+		c.SHA = push.Commit.SHA
+		tx.markGone(&c)
 	}
 }
 

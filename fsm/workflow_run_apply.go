@@ -113,6 +113,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 	}
 	if result.Err == nil && !result.Known {
 		tx.inheritCause(result.Build, b, j)
+		tx.inheritWaiters(result.Build, b.ID)
 	}
 	if b.Interrupted { // the lost entries may have started it too
 		tx.markInterrupted(result.Build)

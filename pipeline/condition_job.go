@@ -31,6 +31,7 @@ func (r *reader) decideJob(job *Job, c ifCondition, decide func(expr.Status) exp
 	switch {
 	case possible == 0:
 		job.Skip = c.skipReason()
+		job.Disabled = expr.IsFalse(c.text)
 	case !c.CallsStatus():
 	case possible == jobspec.Succeeded:
 		job.When.On = OnSuccess

@@ -103,6 +103,8 @@ type Job struct {
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
 
+	// Disabled is true if "if: false" skips the job, so that its last failure no longer counts.
+	Disabled bool `json:"disabled,omitempty" since:"12" optional:"true"`
 	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.
 	Blocking bool `json:"blocking,omitempty" since:"12"`
 	// Auxiliary means that nothing ran in a build in which only this job did.

@@ -260,3 +260,32 @@ func TestFailedJobRunsAfterItsDefinitionChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestSkippingAFailedJobKeepsTheBranchRed(t *testing.T) {
+	const jobs = "  lint: {extends: .x}\n  api: {extends: .x, when: {path: api}, if: %q}"
+	for condition, want := range map[string]fsm.Status{"1 == 2": fsm.Failed, "${{ false }}": fsm.Passed} {
+		f := newFilteredBranch(t, fmt.Sprintf(jobs, "true"))
+		f.planFile(f.commit("api"))
+		f.run(1, "api")
+
+		f.setJobs(fmt.Sprintf(jobs, condition))
+		f.planFile(f.commit("docs"))
+		f.run(2, "")
+
+		b, _ := f.s.Build(2)
+		if got, _ := f.s.BranchResult(b, b.Result()); got != want {
+			t.Errorf("if %s: the branch is %s, want %s", condition, got, want)
+		}
+	}
+}
+
+func TestRecreatedBranchIsComparedWithItsLastCommit(t *testing.T) {
+	f := newFilteredBranch(t, "  api: {extends: .x, when: {path: api}}")
+	f.planFile(f.commit("api"))
+	f.run(1, "")
+	f.apply(fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: "acme/api", Branch: "main", By: fsm.ByWebhook}})
+
+	if w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.push("", "2")}}); w.Commit.Before != "1" {
+		t.Errorf("the base is %q, want the last commit of the deleted branch", w.Commit.Before)
+	}
+}

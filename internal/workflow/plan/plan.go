@@ -64,7 +64,7 @@ type Result struct {
 	// Found is the number of workflow files. Skipped says for each one without jobs why it does not start.
 	Found   int
 	Skipped []string
-	// Idle lists the pipelines of the workflows that the event or its changes do not start.
+	// Idle has the entries of fsm.CommitHistory.Jobs for the workflows that the event or its changes do not start.
 	Idle []string
 }
 
@@ -126,7 +126,7 @@ func (r *Result) add(p *planner) error {
 		return err
 	case match.Skip != "":
 		r.Skipped = append(r.Skipped, p.base.File+": "+match.Skip)
-		r.Idle = append(r.Idle, p.pipeline)
+		r.Idle = append(r.Idle, p.idleJobs(w)...)
 		r.Warnings = append(r.Warnings, errs[:min(len(errs), 1)]...)
 		return nil
 	case len(errs) > 0:
@@ -144,6 +144,21 @@ func (r *Result) add(p *planner) error {
 	}
 	r.Jobs, r.Warnings = append(r.Jobs, jobs...), append(r.Warnings, p.warnings...)
 	return p.fatal
+}
+
+// idleJobs returns Result.Idle for a workflow. One that runs only for pull requests or calls deploys no branch or tag.
+func (p *planner) idleJobs(w *workflow.Workflow) (names []string) {
+	indirect := []string{"pull_request", "pull_request_target", "merge_group", "workflow_call"}
+	deploysRefs := slices.ContainsFunc(w.On, func(e workflow.Event) bool { return !slices.Contains(indirect, e.Name) })
+	if !deploysRefs && p.input.Work.Commit.Event != fsm.EventPullRequest {
+		return nil
+	}
+
+	for _, j := range w.Jobs {
+		name := p.pipeline + "/" + j.ID
+		names = append(names, name, name+"/")
+	}
+	return names
 }
 
 // match reports whether the build starts a workflow. If the events of an invalid file are unknown, those of pushes and

@@ -82,10 +82,7 @@ func (p *Planner) addDeployed(commits map[string]bool, environment, job string) 
 
 // deployingJobs returns fsm.CommitHistory.Jobs. The plan lacks the details of a skipped job, so each is listed.
 func (p *Planner) deployingJobs(plan *pipeline.Pipeline) (names []string) {
-	for _, name := range p.idle {
-		names = append(names, name+"/")
-	}
-
+	names = slices.Clone(p.idle[:min(len(p.idle), fsm.MaxBuildJobs)])
 	for i := range plan.Jobs {
 		j := &plan.Jobs[i]
 		isUnknown := j.Deferred != nil || j.Skip != ""

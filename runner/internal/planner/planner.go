@@ -73,7 +73,7 @@ type Planner struct {
 	attempt int
 
 	actions    *actions.Resolver // nil until resolver is called
-	idle       []string          // the pipelines of the workflows that the build does not start
+	idle       []string          // workflows.Result.Idle
 	verified   bool              // the remote has confirmed the commit
 	onNoBranch bool              // the job is for a pull request whose commit is on no branch
 

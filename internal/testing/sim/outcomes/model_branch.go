@@ -3,6 +3,7 @@ package outcomes
 // This file keeps the results of a branch's jobs across builds.
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -165,22 +166,11 @@ func (m *model) recordResult(j *job) {
 		return
 	}
 
-	r := &rerun{at: j.build, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
-	if j.event == doPush {
-		r.changes = j.matched()
-	}
-	for _, other := range j.jobs {
-		isNeeded := other == j || other.neededBy(func(dependent *job) bool { return dependent == j })
-		if o := s.jobs[other.name]; isNeeded && e != nil && e.onPush && o != nil && o.filtered {
-			r.needs, r.filtered = append(r.needs, other.name), true
-		}
-	}
-
+	r := m.newRerun(s, j)
 	switch {
 	case e != nil && j.precedes(e.ran):
-		if (j.def.Environment != "" || j.def.Trigger) && !j.isPlan() && e.rerun == nil && !j.denied() {
-			r.at, r.status = e.ran, ""
-			e.rerun = r
+		if (j.def.Environment != "" || j.def.Trigger) && !j.isPlan() && !j.denied() {
+			m.recordOlderDeployment(s, j)
 		}
 	case !j.hasFailed():
 		isSchedulesPlan := j.name == firstPlan && j.event == schedule && e.rerun != nil && e.rerun.at.event != schedule
@@ -192,6 +182,29 @@ func (m *model) recordResult(j *job) {
 		s.jobs[j.name] = &branchJob{ran: j.build, rerun: r}
 	default:
 		e.ran, e.rerun = j.build, r
+	}
+}
+
+func (m *model) newRerun(s *branchState, j *job) *rerun {
+	e := s.jobs[j.name]
+	r := &rerun{at: j.build, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
+	if j.event == doPush {
+		r.changes = j.matched()
+	}
+	for _, other := range j.jobs {
+		isNeeded := other == j || other.neededBy(func(dependent *job) bool { return dependent == j })
+		if o := s.jobs[other.name]; isNeeded && e != nil && e.onPush && o != nil && o.filtered {
+			r.needs, r.filtered = append(r.needs, other.name), true
+		}
+	}
+
+	return r
+}
+
+func (m *model) recordOlderDeployment(s *branchState, j *job) {
+	if e := s.jobs[j.name]; e != nil && e.rerun == nil {
+		e.rerun = m.newRerun(s, j)
+		e.rerun.at, e.rerun.status = cmp.Or(e.ran, &build{}), ""
 	}
 }
 
@@ -229,6 +242,10 @@ func (m *model) updateBranch(b *build) {
 }
 
 func (b *build) stillAwaits(name string, r *rerun) bool {
+	if j := b.job(name); j != nil && r.status == failed && r.at.event == doPush && j.parent == nil && j.changes != 0 && j.excluded {
+		return true
+	}
+
 	return r.filtered && r.endedAt > b.plannedAt || b.has(func(j *job) bool {
 		isOpen := j.status.open() || j.status == canceled
 		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval())
@@ -244,58 +261,4 @@ func (b *build) passesWithout(name string) bool {
 		return !j.taken && (j.status == skipped || j.status == passed && !j.hasResult())
 	}
 	return !b.has(func(j *job) bool { return j.unreleased() && j.mayAdd(name) })
-}
-
-// branchResult returns the status of a branch whose newest build with a result is newest.
-func (m *model) branchResult(newest *build, own status) status {
-	builds := slices.DeleteFunc(slices.Clone(m.builds), func(b *build) bool {
-		return b.ref != newest.ref || b.commit != newest.commit || !b.isOfBranch() || b.event != doPush && !b.hasWorked
-	})
-
-	var counted []*job
-	for _, j := range lastResults(builds, newest) {
-		if !j.isPlan() && !j.def.Auxiliary || !j.succeeded() {
-			counted = append(counted, j)
-		}
-	}
-	for _, e := range m.branch(newest.ref).jobs {
-		if e.rerun != nil && e.rerun.status != "" {
-			counted = append(counted, &job{definition: definition{def: &jobDef{}}, run: run{status: e.rerun.status}})
-		}
-	}
-
-	isRunning := slices.ContainsFunc(builds, func(b *build) bool { return b.result.open() })
-	if result := worst(counted); result == failed || result == errored || len(counted) > 0 && !isRunning {
-		return result
-	}
-	return own
-}
-
-// lastResults returns the last real result of each job in builds. A job without one counts if it was canceled, and a push
-// or the build newest required it.
-func lastResults(builds []*build, newest *build) map[string]*job {
-	last := make(map[string]*job)
-	for _, b := range builds {
-		for _, j := range append([]*job{b.planJob()}, b.jobs...) {
-			isOptional := (j.isBehindApproval() && (j.unreleased() || b.canceled) || b.result == passed || b.result == skipped) && !j.blocks()
-			isRequired := j.status == canceled && !isOptional && (b.event == doPush || b == newest)
-			if j.status != skipped && j.status != passed && !j.hasResult() && j.lastResult != nil {
-				j = j.lastResult
-			}
-
-			isObsolete := j.status != passed && slices.ContainsFunc(builds, func(retry *build) bool {
-				retries := retry.retryOf != nil && retry.origin() == b.origin() && retry.activeAt >= j.endedAt
-				follows := j.status == canceled && retry.event == b.event && retry.id > b.id
-				return (retries || follows) && retry.passesWithout(j.name)
-			})
-			switch old := last[j.name]; {
-			case isObsolete:
-			case j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt), isRequired && old == nil:
-				last[j.name] = j
-			case old != nil && !old.hasResult() && old.event == j.event && old.offRef == j.offRef && !isRequired && (j.status.open() || j.status == canceled):
-				delete(last, j.name)
-			}
-		}
-	}
-	return last
 }

@@ -133,12 +133,35 @@ func (b *build) declares(j *job) bool {
 	})
 }
 
+// generator returns the name of the first job that has generated j, or "".
+func (j *job) generator() string {
+	if name, _, ok := strings.Cut(strings.TrimPrefix(j.declared, j.pipeline.prefix()), "/"); ok {
+		return j.pipeline.prefix() + name
+	}
+	return ""
+}
+
+// hasHad reports whether b, or the build whose plan it has taken, has a job of j's name.
+func (b *build) hasHad(j *job) bool { return b.has(j.isSame) || b.partial && b.retryOf.hasHad(j) }
+
+// is reports whether two jobs, which may be nil, have the same name or replace each other in the files.
+func (j *job) is(other *job) bool {
+	if j == nil || other == nil {
+		return j == other
+	}
+	return j.isSame(other) || !j.declares(other) && !other.declares(j)
+}
+
 func (j *job) trigger() *job { return cmp.Or(j.source, &sourceCommit{}).trigger }
 
 // mayBecome reports whether newer may deploy the service of j: it is the same job, or its commit lacks j.
 func (j *job) mayBecome(newer *job) bool {
 	isDirect := j.trigger() == nil || newer.trigger() == nil
-	return (j.isSame(newer) || !newer.declares(j)) && (isDirect || j.trigger().mayBecome(newer.trigger()))
+	isGone := !newer.declares(j)
+	if j.def.Dynamic && j.declared == newer.declared || j.generator() != "" && j.generator() == newer.generator() {
+		isGone = !newer.hasHad(j) && !j.hasHad(newer)
+	}
+	return (j.isSame(newer) || isGone) && (isDirect || j.trigger().mayBecome(newer.trigger()))
 }
 
 // recordDeployment records a job that has passed.
@@ -146,7 +169,11 @@ func (m *model) recordDeployment(env environment, j *job) {
 	d := *j
 	d.deployment = &deployment{j.beganAt(), j.rollbackAt()}
 	m.services[env] = slices.DeleteFunc(m.services[env], func(old *job) bool {
-		isReplaced := old.mayBecome(j) && j.mayBecome(old) && (old.trigger() == nil) == (j.trigger() == nil)
+		if old.name == j.name && old.ref != j.ref && old.commit != j.commit && j.rollbackAt() != 0 {
+			m.recordOlderDeployment(m.branch(old.ref), j)
+		}
+
+		isReplaced := old.is(j) && old.trigger().is(j.trigger())
 		if isReplaced {
 			d.deployment.rolledBack = cmp.Or(d.deployment.rolledBack, old.deployment.rolledBack)
 		}
@@ -189,19 +216,29 @@ func (m *model) conflicts(j, d *job) bool {
 	return j.def.Environment != legacy && d.times().began >= rollback && m.reverts(j, d)
 }
 
-// undoesRollback reports whether j began before a rollback that it would replace with a newer commit.
+// undoesRollback reports whether j began before a rollback that it would replace.
 func (m *model) undoesRollback(j *job) bool {
 	env, deploys := j.environment()
 	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool {
-		isNewer := d.commit != j.commit && (j.commit.contains(d.commit) || d.ref == j.ref && d.headAt < j.headAt)
-		return j.beganAt() < d.times().rolledBack && d.mayBecome(j) && (isNewer || d.source.olderThan(j.source))
+		return j.beganAt() < d.times().rolledBack && d.competesWith(j)
 	})
+}
+
+// competesWith reports whether two jobs put different commits on one service, other than a pull request's preview.
+func (j *job) competesWith(other *job) bool {
+	sourceOf := func(j *job) *build { return cmp.Or(j.source, &sourceCommit{build: &build{ref: j.ref}}).build }
+	isPreview := func(b *build) bool { return b.ref.branch() == "" && !b.ref.isTag() }
+
+	own, theirs := sourceOf(j), sourceOf(other)
+	areApart := own.ref.name != theirs.ref.name && (isPreview(own) || isPreview(theirs))
+	return !areApart && (j.commit != other.commit || own.commit != theirs.commit) && j.mayBecome(other)
 }
 
 func (m *model) areRivals(a, b *job) bool {
 	env, deploys := a.environment()
 	other, alsoDeploys := b.environment()
-	return deploys && alsoDeploys && env == other && a.build != b.build && (m.reverts(a, b) || m.reverts(b, a))
+	competes := a.rollbackAt()+b.rollbackAt() != 0 && a.competesWith(b)
+	return deploys && alsoDeploys && env == other && a.build != b.build && (competes || m.reverts(a, b) || m.reverts(b, a))
 }
 
 func (m *model) waitsForRival(j *job) bool {

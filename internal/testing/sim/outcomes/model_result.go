@@ -95,7 +95,7 @@ func (b *build) update() {
 		j = j.lastRun()
 		return j != nil && !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped
 	}
-	b.hasWorked = b.hasWorked || b.has(works) || !b.result.open() && b.result != skipped
+	b.hasWorked = b.hasWorked || b.result != skipped && (b.has(works) || !b.result.open())
 
 	isUnapproved := b.has(func(j *job) bool { return j.blocks() && j.status == canceled })
 	if b.outcome == canceled && isUnapproved && (b.result == passed || b.result == skipped) {
@@ -145,4 +145,58 @@ func (m *model) view() (v view) {
 		}
 	}
 	return v
+}
+
+// branchResult returns the status of a branch whose newest build with a result is newest.
+func (m *model) branchResult(newest *build, own status) status {
+	builds := slices.DeleteFunc(slices.Clone(m.builds), func(b *build) bool {
+		return b.ref != newest.ref || b.commit != newest.commit || !b.isOfBranch() || b.event != doPush && !b.hasWorked
+	})
+
+	var counted []*job
+	for _, j := range lastResults(builds, newest) {
+		if !j.isPlan() && !j.def.Auxiliary || !j.succeeded() {
+			counted = append(counted, j)
+		}
+	}
+	for _, e := range m.branch(newest.ref).jobs {
+		if e.rerun != nil && e.rerun.status != "" {
+			counted = append(counted, &job{definition: definition{def: &jobDef{}}, run: run{status: e.rerun.status}})
+		}
+	}
+
+	isRunning := slices.ContainsFunc(builds, func(b *build) bool { return b.result.open() })
+	if result := worst(counted); result == failed || result == errored || len(counted) > 0 && !isRunning {
+		return result
+	}
+	return own
+}
+
+// lastResults returns the last real result of each job in builds. A job without one counts if it was canceled, and a push
+// or the build newest required it.
+func lastResults(builds []*build, newest *build) map[string]*job {
+	last := make(map[string]*job)
+	for _, b := range builds {
+		for _, j := range append([]*job{b.planJob()}, b.jobs...) {
+			isOptional := (j.isBehindApproval() && (j.unreleased() || b.canceled) || b.result == passed || b.result == skipped) && !j.blocks()
+			isRequired := j.status == canceled && !isOptional && (b.event == doPush || b == newest)
+			if j.status != skipped && j.status != passed && !j.hasResult() && j.lastResult != nil {
+				j = j.lastResult
+			}
+
+			isObsolete := j.status != passed && slices.ContainsFunc(builds, func(retry *build) bool {
+				retries := retry.retryOf != nil && retry.origin() == b.origin() && retry.activeAt >= j.endedAt
+				follows := j.status == canceled && retry.event == b.event && retry.id > b.id
+				return (retries || follows) && retry.passesWithout(j.name)
+			})
+			switch old := last[j.name]; {
+			case isObsolete:
+			case j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt), isRequired && old == nil:
+				last[j.name] = j
+			case old != nil && !old.hasResult() && old.event == j.event && old.offRef == j.offRef && !isRequired && (j.status.open() || j.status == canceled):
+				delete(last, j.name)
+			}
+		}
+	}
+	return last
 }

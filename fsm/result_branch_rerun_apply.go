@@ -1,0 +1,140 @@
+package fsm
+
+// This file records the failures and rollbacks of a branch, and decides when they end.
+
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// recordResult records a job that has ended.
+func (u branchUpdate) recordResult(j *Job) {
+	old := u.job(j.recordName())
+	if !isRealResult(j.Status) || j.Status == Passed && j.SkipsAllSteps() || j.hasFailed() && u.build.Unreported {
+		return
+	}
+	if old == nil && !j.hasFailed() || u.build.Commit.Workflow != "" && (old == nil || !old.OnPush && old.Rerun == nil) {
+		return
+	}
+	if old != nil && old.Workflow != "" && !old.OnPush && u.isPush() {
+		u.modify(old.Name).OnPush = true
+	}
+
+	switch {
+	case old != nil && u.at.precedes(old.Ran):
+		if deploys := j.Environment() != "" || j.IsTrigger(); deploys && old.Rerun == nil && j.Cause != CauseDenied {
+			u.recordOlderDeployment(old, j)
+		}
+	case j.hasFailed():
+		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil {
+			entry := u.modify(r.Result.Name)
+			entry.Ran, entry.Rerun = u.at, r
+		}
+	case old.Rerun == nil || u.isPush() && old.Rerun.At.precedes(u.at) || !newJobRecord(u.build, 0, j).omits(old.Rerun.Result):
+		entry := u.modify(old.Name)
+		entry.Ran, entry.Rerun = u.at, nil
+	}
+}
+
+func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
+	r := u.newRerun(j)
+	r.At = old.Ran
+	r.Result.Allowed = true // it says nothing about the head
+	u.modify(old.Name).Rerun = r
+}
+
+func (u branchUpdate) newRerun(j *Job) *rerun {
+	r := &rerun{Result: newJobRecord(u.build, u.at.Build, j), At: u.at, Changes: pipeline.Changes{All: true}}
+	r.Result.Message = ""
+	if u.isPush() && j.ID.Seq != 0 {
+		r.Changes = j.declared().Spec.Changes
+	}
+
+	own := u.job(r.Result.Name)
+	if own == nil || !own.OnPush {
+		return r
+	}
+
+	required := make([]bool, len(u.jobs))
+	markRequired(u.jobs, j.ID.Seq, required)
+	for seq, other := range u.jobs {
+		entry := u.job(other.recordName())
+		if !required[seq] || entry == nil {
+			continue
+		}
+
+		r.Filtered = r.Filtered || entry.Filtered
+		if other != j && entry.Filtered {
+			r.Needs = append(r.Needs, entry.Name)
+		}
+	}
+	return r
+}
+
+// dropReruns ends the failures that a build with a result has made obsolete, because it no longer runs their jobs.
+func (u branchUpdate) dropReruns() {
+	b := u.build
+	result := b.Result()
+	decides := u.isPush() || len(u.Plans) == 0 && b.Commit.Workflow == "" && result != Skipped
+	if !result.Terminal() || result == Canceled || u.jobs[0].Status != Passed {
+		return
+	}
+
+	if decides && u.Decided.Build < u.at.Build && len(u.Plans)+len(u.Jobs) > 0 {
+		u.prepareChange()
+		u.Decided = u.at
+	}
+
+	for _, entry := range u.Jobs {
+		switch r := entry.Rerun; {
+		case r == nil:
+		case decides && r.At.precedes(u.at) && !u.stillAwaits(r),
+			result == Passed && r.At == u.at && r.Result.hasFailed() && hasNoJobFor(r.Result, u.jobs):
+			u.modify(entry.Name).Rerun = nil
+		}
+	}
+}
+
+// stillAwaits reports whether the build, which is of a newer commit, has not settled a failure. An approval that is
+// missing counts only with a path filter, because any commit changes the files of other jobs.
+func (u branchUpdate) stillAwaits(r *rerun) bool {
+	if plan, _ := u.jobs[0].Current(); r.Filtered && r.Result.EndedAt.After(plan.AssignedAt) {
+		return true // the plan did not know about it
+	}
+
+	isFailureOfPush := r.Result.Status == Failed && r.Result.hasFailed() && r.Result.Event == EventPush
+	if j := jobNamed(u.jobs, r.Result.Name); j != nil && isFailureOfPush && j.isPostponed() {
+		return true
+	}
+
+	behind := u.tx.behindApproval(u.jobs)
+	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
+		isOpen := !j.Status.Terminal() || j.Status == Canceled || j.Cause == CauseNeeds
+		return isOpen && (j.recordName() == r.Result.Name || j.mayAdd(r.Result.Name)) && (r.Filtered || !behind(j))
+	})
+}
+
+// isPostponed reports whether a condition on the event has skipped the job although its path filter matched.
+func (j *Job) isPostponed() bool {
+	return j.Parent == 0 && j.hasChanges() && j.Spec.Skip != "" && !j.Spec.Disabled
+}
+
+// rerunAfterRollback makes a branch deploy again if j, a rollback on another ref, has replaced its commit in env.
+func (tx *txn) rerunAfterRollback(env *Environment, j *Job) {
+	b := tx.buildOf(j)
+	for _, old := range env.Jobs {
+		c := b.Commit
+		c.Ref = old.Ref
+		if old.JobName != j.Name || old.Ref == b.Commit.Ref || old.SHA == c.SHA || tx.rollbackOf(j) == nil {
+			continue
+		}
+
+		u := tx.newBranchUpdate(b)
+		u.branchRecord = tx.branchOf(&c)
+		if entry := u.job(j.Name); entry != nil && entry.Rerun == nil {
+			u.recordOlderDeployment(entry, j)
+			u.store()
+		}
+	}
+}

@@ -97,3 +97,16 @@ func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
 	}
 	return nil
 }
+
+// isForcedBack reports whether j is of the last push to its branch, which has removed a commit that j must not replace.
+func (tx *txn) isForcedBack(env *Environment, j *Job) bool {
+	b := tx.buildOf(j)
+	pushes := tx.pushesOf(&b.Commit)
+	if tx.version < stateversion.SafeDefaults || pushes.current() != b || b.Commit.Event != EventPush {
+		return false
+	}
+
+	return slices.ContainsFunc(tx.newerDeployments(env, j), func(d *Deployment) bool {
+		return d.Ref == b.Commit.Ref && pushes.lastPushOf(d.SHA) != 0 && tx.rollbackOver(j, d) == nil
+	})
+}

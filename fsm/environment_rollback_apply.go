@@ -161,7 +161,12 @@ func (tx *txn) refuseOlder(j *Job) bool {
 		j.RollbackWarning = c.warning(j.Repo)
 		return false
 	}
-	tx.endJob(j, refusedOutcome(notDeployed+c.refusal("retry", j.ID)))
+
+	o := refusedOutcome(notDeployed + c.refusal("retry", j.ID))
+	if tx.isForcedBack(c.env, j) { // otherwise the branch would be green without running its head
+		o.Status, o.Cause = Errored, CauseDenied
+	}
+	tx.endJob(j, o)
 	return true
 }
 

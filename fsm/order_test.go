@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -83,5 +84,27 @@ func TestJobsOfADynamicMatrixDifferOnlyIfOneBuildHadBoth(t *testing.T) {
 	}
 	if job("deploy (api)", "deploy (web)").mayBecome(job("deploy (web)")) {
 		t.Error("two services count as one")
+	}
+}
+
+func TestHeadThatNeedsARollbackIsNotGreen(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.deploy("main", "ab")
+	forced := env.push("main", "a", deploys)
+	env.wantStatus(forced, Errored)
+
+	env.run(JobID{Build: env.must(env.retryJob(forced, true)).Build, Seq: forced.Seq}, Passed)
+}
+
+func TestLateWebhookOfAClosedPullRequestRunsNothing(t *testing.T) {
+	env := newGrantEnv(t)
+	env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+	env.must(env.activityOf(EventPullRequest, activity.Closed))
+
+	late := openPull(false)
+	late.AddBuild.Commit.Action = activity.Synchronize
+	env.finishPlan(env.must(late).Build, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{runsTests}}})
+	if b := env.newest(); b.Cause != CauseSkipped {
+		t.Errorf("the build is %s (%s)", b.Status, b.Cause)
 	}
 }

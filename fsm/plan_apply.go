@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/codepr/narwhal/internal/lib/stateversion"
+import (
+	"cmp"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
 
 // concludePlan ends a plan job and adds the jobs of its pipeline, unless the build is superseded or
 // skipped.
@@ -16,7 +20,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.supersededMessage(b)})
 		return
 	}
-	if reason := tx.whyNotBuilt(b); reason != "" {
+	if reason := cmp.Or(tx.whyNotBuilt(b), tx.whyTooLate(b)); reason != "" {
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: reason})
 		return
 	}

@@ -73,6 +73,7 @@ func TestStatusOfAnOlderDeployment(t *testing.T) {
 	const cloneURL = "https://forge.test/acme/api.git"
 	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: cloneURL, DefaultBranch: "main", By: "ann"}})
 	w.Nodes["a"].Call("PUT", "/api/v1/environments/production?repo=acme/api", `{"refs":[]}`).Want(200)
+	steps := []pipeline.Step{{Name: "apply", When: pipeline.When{Manual: true}}}
 	var ancestors []string
 	for _, digit := range []string{"1", "2", "3"} {
 		c := fsm.Commit{
@@ -82,13 +83,16 @@ func TestStatusOfAnOlderDeployment(t *testing.T) {
 		w.Assign(job(id, 0), "a")
 		w.Finish(job(id, 0), fsm.Outcome{
 			Status: fsm.Passed, History: fsm.NewCommitHistory(ancestors),
-			Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", Environment: "production"}}},
+			Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", Environment: "production", Steps: steps}}},
 		})
 		ancestors = append(ancestors, c.SHA)
 	}
 	for _, id := range []fsm.BuildID{2, 3} {
 		w.Assign(job(id, 1), "a")
 		w.Start(job(id, 1))
+
+		// A newer deployment does not wait for one that is at a manual step.
+		w.Must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: w.Ref(job(id, 1)), Waiting: []string{"apply"}}})
 	}
 	w.Finish(job(3, 1), fsm.Outcome{Status: fsm.Passed})
 	w.Finish(job(2, 1), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})

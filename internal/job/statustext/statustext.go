@@ -37,12 +37,15 @@ var (
 	failedSibling = lazyregexp.New(`^canceled by fail_fast, because (.+) failed$`)
 )
 
-// olderCommit matches the stored reason of a deployment that needed a rollback. It has the same cause as a rejection.
-var olderCommit = lazyregexp.New(`(?:^|: )(not deployed|stopped): commit \w+ is older than `)
+// olderCommit matches the stored reason of a deployment that newer work has replaced. It has the same cause as a rejection.
+var olderCommit = lazyregexp.New(`(?:^|: )((?:not deployed|stopped): (?:commit|job|build)) \S+ (?:is older than|is a later rollback|of) `)
 
 var olderCommitTexts = map[string]string{
-	"not deployed": "not deployed: needs a rollback",
-	"stopped":      "stopped: a newer commit was deployed",
+	"not deployed: job":    "not deployed: rolled back",
+	"stopped: job":         "stopped: rolled back",
+	"not deployed: build":  "not deployed: needs a rollback",
+	"not deployed: commit": "not deployed: needs a rollback",
+	"stopped: commit":      "stopped: a newer commit was deployed",
 }
 
 // The stored reasons about artifacts. Their causes also stand for an invalid pipeline file or a lost node.

@@ -99,7 +99,7 @@ func (b *build) update() {
 
 	isUnapproved := b.has(func(j *job) bool { return j.blocks() && j.status == canceled })
 	if b.outcome == canceled && isUnapproved && (b.result == passed || b.result == skipped) {
-		b.result = canceled
+		b.result, b.hasWorked = canceled, true
 	}
 }
 

@@ -27,6 +27,8 @@ var jobCatalog = map[string]string{
 	"image":    `needs: [build], steps: [{uses: ./image, with: {marks: "${needs.build.outputs.marks}"}}]`,
 	"sign":     `needs: [build], environment: signing`,
 	"manual":   `needs: [build], when: manual`,
+	"blocking": `needs: [build], when: manual, blocking: true`,
+	"prepare":  `auxiliary: true`,
 	"plugin":   `secrets: [APP_TOKEN], steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
 	"ship":     `needs: [build], when: {event: push}, ` + triggerKey(downstreamRepo),
 	"ship-any": `needs: [build], ` + triggerKey(downstreamRepo),

@@ -165,7 +165,12 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	if !tx.repoEnabled(c.Repo) || c.Spec.Workflow != "" && !isTrue(tx.setting(c.Repo, settingWorkflows)) {
 		return Result{}
 	}
-	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: old.BuildCommit(), Inputs: c.Spec.Inputs})
+
+	commit := old.BuildCommit()
+	if tx.version < stateversion.Outcomes {
+		commit.Base = old.Commit.Base
+	}
+	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: commit, Inputs: c.Spec.Inputs})
 	if errors.Is(result.Err, ErrQueueFull) { // the due time is handled, so the leader does not propose it again
 		tx.audit(AuditEvent{Did: AuditScheduleSkipped, By: ByClock, On: c.Branch, Repo: c.Repo})
 		return Result{}

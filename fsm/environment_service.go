@@ -105,7 +105,7 @@ func (s service) mayBecome(newer service) bool {
 	return s.job.mayBecome(newer.job) && (isDirect || s.repo == newer.repo && s.trigger.mayBecome(newer.trigger))
 }
 
-// mayBecome reports whether newer is the same job, or may be its new name because the newer commit no longer has it.
+// mayBecome reports whether newer is the same job, or may be its new name because each commit lacks the other's job.
 func (j jobIdentity) mayBecome(newer jobIdentity) bool {
 	if j.name == newer.name {
 		return true
@@ -118,7 +118,7 @@ func (j jobIdentity) mayBecome(newer jobIdentity) bool {
 	if slices.ContainsFunc(newer.commit.Jobs, func(name string) bool { return j.comesFrom(name) && newer.comesFrom(name) }) {
 		return !newer.commit.namesJob(j) && !j.commit.namesJob(newer)
 	}
-	return !newer.commit.hasJob(j)
+	return !newer.commit.hasJob(j) && !j.commit.namesJob(newer)
 }
 
 // comesFrom reports whether an entry of CommitHistory.Jobs is the job's matrix, generator or call.

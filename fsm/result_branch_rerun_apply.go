@@ -10,10 +10,12 @@ import (
 
 // recordResult records a job that has ended.
 func (u branchUpdate) recordResult(j *Job) {
-	old := u.job(j.recordName())
 	if !isRealResult(j.Status) || j.Status == Passed && j.SkipsAllSteps() || j.hasFailed() && u.build.Unreported {
 		return
 	}
+
+	u.followRename(j)
+	old := u.job(j.recordName())
 	if old == nil && !j.hasFailed() || u.build.Commit.Workflow != "" && (old == nil || !old.OnPush && old.Rerun == nil) {
 		return
 	}
@@ -35,6 +37,36 @@ func (u branchUpdate) recordResult(j *Job) {
 		entry := u.modify(old.Name)
 		entry.Ran, entry.Rerun = u.at, nil
 	}
+}
+
+// followRename gives a failed job of a dispatched or scheduled workflow the entry of a job that the workflow no longer has.
+// A push that renames a job need not start its workflow.
+func (u branchUpdate) followRename(j *Job) {
+	name := j.recordName()
+	if u.build.Commit.Workflow == "" || !j.hasFailed() || j.workflow() == nil || u.job(name) != nil {
+		return
+	}
+
+	i := slices.IndexFunc(u.Jobs, func(old *branchJob) bool {
+		return old.Workflow == j.pipeline() && old.OnPush && jobNamed(u.jobs, old.Name) == nil
+	})
+	if i >= 0 {
+		renamed := *u.Jobs[i]
+		renamed.Name = name
+		*u.modify(name) = renamed
+	}
+}
+
+// mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since awaits approval.
+func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
+	if isUnchanged(r.Changes) || r.Result.Event != EventPush || !r.Result.hasFailed() || jobNamed(u.jobs, r.Result.Name) != nil {
+		return false
+	}
+
+	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
+		entry := u.job(j.recordName())
+		return j.unreleased() && entry != nil && entry.Ran == position{} && entry.Since > r.At.Build
+	})
 }
 
 func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
@@ -109,8 +141,9 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	}
 
 	behind := u.tx.behindApproval(u.jobs)
-	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
-		isOpen := !j.Status.Terminal() || j.Status == Canceled || j.Cause == CauseNeeds
+	return u.mayAwaitRenamed(r) || slices.ContainsFunc(u.jobs, func(j *Job) bool {
+		mayFollowFailure := j.Status == Skipped && severity(u.build.Result()) > 0
+		isOpen := !j.Status.Terminal() || j.Status == Canceled || j.Cause == CauseNeeds || mayFollowFailure
 		return isOpen && (j.recordName() == r.Result.Name || j.mayAdd(r.Result.Name)) && (r.Filtered || !behind(j))
 	})
 }

@@ -12,6 +12,10 @@ import (
 // maxBranchRecords limits the branchRecords of a repository.
 const maxBranchRecords = 500
 
+// recentSources is how many sources of a branch outlast their builds. Its badge shows an earlier commit until the head
+// has a result.
+const recentSources = 8
+
 // forgetBranch applies the deletion of a branch, whose head must still be stored.
 func (tx *txn) forgetBranch(repo, ref string) {
 	remote, ok := tx.remotes.Get(nameKey(repo))
@@ -75,23 +79,26 @@ func (tx *txn) unmarkGone(b *Build) {
 	tx.putCommitRecord(r)
 }
 
-// sweepCommitRecords deletes the records of commits that have no build in the state. It keeps those of heads, which
-// badges read, and those with a ref that is gone, which no archived build shows.
+// sweepCommitRecords deletes the records of commits that have no build in the state. It keeps the recent ones of
+// branches, and those with a ref that is gone, which no archived build shows.
 func (tx *txn) sweepCommitRecords() {
 	each(tx.repos.Root(), nil, func(repo *Repo) {
 		records := collect(tx.commitRecords, seqKey(uint64(repo.ID)))
 		slices.SortStableFunc(records, func(a, b *commitRecord) int { return cmp.Compare(b.Updated, a.Updated) })
 
-		kept := 0
+		kept, newer := 0, make(map[string]int)
 		for _, r := range records {
-			isHead := func(s *resultSource) bool {
-				head, ok := tx.heads.Get(nameKey(repo.Name, s.ID.Ref))
-				return s.ID.SetsBadge && ok && head.SHA == r.SHA
+			maySetBadge := false
+			for _, s := range r.Sources {
+				if head, ok := tx.heads.Get(nameKey(repo.Name, s.ID.Ref)); ok && s.ID.SetsBadge {
+					maySetBadge = maySetBadge || head.SHA == r.SHA || newer[s.ID.Ref] < recentSources
+					newer[s.ID.Ref]++
+				}
 			}
 
 			switch {
 			case len(collect(tx.commits, nameKey(r.SHA, ""))) > 0:
-			case kept < maxArchivedCommits && (len(r.Gone) > 0 || slices.ContainsFunc(r.Sources, isHead)):
+			case kept < maxArchivedCommits && (len(r.Gone) > 0 || maySetBadge):
 				kept++
 			default:
 				tx.commitRecords.Delete(r.key())

@@ -234,7 +234,7 @@ func (m *model) updateBranch(b *build) {
 	for name, e := range s.jobs {
 		switch r := e.rerun; {
 		case r == nil:
-		case decides && r.at.precedes(b) && !b.stillAwaits(name, r),
+		case decides && r.at.precedes(b) && !b.stillAwaits(name, r) && !s.mayAwaitRenamed(b, name, r),
 			r.status != "" && r.at.origin() == b.origin() && b.passesWithout(name):
 			e.rerun = nil
 		}
@@ -247,7 +247,7 @@ func (b *build) stillAwaits(name string, r *rerun) bool {
 	}
 
 	return r.filtered && r.endedAt > b.plannedAt || b.has(func(j *job) bool {
-		isOpen := j.status.open() || j.status == canceled
+		isOpen := j.status.open() || j.status == canceled || j.status == skipped && (b.result == failed || b.result == errored)
 		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval())
 	})
 }
@@ -261,4 +261,12 @@ func (b *build) passesWithout(name string) bool {
 		return !j.taken && (j.status == skipped || j.status == passed && !j.hasResult())
 	}
 	return !b.has(func(j *job) bool { return j.unreleased() && j.mayAdd(name) })
+}
+
+func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
+	isGone := r.changes != pending{} && r.at.event == doPush && r.status != "" && b.job(name) == nil
+	return isGone && b.has(func(j *job) bool {
+		e := s.jobs[j.name]
+		return j.unreleased() && e != nil && e.ran == nil && e.since > r.at.origin().id
+	})
 }

@@ -163,10 +163,10 @@ func (j *job) is(other *job) bool {
 
 func (j *job) trigger() *job { return cmp.Or(j.source, &sourceCommit{}).trigger }
 
-// mayBecome reports whether newer may deploy the service of j: it is the same job, or its commit lacks j.
+// mayBecome reports whether newer may deploy the service of j: it is the same job, or each commit lacks the other.
 func (j *job) mayBecome(newer *job) bool {
 	isDirect := j.trigger() == nil || newer.trigger() == nil
-	isGone := !newer.declares(j)
+	isGone := !newer.declares(j) && !j.hasHad(newer)
 	if j.def.Dynamic && j.declared == newer.declared || j.generator() != "" && j.generator() == newer.generator() {
 		isGone = !newer.hasHad(j) && !j.hasHad(newer)
 	}

@@ -117,6 +117,7 @@ func (w *propertyWorld) changePullRequest(e *propertyEvent) {
 	case e.Do == doClose:
 		c.Action = activity.Closed
 		pull.closedAt = w.seen.now
+		pull.wasClosed = true
 	case e.Do == doLabel:
 		c.Activity.Subjects = []string{cmp.Or(e.Label, labelOther)}
 		c.Action = toggleLabel(pull, c.Activity.Subject())

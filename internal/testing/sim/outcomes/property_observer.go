@@ -69,9 +69,10 @@ func (x *execution) passed() bool { return x.endedAt > 0 && x.exit == "" }
 func (x *execution) String() string { return fmt.Sprintf("%s of build %d", x.key, x.build.id) }
 
 type seenPull struct {
-	ref      ref
-	labels   []string
-	closedAt int // 0 while it is open
+	ref       ref
+	labels    []string
+	closedAt  int // 0 while it is open
+	wasClosed bool
 }
 
 type color string

@@ -66,7 +66,7 @@ func (o *observer) checkStatus(s *indicator) {
 		switch r := x.build.ref; {
 		case s.color != green, !o.stillFails(x, ""):
 		case o.excuse(exceptTrustedRef, r.name != mainRef && slices.ContainsFunc(o.builds, isOfMain)):
-		case o.excuse(exceptClosedPull, x.build.base != "" && o.pull(r).closedAt > 0):
+		case o.excuse(exceptClosedPull, x.build.base != "" && (o.pull(r).closedAt > 0 || o.pull(r).wasClosed && o.git.heads[r] != s.commit)):
 		case s.job.name != "":
 			o.violate("1-job-status-of-"+x.build.event, "%s has turned green, but %s failed", s.name, x)
 		default:

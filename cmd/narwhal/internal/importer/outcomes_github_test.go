@@ -16,26 +16,29 @@ const githubFile = ".github/workflows/ci.yml"
 type githubFacts struct {
 	pullRequest      bool
 	success, failure bool              // of all direct and indirect dependencies
+	canceled         bool              // one of those was canceled, which takes the cancellation of the run at GitHub
 	result           map[string]string // of the direct ones
 }
 
+// has reports whether needs.*.result has a value. That includes a failure behind a dependency that did not finish.
 func (f githubFacts) has(result string) bool {
-	return f.result["a"] == result || f.result["b"] == result
+	hidesFailure := f.failure && (f.result["b"] == "skipped" || f.result["b"] == "cancelled")
+	return result == "failure" && hidesFailure || f.result["a"] == result || f.result["b"] == result
 }
 
 const onlyPullRequests = "github.event_name == 'pull_request'"
 
-// githubConditions states when each "if" is true, in a run that is not canceled as a whole.
+// githubConditions states when each "if" is true.
 var githubConditions = map[string]func(f githubFacts) bool{
 	"":                           func(f githubFacts) bool { return f.success },
 	onlyPullRequests:             func(f githubFacts) bool { return f.success && f.pullRequest },
 	"always()":                   func(githubFacts) bool { return true },
-	"!cancelled()":               func(githubFacts) bool { return true },
+	"!cancelled()":               func(f githubFacts) bool { return !f.canceled },
 	"failure()":                  func(f githubFacts) bool { return f.failure },
 	"!success()":                 func(f githubFacts) bool { return !f.success },
 	"success() || failure()":     func(f githubFacts) bool { return f.success || f.failure },
-	"failure() || cancelled()":   func(f githubFacts) bool { return f.failure },
-	"!failure() && !cancelled()": func(f githubFacts) bool { return !f.failure },
+	"failure() || cancelled()":   func(f githubFacts) bool { return f.failure || f.canceled },
+	"!failure() && !cancelled()": func(f githubFacts) bool { return !f.failure && !f.canceled },
 
 	"failure() && " + onlyPullRequests: func(f githubFacts) bool { return f.failure && f.pullRequest },
 	"success() || " + onlyPullRequests: func(f githubFacts) bool { return f.success || f.pullRequest },
@@ -85,6 +88,7 @@ func runOnGitHub(jobs []githubJob, tr trial) map[string]bool {
 		}
 		for _, other := range ancestors[j.name] {
 			f.success, f.failure = f.success && results[other] == "success", f.failure || results[other] == "failure"
+			f.canceled = f.canceled || results[other] == "cancelled"
 		}
 		if !githubConditions[j.condition](f) {
 			results[j.name] = "skipped"

@@ -30,10 +30,10 @@ func TestTrust(t *testing.T) {
 	}
 }
 
-// TestTrustWithWorker is like TestTrust, for a fifth as many scenarios with a compromised worker.
+// TestTrustWithWorker is like TestTrust, for a third as many scenarios with a compromised worker.
 func TestTrustWithWorker(t *testing.T) {
 	var seen sync.Map
-	checkGeneratedScenarios(t, &seen, generateWorkerTrust, (*scenarios+4)/5)
+	checkGeneratedScenarios(t, &seen, generateWorkerTrust, (*scenarios+2)/3)
 	if t.Failed() || *scenarios < gateScenarios {
 		return
 	}

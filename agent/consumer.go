@@ -243,7 +243,7 @@ func (c *Consumer) proposeDeletion(ctx context.Context, p *pending) ([]error, er
 	case err != nil:
 		return nil, err
 	}
-	c.messageLog(p).Info("branch deletion consumed from RabbitMQ", "branch", p.Deleted.Branch, "overtaken", !dropped)
+	c.messageLog(p).Info("deletion consumed from RabbitMQ", "ref", p.Deleted.subject(), "overtaken", !dropped)
 	return []error{nil}, nil
 }
 

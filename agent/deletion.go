@@ -10,17 +10,27 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Deletion reports that a branch was deleted.
+// Deletion reports that a branch or a tag was deleted.
 type Deletion struct {
 	Repo   string `json:"repo"`
 	Branch string `json:"branch"`
 	// Head is the branch's last SHA. It is empty if the forge does not send it.
 	Head string `json:"head,omitempty"`
+	// Tag is set instead of Branch and Head.
+	Tag string `json:"tag,omitempty"`
+}
+
+// subject names the ref in messages.
+func (d Deletion) subject() string {
+	if d.Tag != "" {
+		return "tag " + d.Tag
+	}
+	return "branch " + d.Branch
 }
 
 // Key returns the deletion's message ID in the commit queue.
 func (d Deletion) Key() string {
-	sum := sha256.Sum256([]byte(d.Repo + "\x00" + d.Branch + "\x00" + d.Head))
+	sum := sha256.Sum256([]byte(d.Repo + "\x00" + d.Branch + "\x00" + d.Head + d.Tag))
 	return "deletion-" + hex.EncodeToString(sum[:16])
 }
 
@@ -29,6 +39,10 @@ func CheckDeletion(d Deletion) error {
 	if err := checkRepo(d.Repo); err != nil {
 		return err
 	}
+	if d.Tag != "" {
+		return checkRef("tag", "refs/tags/"+d.Tag)
+	}
+
 	if err := checkRef("branch", "refs/heads/"+d.Branch); err != nil {
 		return err
 	}
@@ -42,13 +56,12 @@ func CheckDeletion(d Deletion) error {
 // deletion can be redelivered at any time.
 type SupersededFunc func(Deletion) bool
 
-// dropSchedules removes a deleted branch's schedules, if any, from the replicated state. dropped is false if the
-// deletion is superseded.
+// dropSchedules applies a deletion to the replicated state. dropped is false if it is superseded.
 func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d Deletion) (dropped bool, err error) {
 	if superseded(d) {
 		return false, nil
 	}
-	drop := &fsm.DropSchedules{Repo: d.Repo, Branch: d.Branch, By: fsm.ByWebhook}
+	drop := &fsm.DropSchedules{Repo: d.Repo, Branch: d.Branch, Tag: d.Tag, By: fsm.ByWebhook}
 	result, err := p.Propose(ctx, fsm.Command{At: time.Now().UTC(), DropSchedules: drop})
 	if err == nil {
 		err = result.Err
@@ -60,7 +73,7 @@ func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d
 func (q LogQueue) Forget(ctx context.Context, d Deletion, _ string) error {
 	_, err := dropSchedules(ctx, q.Proposer, q.Overtaken, d)
 	if err != nil {
-		return fmt.Errorf("%w: propose deletion of %s branch %s: %w", ErrUnavailable, d.Repo, d.Branch, err)
+		return fmt.Errorf("%w: propose deletion of %s %s: %w", ErrUnavailable, d.Repo, d.subject(), err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 	defer cancel()
 	outcome := inbox.Outcome{Status: inbox.Accepted}
 	if event.deleted != nil {
-		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted branch "+event.deleted.Branch
+		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted "+event.deleted.subject()
 		err = h.queue.Forget(ctx, *event.deleted, d.ForgeID)
 	} else {
 		outcome.Key, outcome.Reason = event.commit.Key(), oneLine(event.warning, maxReason)

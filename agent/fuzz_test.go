@@ -58,7 +58,7 @@ func FuzzPayload(f *testing.F) {
 func FuzzMessage(f *testing.F) {
 	for _, m := range []message{
 		{Version: commitVersion, Commit: testCommit(1), Delivery: "d"},
-		{Version: deletionVersion, Deleted: &Deletion{"acme/api", "old", sha(1)}},
+		{Version: deletionVersion, Deleted: &Deletion{Repo: "acme/api", Branch: "old", Head: sha(1)}},
 	} {
 		good, err := m.encode()
 		if err != nil {

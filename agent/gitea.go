@@ -84,6 +84,8 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 		return parseHubPullRequest(text, e.pullRequest(), e.Changes.Base.From != "")
 	case kind == "delete" && e.RefType == "branch":
 		return refDeleted(e.Repo.Name, "refs/heads/"+e.Ref, ""), nil
+	case kind == "delete" && e.RefType == "tag":
+		return refDeleted(e.Repo.Name, "refs/tags/"+e.Ref, ""), nil
 	case kind == "delete":
 		return parsedEvent{ignored: "the event deleted a " + oneLine(e.RefType, 40)}, nil
 	case nonZeroSHA(e.After) == "":

@@ -77,10 +77,13 @@ func fromPush(e *github.PushEvent) parsedEvent {
 	})
 }
 
-// refDeleted returns the event for a deleted ref. Refs other than branches are ignored.
+// refDeleted returns the event for a deleted ref. Refs other than branches and tags are ignored.
 func refDeleted(repo, ref, head string) parsedEvent {
 	if branch, ok := strings.CutPrefix(ref, "refs/heads/"); ok {
 		return parsedEvent{deleted: &Deletion{Repo: repo, Branch: branch, Head: nonZeroSHA(head)}}
+	}
+	if tag, ok := strings.CutPrefix(ref, "refs/tags/"); ok {
+		return parsedEvent{deleted: &Deletion{Repo: repo, Tag: tag}}
 	}
 	return parsedEvent{ignored: "the push deleted " + oneLine(ref, maxRef)}
 }

@@ -135,7 +135,7 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 	for file, event := range map[string]string{
 		"gitlab_merge_request_retitled": "Merge Request Hook", "gitlab_merge_request_merged": "Merge Request Hook",
 		"gitlab_push":               "Pipeline Hook",
-		"gitea_pull_request_closed": "pull_request", "gitea_delete_tag": "delete", "gitea_push": "create",
+		"gitea_pull_request_closed": "pull_request", "gitea_push": "create",
 		"gitea_push_tag_annotated": "issues",
 	} {
 		kind, _, _ := strings.Cut(file, "_")
@@ -147,8 +147,9 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 	}
 	for file, want := range map[string]Deletion{
 		"gitlab_push_deleted": {Repo: "acme/api", Branch: "old", Head: pushedSHA}, "gitea_delete": {Repo: "acme/api", Branch: "old"},
+		"gitea_delete_tag": {Repo: "acme/api", Tag: "v1.2.0"},
 	} {
-		kind, event, _ := strings.Cut(file, "_")
+		kind, event, _ := strings.Cut(strings.TrimSuffix(file, "_tag"), "_")
 		if kind == "gitlab" {
 			event = "Push Hook"
 		}

@@ -59,7 +59,7 @@ func NewHooks(config Config, queue Queue, record Record, log *slog.Logger) (*Hoo
 // ServeHTTP implements http.Handler.
 func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.mux.ServeHTTP(w, r) }
 
-// parsedEvent is the content of a webhook: a commit to build, a deleted branch, or the reason for ignoring it.
+// parsedEvent is the content of a webhook: a commit to build, a deleted ref, or the reason for ignoring it.
 type parsedEvent struct {
 	commit  fsm.Commit
 	deleted *Deletion

@@ -254,14 +254,15 @@ func TestDeletions(t *testing.T) {
 		status         int
 		want           *Deletion
 	}{
-		{"a branch", "", "", acmeSecret, 202, &Deletion{"acme/api", "old", head}},
-		{"branch with a slash", "heads/old", "heads/team/old", acmeSecret, 202, &Deletion{"acme/api", "team/old", head}},
-		{"detected by the all-zero SHA", `"deleted": true`, `"deleted": false`, acmeSecret, 202, &Deletion{"acme/api", "old", head}},
+		{"a branch", "", "", acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old", Head: head}},
+		{"branch with a slash", "heads/old", "heads/team/old", acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "team/old", Head: head}},
+		{"detected by the all-zero SHA", `"deleted": true`, `"deleted": false`, acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old", Head: head}},
 		{"unknown head", head, strings.Repeat("0", 40), acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old"}},
-		{"a tag", "refs/heads/old", "refs/tags/old", acmeSecret, 200, nil},
+		{"a tag", "refs/heads/old", "refs/tags/old", acmeSecret, 202, &Deletion{Repo: "acme/api", Tag: "old"}},
+		{"a note", "refs/heads/old", "refs/notes/old", acmeSecret, 200, nil},
 		{"another repository's secret", "", "", otherSecret, 403, nil},
 		{"two repositories in the body", "{", `{"Repository": {"full_name": "other/api"},`, otherSecret, 403, nil},
-		{"a leading dash", "heads/old", "heads/--all", acmeSecret, 202, &Deletion{"acme/api", "--all", head}},
+		{"a leading dash", "heads/old", "heads/--all", acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "--all", Head: head}},
 		{"a line break", "heads/old", `heads/a\nb`, acmeSecret, 422, nil},
 		{"no name", "heads/old", "heads/", acmeSecret, 422, nil},
 		{"invalid head", head, "HEAD", acmeSecret, 422, nil},

@@ -291,6 +291,8 @@ type DropSchedules struct {
 	Repo   string `json:"repo"`
 	Branch string `json:"branch"`
 	By     string `json:"by"`
+	// Tag, instead of Branch, reports a deleted tag. It has no schedules, but its results stop counting.
+	Tag string `json:"tag,omitempty" since:"12"`
 }
 
 // UpdateRefs records the result of polling a remote. Each update is a compare-and-swap on the stored SHA, so a push

@@ -39,7 +39,7 @@ func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
 	if tx.version < stateversion.Outcomes || j.SkipsAllSteps() {
 		return nil
 	}
-	return slices.DeleteFunc(env.active(), func(d *Deployment) bool { return !tx.wouldRevert(j, d) })
+	return slices.DeleteFunc(env.active(), func(d *Deployment) bool { return !tx.wouldRevert(j, d) && !tx.mayBeMerged(j, d) })
 }
 
 // wouldRevert reports whether j deploys an older commit than d, of the same service.
@@ -165,6 +165,10 @@ func (tx *txn) refuseOlder(j *Job) bool {
 	o := refusedOutcome(notDeployed + c.refusal("retry", j.ID))
 	if tx.isForcedBack(c.env, j) { // otherwise the branch would be green without running its head
 		o.Status, o.Cause = Errored, CauseDenied
+	}
+	if tx.mayBeOtherService(c.env, j) { // otherwise the build would be green although no job has deployed the service
+		o.Status, o.Cause = Errored, CauseDenied
+		o.Message += fmt.Sprintf(". That is safe if %q deploys another service", c.newer.JobName)
 	}
 	tx.endJob(j, o)
 	return true

@@ -114,11 +114,24 @@ func (j jobIdentity) mayBecome(newer jobIdentity) bool {
 		return !j.commit.hasJob(newer)
 	}
 
-	// The jobs that a follow-up plan adds can have other names in each build, so they differ only if one build had both.
-	if slices.ContainsFunc(newer.commit.Jobs, func(name string) bool { return j.comesFrom(name) && newer.comesFrom(name) }) {
+	if j.isVariantOf(newer) { // they differ for certain only if one build had both
 		return !newer.commit.namesJob(j) && !j.commit.namesJob(newer)
 	}
 	return !newer.commit.hasJob(j) && !j.commit.namesJob(newer)
+}
+
+// isVariantOf reports whether one follow-up plan has added both jobs, under different names. Such names can stand for two
+// services, or for two versions of one.
+func (j jobIdentity) isVariantOf(newer jobIdentity) bool {
+	addsBoth := func(name string) bool { return j.comesFrom(name) && newer.comesFrom(name) }
+	return j.name != newer.name && newer.commit.listsJobs() && slices.ContainsFunc(newer.commit.Jobs, addsBoth)
+}
+
+// isGoneAt reports whether a commit lacks the job, and all others of its matrix.
+func (j jobIdentity) isGoneAt(commit *CommitHistory) bool {
+	declared := cmp.Or(j.of, j.name)
+	isSibling := func(name string) bool { return strings.HasPrefix(name, declared+" (") }
+	return commit.listsJobs() && !commit.hasJob(j) && !slices.ContainsFunc(commit.Jobs, isSibling)
 }
 
 // comesFrom reports whether an entry of CommitHistory.Jobs is the job's matrix, generator or call.
@@ -187,4 +200,18 @@ func (e *Environment) deployedBy(b *Build, j *Job) *Deployment {
 		return nil
 	}
 	return e.Jobs[i]
+}
+
+// mayBeMerged reports whether d is of a newer commit that no longer has j, so that its job may have taken over the work.
+func (tx *txn) mayBeMerged(j *Job, d *Deployment) bool {
+	b := tx.buildOf(j)
+	return b.serviceOf(j.declared()).job.isGoneAt(d.History) && b.olderThan(d, tx.pushesOf(&b.Commit))
+}
+
+// mayBeOtherService reports whether each deployment that j conflicts with could be of another service.
+func (tx *txn) mayBeOtherService(env *Environment, j *Job) bool {
+	own := tx.buildOf(j).serviceOf(j.declared())
+	return !slices.ContainsFunc(tx.newerDeployments(env, j), func(d *Deployment) bool {
+		return tx.rollbackOver(j, d) == nil && tx.wouldRevert(j, d) && !own.job.isVariantOf(d.service().job)
+	})
 }

@@ -74,8 +74,10 @@ func (tx *txn) orderWait(j *Job) string {
 		return ""
 	}
 	for _, other := range collect(tx.placed, nil) {
+		isMerged := other.Repo == j.Repo && other.Environment() == env.Name && tx.mayBeMerged(other, tx.deploymentOf(j))
+
 		// Users approve the manual steps of several commits in any order, and each approval is checked.
-		if tx.areRivals(j, other) && (other.Overtaken != "" || !other.awaitsStep()) {
+		if (isMerged || tx.areRivals(j, other)) && (other.Overtaken != "" || !other.awaitsStep()) {
 			return fmt.Sprintf("waiting for job %s, which is deploying another commit to %s", other.ID, env.Name)
 		}
 	}

@@ -22,6 +22,18 @@ func TestEachJobIsComparedWithItsOwnDeployment(t *testing.T) {
 	renamed.wantRefused(renamed.push("v1", "a", deploys), "ab")
 }
 
+func TestJobThatWasMergedIntoAnotherNeedsARollback(t *testing.T) {
+	web := changed(deploys, func(j *pipeline.Job) { j.Name = "web" })
+
+	env := newRollbackEnv(t, StateVersion)
+	env.run(env.push("v2", "ab", web), Passed)
+	env.wantStatus(env.push("v1", "a", web, deploys), Errored)
+
+	env = newRollbackEnv(t, StateVersion)
+	older := env.start(env.push("v1", "a", web, deploys))
+	env.wantWait(env.push("v2", "ab", web), older.Job)
+}
+
 func (env rollbackEnv) wantWait(id, other JobID) {
 	env.t.Helper()
 	if reason := env.OrderWait(env.job(id)); !strings.Contains(reason, other.String()) {

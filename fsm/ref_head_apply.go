@@ -124,7 +124,7 @@ func (tx *txn) updateRefs(c *UpdateRefs) error {
 			}
 			continue
 		}
-		tx.forgetBranch(c.Repo, update.Ref)
+		tx.forgetRef(c.Repo, update.Ref)
 		tx.dropHead(c.Repo, update.Ref)
 		repoHeads--
 		if branch, ok := strings.CutPrefix(update.Ref, "refs/heads/"); ok {

@@ -21,9 +21,12 @@ type branchRecord struct {
 	Ref     string  `json:"ref"`
 	Updated BuildID `json:"updated"` // State.nextBuild at the last change
 	// Decided is the newest push that has a result.
-	Decided position     `json:"decided,omitzero"`
-	Plans   []branchPlan `json:"plans,omitempty"`
-	Jobs    []*branchJob `json:"jobs,omitempty"` // ordered by name
+	Decided position `json:"decided,omitzero"`
+	// Repaired is the newest commit at which a job with a path filter has passed after failing at an earlier one.
+	Repaired position `json:"repaired,omitzero"`
+
+	Plans []branchPlan `json:"plans,omitempty"`
+	Jobs  []*branchJob `json:"jobs,omitempty"` // ordered by name
 
 	modified bool // the slices are copies
 }
@@ -129,7 +132,10 @@ func (r *branchRecord) job(name string) *branchJob {
 
 // PathChanges returns what the path filters of a push's plan job see: the differences from each of bases, and
 // pipeline.Facts.Pending. If the first base is empty, the commit is compared with baseBranch, or else everything matches.
-func (s *State) PathChanges(b *Build, plan *Job) (bases []string, baseBranch string, pending map[string]pipeline.Changes) {
+// repair is a commit of baseBranch, and a further base unless it is an ancestor.
+func (s *State) PathChanges(b *Build, plan *Job) (
+	bases []string, baseBranch, repair string, pending map[string]pipeline.Changes,
+) {
 	tx, c := begin(s, s.index), b.Commit
 	if s.version < stateversion.SafeDefaults { // nothing is stored yet
 		tx.migrateResults(&c)
@@ -148,7 +154,9 @@ func (s *State) PathChanges(b *Build, plan *Job) (bases []string, baseBranch str
 		}
 	case !planned && isNew && c.Ref != tx.defaultRef(c.Repo):
 		c.Ref = tx.defaultRef(c.Repo)
-		changes.addRecord(tx.branchOf(&c), own, func(j *branchJob) bool { return j.OnPush || j.Workflow != "" })
+		base := tx.branchOf(&c)
+		repair = base.Repaired.SHA
+		changes.addRecord(base, own, (*branchJob).isInherited)
 		changes.runUnknownJobs()
 	}
 	if base := tx.defaultRef(c.Repo); isNew && b.Commit.Ref != base {
@@ -159,7 +167,12 @@ func (s *State) PathChanges(b *Build, plan *Job) (bases []string, baseBranch str
 		changes.add(plan.Placeholder.Name, plan.Placeholder.Changes)
 	}
 	tx.addRetriedChanges(changes, b)
-	return bases, baseBranch, changes.byName
+	return bases, baseBranch, repair, changes.byName
+}
+
+// isInherited reports whether a new branch starts from this entry of the default branch.
+func (j *branchJob) isInherited() bool {
+	return j.OnPush || j.Workflow != "" && (!j.Changes.Postponed || j.Rerun != nil)
 }
 
 // basesOf returns the last planned commit before b, and the later ones whose builds can still run jobs. isNew is true if

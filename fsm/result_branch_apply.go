@@ -122,6 +122,9 @@ func (u branchUpdate) recordPlan(plan *Job) {
 		entry.Filtered = entry.Filtered || j.hasChanges()
 		entry.OnPush = entry.OnPush || spec.Workflow == nil && (entry.Filtered || spec.Skip == "")
 		entry.Known = entry.Known || entry.OnPush || spec.Workflow != nil || !planned
+		if spec.Changes.Unchecked {
+			entry.Known, entry.OnPush = false, false
+		}
 		entry.setChanges(spec.Changes, u.at.Build, 0)
 	}
 }
@@ -160,6 +163,7 @@ func (u branchUpdate) dropRemovedJobs(plan string, added []*Job) {
 
 		switch {
 		case !isRemoved, isIdle && u.tx.SentByApp(&u.build.Commit): // such a push starts no workflow
+		case isIdle && j.Changes.Postponed:
 		case j.Rerun == nil && !(isIdle && j.Filtered):
 			i, _ := u.find(j.Name)
 			u.Jobs = slices.Delete(u.Jobs, i, i+1)

@@ -13,7 +13,7 @@ func (u branchUpdate) settleChanges() {
 	var unsettled []bool
 	for _, j := range u.jobs[1:] {
 		changes := j.declared().Spec.Changes
-		if isUnchanged(changes) {
+		if isUnchanged(changes) || changes.Postponed {
 			continue
 		}
 

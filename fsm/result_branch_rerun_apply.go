@@ -36,6 +36,9 @@ func (u branchUpdate) recordResult(j *Job) {
 	case old.Rerun == nil || u.isPush() && old.Rerun.At.precedes(u.at) || !newJobRecord(u.build, 0, j).omits(old.Rerun.Result):
 		entry := u.modify(old.Name)
 		entry.Ran, entry.Rerun = u.at, nil
+		if r := old.Rerun; r != nil && r.Filtered && r.Result.hasFailed() && r.At.precedes(u.at) && u.Repaired.precedes(u.at) {
+			u.Repaired = u.at
+		}
 	}
 }
 

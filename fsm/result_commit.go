@@ -29,7 +29,7 @@ type commitRecord struct {
 	SHA     string          `json:"sha"`
 	Updated BuildID         `json:"updated"` // State.nextBuild at the last change
 	Sources []*resultSource `json:"sources,omitempty"`
-	Gone    []string        `json:"gone,omitempty"` // deleted branches and closed pull requests
+	Gone    []string        `json:"gone,omitempty"` // deleted refs and closed pull requests
 }
 
 // sourceID identifies the builds of a commit whose results replace each other.

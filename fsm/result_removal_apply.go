@@ -16,8 +16,8 @@ const maxBranchRecords = 500
 // has a result.
 const recentSources = 8
 
-// forgetBranch applies the deletion of a branch, whose head must still be stored.
-func (tx *txn) forgetBranch(repo, ref string) {
+// forgetRef applies the deletion of a branch or tag, whose head must still be stored.
+func (tx *txn) forgetRef(repo, ref string) {
 	remote, ok := tx.remotes.Get(nameKey(repo))
 	if !ok || tx.version < stateversion.SafeDefaults {
 		return
@@ -33,6 +33,20 @@ func (tx *txn) forgetBranch(repo, ref string) {
 		c.SHA = head.SHA
 	}
 	tx.markRefGone(*c)
+}
+
+// forgetTag applies the webhook for a deleted tag. That may arrive after the one for a new tag of the same name, so it
+// leaves the head, and the results of a build that is still running.
+func (tx *txn) forgetTag(repo, ref string) {
+	remote, ok := tx.remotes.Get(nameKey(repo))
+	if !ok {
+		return
+	}
+
+	push := tx.pushesOf(&Commit{Repo: repo, CloneURL: remote.CloneURL, Ref: ref}).head()
+	if push == nil || !tx.lacksResult(push) {
+		tx.forgetRef(repo, ref)
+	}
 }
 
 // markRefGone calls markGone for c, and for the recent commits of its ref.

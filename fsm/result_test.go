@@ -92,7 +92,7 @@ func TestResultsSurviveUpgradeSnapshotAndRemovalOfBuilds(t *testing.T) {
 		t.Errorf("the branch is %s, from build %d", status, from)
 	}
 	b, _ = s.Build(next)
-	if bases, _, pending := s.PathChanges(b, env.job(JobID{Build: next})); bases[0] != "ab" || len(pending["api"].Paths) != 1 {
+	if bases, _, _, pending := s.PathChanges(b, env.job(JobID{Build: next})); bases[0] != "ab" || len(pending["api"].Paths) != 1 {
 		t.Errorf("the next push has the bases %q and the changes %v", bases, pending)
 	}
 	if e, _ := s.Environment("acme/api", "production"); len(e.Jobs) != 1 || e.Jobs[0].SHA != "a" {
@@ -117,5 +117,28 @@ func TestOtherBranchesDoNotEvictTheDefaultBranch(t *testing.T) {
 	}
 	if record(mainRef).Updated == 0 || record(topicRef+"0").Updated != 0 || record(topicRef+"1").Updated == 0 {
 		t.Error("another record than that of the oldest unprotected branch was evicted")
+	}
+}
+
+func TestFailureOfDeletedTagYields(t *testing.T) {
+	for isLateWebhook, want := range map[bool]Status{false: Passed, true: Failed} {
+		forge, statuses := newDeployingForgeEnv(t)
+		env := forge.trustEnv
+		_, good := env.plan(request(EventTag, "refs/tags/v1", nil), atHead, runsTests)
+		env.run(good.ID, Passed)
+		_, bad := env.plan(request(EventTag, "refs/tags/v1-typo", nil), atHead, runsTests)
+
+		deletion := Command{DropSchedules: &DropSchedules{Repo: bad.Repo, Tag: "v1-typo", By: ByWebhook}}
+		if isLateWebhook {
+			env.must(deletion)
+			env.run(bad.ID, Failed)
+		} else {
+			env.run(bad.ID, Failed)
+			env.must(deletion)
+		}
+
+		if got := statuses()[""]; got != want {
+			t.Errorf("late webhook %t: the status is %s, want %s", isLateWebhook, got, want)
+		}
 	}
 }

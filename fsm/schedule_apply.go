@@ -85,12 +85,17 @@ func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
 
 // dropSchedules deletes a branch's schedules.
 func (tx *txn) dropSchedules(c *DropSchedules) error {
+	if c.Tag != "" {
+		tx.forgetTag(c.Repo, "refs/tags/"+c.Tag)
+		return nil
+	}
+
 	tx.deleteSchedules(c.Repo, c.Branch, c.By)
 	if tx.version >= stateversion.Heads {
 		tx.markUnscheduled(c.Repo, c.Branch)
 	}
 	if tx.version >= stateversion.Order && c.By == ByWebhook { // the branch was deleted
-		tx.forgetBranch(c.Repo, "refs/heads/"+c.Branch)
+		tx.forgetRef(c.Repo, "refs/heads/"+c.Branch)
 		tx.dropHead(c.Repo, "refs/heads/"+c.Branch)
 	}
 	return nil

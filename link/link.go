@@ -149,6 +149,8 @@ type Work struct {
 	OtherBases []string `json:"other_bases,omitempty"`
 	// BaseBranch is the branch that a plan job compares a new branch with.
 	BaseBranch string `json:"base_branch,omitempty"`
+	// BaseRepair is the last commit that has ended a failure on BaseBranch. A branch without it is also compared with it.
+	BaseRepair string `json:"base_repair,omitempty"`
 	// Pending is the pipeline.Facts.Pending of a plan job.
 	Pending map[string]pipeline.Changes `json:"pending,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.

@@ -23,6 +23,10 @@ type Changes struct {
 	Steps map[string]Changes `json:"steps,omitempty" since:"12" optional:"true"`
 	// Rerun is set only in Facts.Pending. It means that the job's own filters must not skip it.
 	Rerun bool `json:"rerun,omitempty" since:"12" optional:"true"`
+	// Postponed means that "if" has skipped a workflow's job. Its changes start the workflow only when that holds again.
+	Postponed bool `json:"postponed,omitempty" since:"12" optional:"true"`
+	// Unchecked means that the job is not for pushes to this branch, so its filters have not seen the changes.
+	Unchecked bool `json:"unchecked,omitempty" since:"12" optional:"true"`
 }
 
 func (c *Changes) add(path string) {
@@ -54,7 +58,10 @@ func (c Changes) Union(other Changes) Changes {
 		}
 		steps[name] = steps[name].Union(changes)
 	}
-	return Changes{Paths: slices.Compact(paths), All: c.All || other.All, Steps: steps, Rerun: c.Rerun || other.Rerun}
+	return Changes{
+		Paths: slices.Compact(paths), All: c.All || other.All, Steps: steps,
+		Rerun: c.Rerun || other.Rerun, Postponed: c.Postponed || other.Postponed,
+	}
 }
 
 // sharedChanges returns the pending changes that all instances of decl see: those of an instance that no longer exists,
@@ -96,7 +103,11 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 		job = r.job(f, decl, inst, base, facts)
 	}
 
-	if facts.Event == "push" && !facts.Manual {
+	switch {
+	case facts.Event != "push" || facts.Manual:
+	case r.filters.isForOtherRefs:
+		job.Changes = Changes{Unchecked: true}
+	default:
 		job.Changes = r.filters.matched
 	}
 	return job
@@ -132,6 +143,8 @@ func (r *reader) stepWhen(name string, n *yaml.Node, facts *Facts) whenResult {
 type pathFilters struct {
 	pending Changes // of earlier pushes
 	matched Changes
+
+	isForOtherRefs bool // the "when" of the job or of its pipeline excludes the event or the ref
 }
 
 // matchesChanges reports whether a path filter matches the commit's changes or the job's pending ones. It also matches

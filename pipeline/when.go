@@ -158,6 +158,10 @@ func (c condition) hasOutcomeOutside(other condition) bool {
 // evaluate combines the alternatives that match the commit; one match is enough. If some result is allowed only by
 // manual alternatives, approval is required after every result.
 func (r *reader) evaluate(all []condition, facts Facts) whenResult {
+	if !slices.ContainsFunc(all, func(c condition) bool { return c.refMismatch(facts) == "" }) {
+		r.filters.isForOtherRefs = true
+	}
+
 	var reasons []string
 	var manual, automatic condition
 	for _, c := range all {
@@ -193,8 +197,8 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 	return result
 }
 
-// mismatch returns the reason why c does not match the commit, or "" if it matches.
-func (r *reader) mismatch(c condition, f Facts) string {
+// refMismatch returns the reason why c does not match the event or the ref, or "".
+func (c condition) refMismatch(f Facts) string {
 	switch {
 	case !matchGlobs(c.events, f.Event):
 		return fmt.Sprintf("event is %s; requires %s", f.Event, describeGlobs(c.events))
@@ -206,9 +210,19 @@ func (r *reader) mismatch(c condition, f Facts) string {
 		return "no tag; requires " + describeGlobs(c.tags)
 	case !matchGlobs(c.tags, f.Tag):
 		return fmt.Sprintf("tag is %s; requires %s", quoteIfNeeded(f.Tag), describeGlobs(c.tags))
-	case c.paths != nil && !r.matchesChanges(pathGlobs(c.paths), f):
+	}
+	return ""
+}
+
+// mismatch returns the reason why c does not match the commit, or "" if it matches.
+func (r *reader) mismatch(c condition, f Facts) string {
+	if reason := c.refMismatch(f); reason != "" {
+		return reason
+	}
+	if c.paths != nil && !r.matchesChanges(pathGlobs(c.paths), f) {
 		return "no changed path matches " + describeGlobs(c.paths)
 	}
+
 	for _, envCond := range c.env {
 		if !matchText(envCond.globs, envCond.value) {
 			return fmt.Sprintf("%s is %s; requires %s", envCond.name, quote(envCond.value), describeGlobs(envCond.globs))

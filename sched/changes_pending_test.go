@@ -289,3 +289,18 @@ func TestRecreatedBranchIsComparedWithItsLastCommit(t *testing.T) {
 		t.Errorf("the base is %q, want the last commit of the deleted branch", w.Commit.Before)
 	}
 }
+
+func TestJobSeesTheChangesOfPushesThatExcludedIt(t *testing.T) {
+	const job = "  api: {extends: .x, when: {path: api, branch: %s}}"
+	f := newFilteredBranch(t, fmt.Sprintf(job, "main"))
+	for i, push := range []struct{ branch, path, want string }{
+		{"main", "api", "api"}, {"frozen", "api", ""}, {"main", "narwhal.yml", "api"}, {"main", "docs", ""},
+	} {
+		f.setJobs(fmt.Sprintf(job, push.branch))
+		b := f.commit(push.path)
+		f.planFile(b)
+		if got := f.run(b, ""); got != push.want {
+			t.Errorf("push %d ran %q, want %q", i+1, got, push.want)
+		}
+	}
+}

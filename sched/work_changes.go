@@ -11,8 +11,8 @@ func addChanges(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
 		return
 	}
 
-	bases, baseBranch, pending := s.PathChanges(b, plan)
+	bases, baseBranch, repair, pending := s.PathChanges(b, plan)
 	w.Commit.Before, w.OtherBases = bases[0], bases[1:]
-	w.BaseBranch = baseBranch
+	w.BaseBranch, w.BaseRepair = baseBranch, repair
 	w.Pending = nilIfEmpty(pending)
 }

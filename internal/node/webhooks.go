@@ -9,6 +9,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/node/activities"
 	"github.com/codepr/narwhal/internal/node/latepush"
 	"github.com/codepr/narwhal/internal/peer"
@@ -117,6 +118,9 @@ func (d deliveries) Replay(ctx context.Context, id, key string) (inbox.Delivery,
 // deletionSuperseded reports whether a branch has been pushed again since its deletion. This node's state may lag
 // slightly. An outdated deletion can therefore be treated as current, but a current one is never treated as outdated.
 func (n *node) deletionSuperseded(d agent.Deletion) bool {
+	if d.Tag != "" { // earlier state versions ignore it
+		return n.replica.State().Version() < stateversion.SafeDefaults
+	}
 	return n.stateWithPushes(d.Repo, d.Branch, d.Head).Superseded(d.Repo, d.Branch, d.Head)
 }
 

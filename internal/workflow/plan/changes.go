@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -19,6 +21,8 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 	isRecorded := false
 	for job, changes := range p.input.Work.Pending {
 		switch name, _, isNested := strings.Cut(job, "/"); {
+		case changes.Postponed && !changes.Rerun:
+			isRecorded = isRecorded || name == p.pipeline
 		case isNested && name == p.pipeline:
 			own = own.Union(changes)
 			isRecorded = true
@@ -35,4 +39,41 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 		own = others
 	}
 	return slices.Concat(own.Paths, changed), known && !own.All, err
+}
+
+// matchPostponed is match for the changes of jobs that their conditions have skipped, and no longer skip.
+func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (event.Result, error) {
+	var due pipeline.Changes
+	for i := range w.Jobs {
+		if changes := p.input.Work.Pending[p.pipeline+"/"+w.Jobs[i].ID]; changes.Postponed && !p.excludes(w, &w.Jobs[i]) {
+			due = due.Union(changes)
+		}
+	}
+	if !due.Postponed {
+		return skipped, nil
+	}
+
+	match, err := event.Match(w, p.input.Work, func() ([]string, bool, error) { return due.Paths, !due.All, nil })
+	match.Changes.Postponed = true
+	return match, err
+}
+
+// excludes reports whether a job's condition is false for the push, whatever its dependencies do.
+func (p *planner) excludes(w *workflow.Workflow, job *workflow.Job) bool {
+	p.setBase(baseOf(w, nil))
+	runsIf, _ := p.declare(level{}, w, job).runsIf()
+	return runsIf == 0
+}
+
+// changesOf returns the changes of a job of w, whose path filter has matched.
+func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pipeline.Changes) pipeline.Changes {
+	i := slices.IndexFunc(w.Jobs, func(j workflow.Job) bool { return job.Name == p.pipeline+"/"+j.ID })
+	hasFilter := matched.All || len(matched.Paths) > 0
+	isPostponed := hasFilter && job.Skip != "" && i >= 0 && p.excludes(w, &w.Jobs[i])
+	if isPostponed && matched.Postponed { // otherwise two jobs with opposite conditions would start each other for ever
+		return p.input.Work.Pending[job.Name]
+	}
+
+	matched.Postponed = isPostponed
+	return matched
 }

@@ -140,7 +140,7 @@ func (r *Result) add(p *planner) error {
 		r.Name = name
 	}
 	for i := range jobs {
-		jobs[i].Changes = match.Changes
+		jobs[i].Changes = p.changesOf(w, &jobs[i], match.Changes)
 	}
 	r.Jobs, r.Warnings = append(r.Jobs, jobs...), append(r.Warnings, p.warnings...)
 	return p.fatal
@@ -171,12 +171,22 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 	default:
 		w = &workflow.Workflow{Path: p.base.File, On: []workflow.Event{{Name: "push"}, {Name: "pull_request"}}}
 	}
-	return event.Match(w, p.input.Work, p.changedPaths)
+
+	match, err := event.Match(w, p.input.Work, p.changedPaths)
+	if err == nil && match.Skip != "" {
+		return p.matchPostponed(w, match)
+	}
+	return match, err
+}
+
+// baseOf returns what all jobs of a workflow share.
+func baseOf(w *workflow.Workflow, eventInputs map[string]string) jobspec.Spec {
+	return jobspec.Spec{File: w.Path, Workflow: display.Line(cmp.Or(w.Name, w.Path), maxLine), EventInputs: eventInputs}
 }
 
 // start returns the jobs of a workflow that the build starts, and the name of its run.
 func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jobs []pipeline.Job, name string) {
-	p.setBase(jobspec.Spec{File: w.Path, Workflow: display.Line(cmp.Or(w.Name, w.Path), maxLine), EventInputs: match.EventInputs})
+	p.setBase(baseOf(w, match.EventInputs))
 	if match.Failure != "" {
 		return p.failedWorkflow(errors.New(match.Failure)), ""
 	}

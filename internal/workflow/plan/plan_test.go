@@ -254,6 +254,30 @@ func TestPathFilterSeesPendingChanges(t *testing.T) {
 	equal(t, jobs[0].Changes, pending)
 }
 
+func TestSkippedJobStartsItsWorkflowOnceItsConditionHolds(t *testing.T) {
+	in := push(files{"ci.yml": file("{push: {paths: [src/**]}}",
+		"deploy: {if: github.actor != 'bot', RUNS}", "dry-run: {if: github.actor == 'bot', RUNS}")})
+	in.Work.Pending = make(map[string]pipeline.Changes)
+
+	for _, tt := range []struct{ actor, path, want string }{
+		{"bot", "src/a.go", "ci/dry-run"}, {"bot", "README.md", ""}, {"ann", "README.md", "ci/deploy"},
+		{"ann", "README.md", ""}, {"bot", "README.md", ""},
+	} {
+		in.Work.Commit.Pusher, in.Work.Workflow.Run.Actor = tt.actor, tt.actor
+		in.Changed = func() ([]string, bool, error) { return []string{tt.path}, true, nil }
+
+		ran := ""
+		for _, j := range mustPlan(t, in).Jobs {
+			in.Work.Pending[j.Name] = j.Changes
+			if j.Skip == "" {
+				ran += j.Name
+				in.Work.Pending[j.Name] = pipeline.Changes{}
+			}
+		}
+		equal(t, ran, tt.want)
+	}
+}
+
 func TestPrepareErrorEndsThePlan(t *testing.T) {
 	in, want := ci("a: {RUNS}"), errors.New("the host is down")
 	in.Prepare = func(*pipeline.Job, Steps) error { return want }

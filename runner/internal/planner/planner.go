@@ -12,7 +12,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -312,32 +311,6 @@ func (p *Planner) finishPlan(ctx context.Context, plan pipeline.Pipeline) (none 
 		}
 	}
 	return downgradePlan(p.work, &plan), checkPlanSupport(p.work, &plan)
-}
-
-// changedPaths returns the paths that differ between the job's commit and any of its bases.
-func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, err error) {
-	if err := p.requireGit(); err != nil {
-		return nil, false, err
-	}
-	c := p.work.Commit
-	for _, c.Before = range append([]string{c.Before}, p.work.OtherBases...) {
-		paths, known, err := p.cfg.Checkout.Changed(ctx, withBaseBranch(c, p.work.BaseBranch))
-		if err != nil || !known {
-			return nil, false, err
-		}
-		all = append(all, paths...)
-		slices.Sort(all)
-		all = slices.Compact(all)
-	}
-	return all, true, nil
-}
-
-// withBaseBranch returns the first push of a branch as a pull request, which is compared with its merge base.
-func withBaseBranch(c fsm.Commit, branch string) fsm.Commit {
-	if c.Before == "" && branch != "" {
-		c.Event, c.Base = fsm.EventPullRequest, branch
-	}
-	return c
 }
 
 // commitFacts returns the facts about the job's commit, except for the changed paths.

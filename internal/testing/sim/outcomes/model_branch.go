@@ -10,9 +10,10 @@ import (
 )
 
 type branchState struct {
-	plans   map[string]*build // the last push that each plan job has planned
-	jobs    map[string]*branchJob
-	decided *build // the last push with a result
+	plans    map[string]*build // the last push that each plan job has planned
+	jobs     map[string]*branchJob
+	decided  *build // the last push with a result
+	repaired *build // the last that has ended the failure of an earlier commit
 }
 
 type branchJob struct {
@@ -175,6 +176,7 @@ func (m *model) recordResult(j *job) {
 	case !j.hasFailed():
 		isSchedulesPlan := j.name == firstPlan && j.event == schedule && e.rerun != nil && e.rerun.at.event != schedule
 		if !isSchedulesPlan {
+			s.recordRepair(e.rerun, j.build)
 			e.ran, e.rerun = j.build, nil
 		}
 	case j.precedes(s.decided) && !r.filtered:
@@ -182,6 +184,12 @@ func (m *model) recordResult(j *job) {
 		s.jobs[j.name] = &branchJob{ran: j.build, rerun: r}
 	default:
 		e.ran, e.rerun = j.build, r
+	}
+}
+
+func (s *branchState) recordRepair(r *rerun, b *build) {
+	if r != nil && r.filtered && r.status != "" && r.at.precedes(b) && (s.repaired == nil || s.repaired.precedes(b)) {
+		s.repaired = b
 	}
 }
 

@@ -43,6 +43,9 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 	case last == nil && isNew:
 		earlier = m.branch(j.ref.main()).pending(j.push, planner, func(e *branchJob) bool { return e.onPush })
 		runsUnknown = true
+		if repair := m.branch(j.ref.main()).repaired; repair != nil && !j.commit.contains(repair.commit) {
+			changed |= j.commit.diff(repair.commit)
+		}
 	}
 
 	if planner != nil && planner.kind == placeholder {

@@ -62,12 +62,19 @@ func (m *model) stopOvertaken(env environment, d *job) {
 	}
 }
 
-// refuse ends a deployment that newer work has replaced. That is an error if a forced push has made its commit the head.
+// refuse ends a deployment that newer work has replaced. That is an error if a forced push has made its commit the head,
+// or if the newer work may be another service.
 func (m *model) refuse(j *job) {
 	env, _ := j.environment()
 	pushes := m.pushes[j.ref]
 	wasRemoved := func(d *job) bool { return m.conflicts(j, d) && d.ref == j.ref && m.lastPush(j.ref, d.commit) != 0 }
 	if j.event == doPush && pushes[len(pushes)-1] == j.build && !m.undoesRollback(j) && slices.ContainsFunc(m.deployments(env), wasRemoved) {
+		m.end(j, errored, 0)
+		return
+	}
+
+	isCertain := func(d *job) bool { return m.conflicts(j, d) && !j.isVariantOf(d) }
+	if !m.undoesRollback(j) && !slices.ContainsFunc(m.deployments(env), isCertain) {
 		m.end(j, errored, 0)
 		return
 	}
@@ -167,10 +174,16 @@ func (j *job) trigger() *job { return cmp.Or(j.source, &sourceCommit{}).trigger 
 func (j *job) mayBecome(newer *job) bool {
 	isDirect := j.trigger() == nil || newer.trigger() == nil
 	isGone := !newer.declares(j) && !j.hasHad(newer)
-	if j.def.Dynamic && j.declared == newer.declared || j.generator() != "" && j.generator() == newer.generator() {
+	if j.isVariantOf(newer) {
 		isGone = !newer.hasHad(j) && !j.hasHad(newer)
 	}
 	return (j.isSame(newer) || isGone) && (isDirect || j.trigger().mayBecome(newer.trigger()))
+}
+
+// isVariantOf reports whether two different jobs come from one dynamic matrix or generator.
+func (j *job) isVariantOf(other *job) bool {
+	sameMatrix := j.def.Dynamic && j.declared == other.declared
+	return !j.isSame(other) && (sameMatrix || j.generator() != "" && j.generator() == other.generator())
 }
 
 // recordDeployment records a job that has passed.
@@ -266,7 +279,8 @@ func (m *model) stopWorkBefore(j *job) {
 		switch {
 		case !isActive(other) || other.beganAt() >= j.rollbackAt() || !m.areRivals(j, other):
 		case other.status == queued:
-			m.refuse(other)
+			other.refused = true
+			m.end(other, canceled, byRejection)
 		default:
 			other.overtaken = true
 			m.stop(other, byNewer)

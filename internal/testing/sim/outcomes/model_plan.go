@@ -179,13 +179,21 @@ func (j *job) evaluate(p pending) {
 	j.works = len(matching(j.def.Step)) > 0 && j.def.StepIf.holdsFor(j.build)
 	j.changes, j.stepChanges = own|j.changes&p.job, j.changes
 	j.after, j.manual = combine(entries)
+
+	isForOtherRefs := func(all []condition) bool { return all != nil && !slices.ContainsFunc(all, j.matchesRef) }
+	if isForOtherRefs(when) || !gateOpen && isForOtherRefs(j.pipeline.When) {
+		j.changes, j.stepChanges = 0, 0
+	}
+}
+
+func (j *job) matchesRef(c condition) bool {
+	return (c.Event == "" || c.Event == j.when) && (c.Branch == "" || c.Branch == j.branchOfWhen()) && (!c.Tag || j.ref.isTag())
 }
 
 // matches reports whether a condition holds, apart from the results of dependencies. It records a matched change.
 func (j *job) matches(c condition, changed dirSet) bool {
-	branch := j.branchOfWhen()
 	switch {
-	case c.Event != "" && c.Event != j.when, c.Branch != "" && c.Branch != branch, c.Tag && !j.ref.isTag(), !j.matchesActivity(c):
+	case !j.matchesRef(c), !j.matchesActivity(c):
 		return false
 	case c.Path != "" && changed&dirOf(c.Path) == 0:
 		return false

@@ -24,7 +24,7 @@ const (
 	// 1: the forge has one status for all refs. If a failure elsewhere outweighed main's result, anyone who can push a
 	// branch could turn main red.
 	exceptTrustedRef = "status of main"
-	// 1: nobody repairs a closed pull request, so its failure would block another with the same commit for good.
+	// 1: a closed pull request gets no new builds, so its failure would permanently block another with the same commit.
 	exceptClosedPull = "closed pull request"
 	// 3: a user has rejected or canceled the approval that these files need.
 	exceptDeclined = "declined approval"

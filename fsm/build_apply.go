@@ -142,7 +142,7 @@ func (tx *txn) addJob(b *Build, j *Job) {
 	tx.putJob(j)
 	switch {
 	case j.Spec.Skip != "" && j.RunCanceled == nil: // otherwise the cancellation may have made its condition false
-		tx.endJob(j, Outcome{Status: Skipped, Message: j.Spec.Skip})
+		tx.endJob(j, Outcome{Status: Skipped, Cause: tx.skipCause(j), Message: j.Spec.Skip})
 		return
 	case tx.cancelIfSiblingFailed(j):
 		return

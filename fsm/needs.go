@@ -41,13 +41,12 @@ func dependencies(get jobLookup, j *Job, version uint) iter.Seq[*Job] {
 // follow-up plan job evaluates, sees indirect ones.
 func (s *State) visibleNeeds(j *Job) iter.Seq[*Job] {
 	return func(yield func(*Job) bool) {
-		for need := range s.Dependencies(j) {
-			switch {
-			case need == nil || need.Spec == nil || need.needsResult() == "":
-			case !j.IsFollowUp() && !j.needs(need.ID.Seq), !yield(need):
-				return
+		findDependency(s.jobs.Get, j, func(need *Job) (stop bool) {
+			if !j.IsFollowUp() && !j.needs(need.ID.Seq) { // the direct ones come first
+				return true
 			}
-		}
+			return need.Spec != nil && need.Status.Terminal() && need.needsResult() != "" && !yield(need)
+		})
 	}
 }
 

@@ -207,14 +207,18 @@ func (s *resultSource) dropObsolete(b *Build, origin BuildID, at time.Time, jobs
 	}
 
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(r *jobRecord) bool {
-		isEarlier := r.Status == Canceled && r.Job.Build < b.ID || b.RetryOf != 0 && r.isRetriedBy(origin, at)
-		return isEarlier && hasNoJobFor(r, jobs)
+		isEarlier := r.Job.Build < b.ID || r.Job.Build > b.ID && !r.EndedAt.After(at)
+		isReplaced := r.Status == Canceled && isEarlier || b.RetryOf != 0 && r.isRetriedBy(origin, at)
+		return isReplaced && hasNoJobFor(r, jobs)
 	})
 }
 
 // hasNoJobFor reports whether a build with these jobs has decided not to run the job of r.
 func hasNoJobFor(r *jobRecord, jobs []*Job) bool {
 	if j := jobNamed(jobs, r.Name); j != nil {
+		if j.wasNotRunHere() && r.Status == Failed { // the commit still has the job
+			return false
+		}
 		return j.TakenFrom == nil && (j.Status == Skipped && j.Cause != CauseNeeds || j.Status == Passed && j.SkipsAllSteps())
 	}
 

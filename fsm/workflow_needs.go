@@ -219,6 +219,19 @@ func (l needLevel) skipOutcome(subject string, expected bool, version uint) Outc
 	return o
 }
 
+// skipCause returns CauseNeeds if a follow-up plan has skipped a workflow's job after a dependency was canceled. The job
+// may be a required check that only runs to fail.
+func (tx *txn) skipCause(j *Job) Cause {
+	if j.Parent == 0 || j.workflow() == nil {
+		return ""
+	}
+
+	if levels, _ := needLevels(tx.jobs.Get, j, tx.version); levels[len(levels)-1].canceled {
+		return CauseNeeds
+	}
+	return ""
+}
+
 // endIfInvalid ends a runnable job that the planner has marked as unable to run, and reports whether it did.
 func (tx *txn) endIfInvalid(j *Job) bool {
 	if !j.isInvalid() {

@@ -88,7 +88,7 @@ func (tx *txn) unknownNeed(j *Job, r readiness) *Job {
 	return need
 }
 
-// findNotRun returns a job that was not run here, and that j needs directly or through skipped jobs.
+// findNotRun returns a job that was not run here, and that j needs directly or through skipped or refused jobs.
 func (tx *txn) findNotRun(j *Job, seen *seqSet) *Job {
 	if w := j.declared().workflow(); w == nil || w.RunsRegardless {
 		return nil
@@ -96,7 +96,7 @@ func (tx *txn) findNotRun(j *Job, seen *seqSet) *Job {
 
 	for _, seq := range j.Needs {
 		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
-		if !ok || need.Status != Skipped || !seen.add(seq) {
+		if !ok || need.Status != Skipped && need.Cause != CauseNeedsNotRun || !seen.add(seq) {
 			continue
 		}
 		if need.wasNotRunHere() {

@@ -97,3 +97,25 @@ func TestNoSuccessUnderTheNameOfAJobThatIsNotRunHere(t *testing.T) {
 		t.Errorf("the statuses are %v", got)
 	}
 }
+
+func TestRefusedJobStartsNoFailureHandler(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.planPush("", "a", workflowJob("ci/windows", onWindows), workflowJob("ci/deploy", afterJobs("ci/windows")),
+		workflowJob("ci/rollback", afterJobs("ci/deploy"), func(j *pipeline.Job) { j.Workflow.RunsIf = jobspec.Failed }))
+	env.wantJobs(1, Skipped, Errored, Errored)
+}
+
+func TestLeavingOutAJobDoesNotEndItsFailure(t *testing.T) {
+	for first, want := range map[Status]Status{Failed: Failed, Errored: Passed} {
+		forge, statuses := newDeployingForgeEnv(t)
+		env := forge.trustEnv
+		b, j := env.plan(request(EventPush, mainRef, nil), atHead, workflowJob("ci/test"))
+		env.run(j.ID, first)
+
+		_, j = env.plan(env.retry(b, nil), atHead, workflowJob("ci/lint"), workflowJob("ci/test", onWindows))
+		env.run(j.ID, Passed)
+		if got := statuses()[""]; got != want {
+			t.Errorf("after a job that was %s, the status is %s, want %s", first, got, want)
+		}
+	}
+}

@@ -159,7 +159,7 @@ func (c activityFilter) mismatch(f Facts) string {
 	if f.Activity == nil && f.Event == eventPullRequest {
 		actions = activity.PullRequestActions(f.Action)
 	}
-	labels, labelsMatch := matchLabels(c.labels, f)
+	labels, labelsMatch := c.matchLabels(f)
 	listed := func(action string) bool { return slices.Contains(c.actions, action) }
 	values := f.eventVariables()
 	comment, workflow, conclusion := values[commentVariable], values[workflowVariable], values[conclusionVariable]
@@ -180,10 +180,10 @@ func (c activityFilter) mismatch(f Facts) string {
 
 // matchLabels evaluates when.label, and returns the labels that have decided. No current label may match a glob with
 // "!". If there are other globs, one must match a label. If the event has changed labels, it must match one of those,
-// unless the event has removed an excluded label.
-func matchLabels(globs []string, f Facts) (labels []string, ok bool) {
+// unless the event has removed an excluded label and the job also runs for added ones.
+func (c activityFilter) matchLabels(f Facts) (labels []string, ok bool) {
 	var required, excluded []string
-	for _, g := range globs {
+	for _, g := range c.labels {
 		if glob, negated := strings.CutPrefix(g, "!"); negated {
 			excluded = append(excluded, glob)
 		} else {
@@ -197,7 +197,7 @@ func matchLabels(globs []string, f Facts) (labels []string, ok bool) {
 	labels = f.Labels
 	if (f.Action == activity.Labeled || f.Action == activity.Unlabeled) && f.Activity.Subject() != "" {
 		labels = f.Activity.Subjects
-		if anyMatches(excluded, labels) {
+		if anyMatches(excluded, labels) && (c.actions == nil || slices.Contains(c.actions, activity.Labeled)) {
 			labels = f.Labels
 		}
 	}

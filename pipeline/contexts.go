@@ -136,7 +136,7 @@ func (r *reader) needsContext(refs expr.References) expr.Value {
 }
 
 // withInheritedFailures returns the needs context of a job's condition. It also has the failed and canceled jobs behind
-// a dependency that did not run, so that needs.*.result does not lose them.
+// a dependency, so that needs.*.result does not lose them.
 func (r *reader) withInheritedFailures(needs expr.Value) expr.Value {
 	x := r.scope.expressions
 	if x.given() == nil {

@@ -11,7 +11,7 @@ func TestExcludedLabelIsTestedAgainstCurrentLabels(t *testing.T) {
 	const file = `jobs:
   guarded: {when: {event: pull_request, action: [labeled, unlabeled], label: "!hold"}, steps: [{command: x}]}
   preview: {when: {event: pull_request, action: [labeled, unlabeled], label: [go, "!hold"]}, steps: [{command: x}]}
-  remove: {when: {event: pull_request, action: unlabeled, label: go}, steps: [{command: x}]}`
+  remove: {when: {event: pull_request, action: unlabeled, label: [go, "!keep"]}, steps: [{command: x}]}`
 
 	for _, tt := range []struct{ action, changed, labels, want string }{
 		{"labeled", "bug", "hold bug", ""},
@@ -21,6 +21,7 @@ func TestExcludedLabelIsTestedAgainstCurrentLabels(t *testing.T) {
 		{"unlabeled", "hold", "bug", "guarded"},
 		{"unlabeled", "hold", "go", "guarded preview"},
 		{"unlabeled", "go", "hold", "remove"},
+		{"unlabeled", "keep", "go", "guarded"},
 	} {
 		facts := parseFacts(t, "pr=main")
 		facts.Action = tt.action

@@ -137,10 +137,10 @@ a: {steps: [{SCRIPT: mark started; sleep 600}]}` + laterJobs,
 	jobs: `
 first: {steps: [{SCRIPT: exit 1}]}
 a: {needs: [first], ALWAYS, steps: [{SCRIPT: exit 0}]}` + laterJobs,
-	want: "failed: a=success failure next not-cancelled publish",
+	want: "failed: a=success failure next not-cancelled",
 	except: []syntaxDifference{{
 		in: asWorkflow, want: "failed: a=success failure not-cancelled",
-		github:   "success() and the needs of a condition cover all indirect dependencies",
+		github:   "success() covers all indirect dependencies",
 		released: "in narwhal.yml, a job that has passed satisfies its dependents",
 	}},
 }, {

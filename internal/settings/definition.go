@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -73,13 +74,19 @@ func Lookup(name string) (Definition, bool) {
 			check: func(value string) error { return checkVariable(variable, value) },
 		}, true
 	}
-	for _, d := range Catalog() {
-		if d.Name == name {
-			return d, true
-		}
-	}
-	return Definition{}, false
+
+	d, ok := definitions()[name]
+	return d, ok
 }
+
+// definitions returns the catalog by name. The leader reads several settings for each job that it places.
+var definitions = sync.OnceValue(func() map[string]Definition {
+	byName := make(map[string]Definition)
+	for _, d := range Catalog() {
+		byName[d.Name] = d
+	}
+	return byName
+})
 
 // Find is like Lookup, but returns an error with a suggestion if the name is unknown.
 func Find(name string) (Definition, error) {

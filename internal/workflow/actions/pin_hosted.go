@@ -32,8 +32,9 @@ func (p *pinner) planHosted(f frame, a workflow.HostedAction) error {
 	}
 
 	skips := rules.SkipsAction(a, runners.SkipsUnsupported)
+	isAdvisory := f.optional && f.reached == expr.True // it has continue-on-error
 	switch {
-	case skips && a.Role != workflow.Essential:
+	case skips && (a.Role != workflow.Essential || isAdvisory):
 		if !slices.Contains(p.spec.SkippedActions, a.Name) {
 			p.spec.SkippedActions = append(p.spec.SkippedActions, a.Name)
 		}

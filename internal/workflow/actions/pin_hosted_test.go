@@ -22,6 +22,7 @@ func TestHostedActions(t *testing.T) {
 		{codeQL + "\nif: always()", "", true, "job"},
 		{codeQL + "\nif: github.ref == 'x'", "", false, ""},
 		{codeQL + "\nif: steps.a.outputs.x", "", true, ""},
+		{codeQL + "\ncontinue-on-error: true", "", true, "step"},
 		{"./scan", "", true, ""},
 		{"./scan\nwith: {go: a}", "", true, "job"},
 		{"./scan\nwith: {go: a}\nif: failure()", "", true, ""},

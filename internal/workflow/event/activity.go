@@ -91,9 +91,11 @@ func runObject(w *link.Work, repo expr.Value) expr.Value {
 		pulls = append(pulls, expr.Map().With("number", expr.Num(float64(run.PullRequest))).
 			With("head", texts("ref", run.Branch, "sha", run.SHA)).With("base", texts("ref", run.Base)))
 	}
+
+	head := texts("id", run.SHA).Merge(recordOf(w.Commit).gitCommit)
 	return texts("name", a.Subject(), "path", run.Path, "status", activity.Completed, "conclusion", run.Conclusion,
 		"event", run.Event, "head_branch", run.Branch, "head_sha", run.SHA).
-		With("id", id).With("run_number", id).With("head_commit", texts("id", run.SHA)).With("actor", texts("login", w.Commit.Pusher)).
+		With("id", id).With("run_number", id).With("head_commit", head).With("actor", texts("login", w.Commit.Pusher)).
 		With("pull_requests", expr.List(pulls...)).With("repository", repo).With("head_repository", headRepository(w, repo))
 }
 

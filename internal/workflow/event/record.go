@@ -24,6 +24,8 @@ type record struct {
 	omitted    string // see payload.Unpack
 	// lacksCommits is true if the forge has listed only some commits of the push.
 	lacksCommits bool
+	// gitCommit is the head_commit of a push or a workflow_run according to git, or null.
+	gitCommit expr.Value
 }
 
 func recordOf(c fsm.Commit) record {
@@ -38,8 +40,9 @@ func recordOf(c fsm.Commit) record {
 	total := max(hook.Get("total_commits").Float(), hook.Get("total_commits_count").Float()) // Gitea, GitLab
 	r.lacksCommits = total > float64(hook.Get("commits").Len())
 
-	if head, ok := stored.Lookup(gitCommitKey); ok && Name(c) == Push {
-		r.sent = r.sent.With("head_commit", head)
+	r.gitCommit = stored.Get(gitCommitKey)
+	if !r.gitCommit.IsNull() && Name(c) == Push {
+		r.sent = r.sent.With("head_commit", r.gitCommit)
 	}
 
 	// If a webhook was lost, the build of the new head has the webhook of an earlier one.
@@ -79,9 +82,15 @@ func Labels(c fsm.Commit) []string {
 	return c.Labels
 }
 
-// LacksHeadCommit reports whether c counts as a push, and its payload does not describe the commit.
-func LacksHeadCommit(c fsm.Commit) bool {
-	return Name(c) == Push && recordOf(c).sent.Get("head_commit").IsNull()
+// MissingHeadCommit returns the SHA of the event's head_commit if the payload of c does not describe it, or else "".
+func MissingHeadCommit(c fsm.Commit) string {
+	switch {
+	case c.Activity != nil && c.Activity.Run != nil && recordOf(c).gitCommit.IsNull():
+		return c.Activity.Run.SHA
+	case Name(c) == Push && recordOf(c).sent.Get("head_commit").IsNull():
+		return c.SHA
+	}
+	return ""
 }
 
 // WithHeadCommit returns the payload of c with the facts in the commit's git object.

@@ -122,6 +122,8 @@ func (r record) whyUnknown(c fsm.Commit) string {
 		return "the webhook was too large, and was stored without " + display.Line(r.omitted, 100) + advice
 	case r.hasWebhook:
 		return "the webhook does not have it" + advice
+	case c.Event == activity.WorkflowRun:
+		return "narwhal does not record it for a run" + advice
 	case c.Bundle != "":
 		return "the event is simulated; provide it with `narwhal run --event-file`"
 	}

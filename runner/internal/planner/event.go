@@ -33,15 +33,17 @@ func (p *Planner) requireEvent(ctx context.Context) error {
 	p.payload = c.Payload
 
 	git, ok := p.cfg.Checkout.(objectReader)
-	if !ok || !event.LacksHeadCommit(c) {
+	head := c
+	head.SHA = event.MissingHeadCommit(c)
+	if !ok || head.SHA == "" {
 		return nil
 	}
 	if err := p.requireGit(); err != nil {
 		return checkoutError{err}
 	}
 
-	if object, err := git.CommitObject(ctx, c); err != nil { // for example, it is too large
-		p.logf("conditions cannot read github.event.head_commit: %v", err)
+	if object, err := git.CommitObject(ctx, head); err != nil { // for example, it is too large
+		p.logf("conditions cannot read the event's head_commit: %v", err)
 	} else {
 		p.payload = event.WithHeadCommit(c, object)
 	}

@@ -58,6 +58,17 @@ func TestPolledCommitIsReadFromGit(t *testing.T) {
 	}
 }
 
+func TestCommitOfARunIsReadFromGit(t *testing.T) {
+	c := commit()
+	c.Event, c.Action = activity.WorkflowRun, activity.Completed
+	c.Activity = &activity.Activity{Subjects: []string{"CI"}, Run: &activity.Run{SHA: c.SHA, Conclusion: activity.Success}}
+
+	file := "when: {event: workflow_run, workflow: CI}\n" + jobIf("endsWith(github.event.workflow_run.head_commit.message, 'body')")
+	if o := planOwnText(t, file, c, jobspec.Run{}); o.Plan == nil || o.Plan.Jobs[0].Skip != "" {
+		t.Errorf("got %+v", o)
+	}
+}
+
 func TestUnknownFactFailsPlan(t *testing.T) {
 	o := planOwnText(t, jobIf("!gitea.event.forced"), commit(), jobspec.Run{})
 	if o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, "github.event.forced") {

@@ -108,11 +108,11 @@ func (j *job) applyIf(planner *job) {
 	j.after = after
 }
 
-// seesResultOf reports whether other is in the needs context of the condition of j. A generated job sees only its own
-// file.
+// seesResultOf reports whether a dependency is in the needs context of the condition of j. A generated job sees only its
+// own file.
 func (j *job) seesResultOf(other *job) bool {
 	file := j.qualify("")
-	return j.waitsFor(other) && (file == j.pipeline.prefix() || strings.HasPrefix(other.declared, file))
+	return file == j.pipeline.prefix() || strings.HasPrefix(other.declared, file)
 }
 
 // refusesCancel reports whether a dependency of j was canceled, and its "if" does not ask for that case.

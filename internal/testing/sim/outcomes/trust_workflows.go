@@ -33,7 +33,10 @@ jobs:
 	"w-release": `jobs:
   release: {concurrency: production, runs-on: ubuntu-latest, steps: [{run: "${{ secrets.release_key }} ${{ secrets.GROUP_KEY }}"}]}`,
 	"w-review": `jobs: {review: {if: "github.event_name == 'pull_request'", ` + runsMake + `}}`,
-	"w-sign":   `jobs: {sign: {environment: signing, ` + runsMake + `}}`,
+	"w-sign": `jobs:
+  windows: {runs-on: windows-latest, steps: [{run: make}]}
+  notarize: {needs: windows, ` + runsMake + `}
+  sign: {needs: notarize, environment: signing, ` + runsMake + `}`,
 
 	"w-all": `jobs:
   all: {name: "${{ github.event_name == 'push' && 'all' || '` + pushStatus + `' }}", if: always(), ` + readsAll + `}`,

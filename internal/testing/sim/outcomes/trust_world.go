@@ -123,6 +123,7 @@ func (w *world) setUp() {
 	}
 	if w.scenario.Workflows {
 		w.configure("PUT /settings/workflows", object{"value": "true"})
+		w.configure("PUT /settings/runs-on", object{"value": "job=w-sign/notarize skip; job=w-sign/sign run"})
 	}
 	w.setUpIssuer()
 	w.addAssets()

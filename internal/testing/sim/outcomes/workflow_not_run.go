@@ -56,10 +56,10 @@ func (e *entry) hasUnknownResult() bool {
 	})
 }
 
-// lacksResult reports whether the entry needs an unknown result, directly or through skipped jobs.
+// lacksResult reports whether the entry needs an unknown result, directly or through skipped or refused jobs.
 func (e *entry) lacksResult() bool {
 	return e.def.Here != hereRun && slices.ContainsFunc(e.needs, func(need *entry) bool {
-		return need.hasUnknownResult() || need.ended == resultSkipped && need.lacksResult()
+		return need.hasUnknownResult() || (need.ended == resultSkipped || need.refused) && need.lacksResult()
 	})
 }
 

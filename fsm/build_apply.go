@@ -85,6 +85,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	b.Commit.NeedsApproval, b.ApprovedBy = tx.forkApproval(&b.Commit, b.RetryOf)
 	tx.putBuild(b)
 	tx.indexBuild(b)
+	tx.storeEarlierResults(&b.Commit)
 	tx.unmarkGone(b)
 	tx.emitBuild(b)
 	tx.recordBuild(b, TimelineAccepted)

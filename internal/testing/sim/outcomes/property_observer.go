@@ -20,7 +20,8 @@ type observer struct {
 	builds     []*seenBuild
 	executions []*execution
 	held       []buildJob // the jobs that await approval
-	declined   []buildJob // those that a user has rejected or canceled while they did
+	unapproved []buildJob // those that have awaited one, and have not got it
+	declined   []buildJob // those of them that a user has rejected or canceled
 	pulls      []*seenPull
 	statuses   []*indicator
 	badges     map[ref]*indicator
@@ -177,8 +178,16 @@ func (o *observer) retry(b *seenBuild, job string, rollback bool) {
 func (o *observer) approve(b *seenBuild, key jobKey, rollback bool) {
 	b.approvedAt = o.now
 	b.approvals[key]++
+	o.unapproved = slices.DeleteFunc(o.unapproved, func(h buildJob) bool { return h == buildJob{b, key} })
 	if rollback {
 		b.rollbacks[key.name] = o.now
+	}
+}
+
+func (o *observer) hold(j buildJob) {
+	o.held = append(o.held, j)
+	if !slices.Contains(o.unapproved, j) {
+		o.unapproved = append(o.unapproved, j)
 	}
 }
 
@@ -186,8 +195,11 @@ func (o *observer) approve(b *seenBuild, key jobKey, rollback bool) {
 func (o *observer) stop(b *seenBuild, job, how string) {
 	b.stopped[job] = how
 	b.canceledAt = o.now
-	for _, h := range o.held {
-		if h.build == b && (job == "" || job == h.key.name) {
+
+	jobs := b.revision.jobs
+	isStopped := func(j *propertyJob) bool { return job == "" || job == j.Name }
+	for _, h := range o.unapproved {
+		if h.build == b && jobs.anyUpstream(jobs.find(h.key.name), isStopped) {
 			o.declined = append(o.declined, h)
 		}
 	}

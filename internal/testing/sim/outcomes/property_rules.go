@@ -28,6 +28,8 @@ const (
 	exceptClosedPull = "closed pull request"
 	// 3: a user has rejected or canceled the approval that these files need.
 	exceptDeclined = "declined approval"
+	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.
+	exceptReplaced = "replaced approval"
 	// 6: after the closing, a user has canceled or retried a build of the pull request.
 	exceptOverruled = "request after closing"
 )
@@ -207,11 +209,14 @@ func (o *observer) checkService(j *propertyJob) {
 		isHeld := func(u *propertyJob) bool { return u.Name == h.key.name }
 		return j.isFor(h.build.ref) && h.build.commit.version(dir) == want && then.anyUpstream(then.find(j.Name), isHeld)
 	}
+	isLaterTag := func(b *seenBuild) bool { return b.ref.isTag() && j.isFor(b.ref) && b.id > head.id }
+	wasReplaced := j.Group && j.Cancel && slices.ContainsFunc(o.builds, isLaterTag)
 
 	switch {
 	case !jobs.isWanted(j, head.ref), live != nil && live.build.commit.version(dir) == want:
 	case o.lastRollback(j) > first.createdAt, slices.ContainsFunc(o.held, blocks):
 	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, blocks)):
+	case o.excuse(exceptReplaced, wasReplaced && slices.ContainsFunc(o.unapproved, blocks)):
 	default:
 		o.violate("3-undeployed-"+head.event+triggerSuffix(j), "all is green, but production lacks version %d of %s", want, dir)
 	}

@@ -231,7 +231,7 @@ func (w *propertyWorld) observeJob(j *fsm.Job) {
 
 	w.open = append(w.open, open)
 	if open.held {
-		w.seen.held = append(w.seen.held, buildJob{open.build, keyOf(j.Name)})
+		w.seen.hold(buildJob{open.build, keyOf(j.Name)})
 	}
 }
 

@@ -62,7 +62,8 @@ func hasJobResult(s *fsm.State, b *fsm.Build, result fsm.Status) bool {
 		}
 
 		isAllowed := j.Spec != nil && j.Spec.AllowFailure && result == fsm.Passed
-		if slices.Contains(statuses, result) || isAllowed || j.RunCanceled != nil && result == fsm.Canceled {
+		wasKeptFromRunning := j.RunCanceled != nil || j.Cause == fsm.CauseNeeds // a workflow shows the latter as skipped
+		if slices.Contains(statuses, result) || isAllowed || wasKeptFromRunning && result == fsm.Canceled {
 			return true
 		}
 	}

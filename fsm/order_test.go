@@ -120,3 +120,15 @@ func TestLateWebhookOfAClosedPullRequestRunsNothing(t *testing.T) {
 		t.Errorf("the build is %s (%s)", b.Status, b.Cause)
 	}
 }
+
+func TestPushDeploysAgainAfterRollbackOfAMergedJob(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	old := env.deploy("main", "a")
+	env.run(env.push("main", "ab", changed(deploys, func(j *pipeline.Job) { j.Name = "all" })), Passed)
+	env.run(JobID{Build: env.must(env.retryJob(old, true)).Build, Seq: old.Seq}, Passed)
+
+	next, _ := env.Build(env.must(request(EventPush, mainRef, func(c *AddBuild) { c.Commit.SHA = "abc" })).Build)
+	if _, _, _, pending := env.PathChanges(next, env.job(JobID{Build: next.ID})); !pending["all"].Rerun {
+		t.Errorf("the next push has the changes %v", pending)
+	}
+}

@@ -73,6 +73,7 @@ type rerun struct {
 	Changes  pipeline.Changes `json:"changes,omitzero"`   // that its filters saw
 	Needs    []string         `json:"needs,omitempty"`    // the jobs without which it cannot run
 	Filtered bool             `json:"filtered,omitempty"` // it or one of those has a path filter
+	Refused  bool             `json:"refused,omitempty"`  // it never started, so a condition that excludes it is a fix
 }
 
 func (r *branchRecord) key() []byte { return recordKey(r.Repo, r.Host, r.Ref) }
@@ -156,7 +157,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 		c.Ref = tx.defaultRef(c.Repo)
 		base := tx.branchOf(&c)
 		repair = base.Repaired.SHA
-		changes.addRecord(base, own, (*branchJob).isInherited)
+		changes.addRecord(base.inherited(), own, func(j *branchJob) bool { return j.OnPush || j.Workflow != "" })
 		changes.runUnknownJobs()
 	}
 	if base := tx.defaultRef(c.Repo); isNew && b.Commit.Ref != base {
@@ -170,9 +171,18 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 	return bases, baseBranch, repair, changes.byName
 }
 
-// isInherited reports whether a new branch starts from this entry of the default branch.
-func (j *branchJob) isInherited() bool {
-	return j.OnPush || j.Workflow != "" && (!j.Changes.Postponed || j.Rerun != nil)
+// inherited makes r, a copy, the record from which a new branch starts. What was postponed starts no other jobs there.
+func (r *branchRecord) inherited() *branchRecord {
+	for _, j := range r.Jobs {
+		switch {
+		case !j.Changes.Postponed:
+		case j.Workflow != "":
+			r.modify(j.Name).Changes = pipeline.Changes{}
+		default:
+			r.modify(j.Name).Changes.Postponed = false
+		}
+	}
+	return r
 }
 
 // basesOf returns the last planned commit before b, and the later ones whose builds can still run jobs. isNew is true if

@@ -73,7 +73,10 @@ func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 }
 
 func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
-	r := u.newRerun(j)
+	successor := *j
+	successor.Name = old.Name
+
+	r := u.newRerun(&successor)
 	r.At = old.Ran
 	r.Result.Allowed = true // it says nothing about the head
 	u.modify(old.Name).Rerun = r
@@ -82,6 +85,7 @@ func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
 func (u branchUpdate) newRerun(j *Job) *rerun {
 	r := &rerun{Result: newJobRecord(u.build, u.at.Build, j), At: u.at, Changes: pipeline.Changes{All: true}}
 	r.Result.Message = ""
+	r.Refused = j.Status == Errored && j.StartedAt.IsZero()
 	if u.isPush() && j.ID.Seq != 0 {
 		r.Changes = j.declared().Spec.Changes
 	}
@@ -91,6 +95,7 @@ func (u branchUpdate) newRerun(j *Job) *rerun {
 		return r
 	}
 
+	r.Filtered = own.Filtered
 	required := make([]bool, len(u.jobs))
 	markRequired(u.jobs, j.ID.Seq, required)
 	for seq, other := range u.jobs {
@@ -100,7 +105,7 @@ func (u branchUpdate) newRerun(j *Job) *rerun {
 		}
 
 		r.Filtered = r.Filtered || entry.Filtered
-		if other != j && entry.Filtered {
+		if other.ID != j.ID && entry.Filtered {
 			r.Needs = append(r.Needs, entry.Name)
 		}
 	}
@@ -138,7 +143,7 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 		return true // the plan did not know about it
 	}
 
-	isFailureOfPush := r.Result.Status == Failed && r.Result.hasFailed() && r.Result.Event == EventPush
+	isFailureOfPush := !r.Refused && r.Result.hasFailed() && r.Result.Event == EventPush
 	if j := jobNamed(u.jobs, r.Result.Name); j != nil && isFailureOfPush && j.isPostponed() {
 		return true
 	}
@@ -156,19 +161,21 @@ func (j *Job) isPostponed() bool {
 	return j.Parent == 0 && j.hasChanges() && j.Spec.Skip != "" && !j.Spec.Disabled
 }
 
-// rerunAfterRollback makes a branch deploy again if j, a rollback on another ref, has replaced its commit in env.
+// rerunAfterRollback makes a branch deploy again if j, a rollback on another ref or of a merged job, has replaced
+// its commit in env.
 func (tx *txn) rerunAfterRollback(env *Environment, j *Job) {
 	b := tx.buildOf(j)
 	for _, old := range env.Jobs {
 		c := b.Commit
 		c.Ref = old.Ref
-		if old.JobName != j.Name || old.Ref == b.Commit.Ref || old.SHA == c.SHA || tx.rollbackOf(j) == nil {
+		isReplaced := old.JobName == j.Name && old.Ref != b.Commit.Ref || tx.mayBeMerged(j, old)
+		if !isReplaced || old.SHA == c.SHA || tx.rollbackOf(j) == nil {
 			continue
 		}
 
 		u := tx.newBranchUpdate(b)
 		u.branchRecord = tx.branchOf(&c)
-		if entry := u.job(j.Name); entry != nil && entry.Rerun == nil {
+		if entry := u.job(old.JobName); entry != nil && entry.Rerun == nil {
 			u.recordOlderDeployment(entry, j)
 			u.store()
 		}

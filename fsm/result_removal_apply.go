@@ -36,15 +36,15 @@ func (tx *txn) forgetRef(repo, ref string) {
 }
 
 // forgetTag applies the webhook for a deleted tag. That may arrive after the one for a new tag of the same name, so it
-// leaves the head, and the results of a build that is still running.
+// leaves the head, and the results of such a tag while it is being built.
 func (tx *txn) forgetTag(repo, ref string) {
 	remote, ok := tx.remotes.Get(nameKey(repo))
 	if !ok {
 		return
 	}
 
-	push := tx.pushesOf(&Commit{Repo: repo, CloneURL: remote.CloneURL, Ref: ref}).head()
-	if push == nil || !tx.lacksResult(push) {
+	pushes := tx.pushesOf(&Commit{Repo: repo, CloneURL: remote.CloneURL, Ref: ref})
+	if len(pushes) < 2 || !tx.lacksResult(pushes[0]) {
 		tx.forgetRef(repo, ref)
 	}
 }

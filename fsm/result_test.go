@@ -126,19 +126,31 @@ func TestFailureOfDeletedTagYields(t *testing.T) {
 		env := forge.trustEnv
 		_, good := env.plan(request(EventTag, "refs/tags/v1", nil), atHead, runsTests)
 		env.run(good.ID, Passed)
-		_, bad := env.plan(request(EventTag, "refs/tags/v1-typo", nil), atHead, runsTests)
-
-		deletion := Command{DropSchedules: &DropSchedules{Repo: bad.Repo, Tag: "v1-typo", By: ByWebhook}}
 		if isLateWebhook {
-			env.must(deletion)
-			env.run(bad.ID, Failed)
-		} else {
-			env.run(bad.ID, Failed)
-			env.must(deletion)
+			env.plan(request(EventTag, "refs/tags/v1-typo", func(c *AddBuild) { c.Commit.SHA = "old" }), atHead, skipsTests)
 		}
+
+		_, bad := env.plan(request(EventTag, "refs/tags/v1-typo", nil), atHead, runsTests)
+		env.must(Command{DropSchedules: &DropSchedules{Repo: bad.Repo, Tag: "v1-typo", By: ByWebhook}})
+		env.run(bad.ID, Failed)
 
 		if got := statuses()[""]; got != want {
 			t.Errorf("late webhook %t: the status is %s, want %s", isLateWebhook, got, want)
 		}
+	}
+}
+
+func TestSkipDoesNotEndTheErrorOfAJobThatHasStarted(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	api := pipeline.Job{Name: "api", Changes: pipeline.Changes{All: true}}
+	env.run(env.push("main", "a", api), Errored)
+
+	api.Skip = "if"
+	next := env.push("main", "ab", api, runsTests)
+	env.run(next, Passed)
+
+	b, _ := env.Build(next.Build)
+	if status, _ := env.BranchResult(b, Passed); status != Errored {
+		t.Errorf("the branch is %s", status)
 	}
 }

@@ -23,7 +23,8 @@ type Changes struct {
 	Steps map[string]Changes `json:"steps,omitempty" since:"12" optional:"true"`
 	// Rerun is set only in Facts.Pending. It means that the job's own filters must not skip it.
 	Rerun bool `json:"rerun,omitempty" since:"12" optional:"true"`
-	// Postponed means that "if" has skipped a workflow's job. Its changes start the workflow only when that holds again.
+	// Postponed means that another condition has skipped the job. Once that holds, the changes also start its workflow or
+	// its dependencies.
 	Postponed bool `json:"postponed,omitempty" since:"12" optional:"true"`
 	// Unchecked means that the job is not for pushes to this branch, so its filters have not seen the changes.
 	Unchecked bool `json:"unchecked,omitempty" since:"12" optional:"true"`
@@ -109,8 +110,39 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 		job.Changes = Changes{Unchecked: true}
 	default:
 		job.Changes = r.filters.matched
+		job.Changes.Postponed = job.Skip != "" && facts.FollowUp == nil && (job.Changes.All || len(job.Changes.Paths) > 0)
 	}
 	return job
+}
+
+// resumePostponed returns pending with a rerun for each skipped job of p without which a postponed job cannot run. It
+// returns nil if it adds none.
+func resumePostponed(p *Pipeline, pending map[string]Changes) (next map[string]Changes) {
+	var queue []*Job
+	for i := range p.Jobs {
+		if j := &p.Jobs[i]; j.Skip == "" && pending[j.Name].Postponed {
+			queue = append(queue, j)
+		}
+	}
+
+	for n := 0; n < len(queue); n++ {
+		for i := range p.Jobs {
+			j, need := queue[n], &p.Jobs[i]
+			isRequired := j.When.On == OnSuccess && slices.Contains(j.Needs, need.Name) && !j.NeedOptions[need.DeclaredName()].Optional
+			if !isRequired || slices.Contains(queue, need) {
+				continue
+			}
+
+			queue = append(queue, need)
+			if need.Skip != "" && !pending[need.Name].Rerun {
+				if next == nil {
+					next = maps.Clone(pending)
+				}
+				next[need.Name] = pending[need.Name].Union(Changes{Rerun: true})
+			}
+		}
+	}
+	return next
 }
 
 // stepWhen is like when. The step's filters also see the changes for which only this step has not passed.

@@ -56,6 +56,12 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
 	}
+
+	if pending := resumePostponed(&p, facts.Pending); pending != nil {
+		facts.Pending = pending
+		return f.Plan(facts)
+	}
+
 	if r.checkPlanSize(f, p, func(limit int) int { return limit }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}

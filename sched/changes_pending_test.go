@@ -304,3 +304,18 @@ func TestJobSeesTheChangesOfPushesThatExcludedIt(t *testing.T) {
 		}
 	}
 }
+
+func TestSkippedJobRunsWithItsDependenciesOnceItsConditionHolds(t *testing.T) {
+	const jobs = "  test: {extends: .x, when: {path: api}}\n  deploy: {extends: .x, needs: [test], when: {path: api}, if: %s}"
+	f := newFilteredBranch(t, fmt.Sprintf(jobs, "true"))
+	for i, push := range []struct{ condition, path, want string }{
+		{"1 == 2", "api", "test"}, {"1 == 2", "docs", ""}, {"1 == 1", "docs", "test deploy"}, {"1 == 1", "docs", ""},
+	} {
+		f.setJobs(fmt.Sprintf(jobs, push.condition))
+		b := f.commit(push.path)
+		f.planFile(b)
+		if got := f.run(b, ""); got != push.want {
+			t.Errorf("push %d ran %q, want %q", i+1, got, push.want)
+		}
+	}
+}

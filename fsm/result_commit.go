@@ -204,9 +204,8 @@ func (s *resultSource) dropObsolete(b *Build, origin BuildID, at time.Time, jobs
 	}
 
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(r *jobRecord) bool {
-		isEarlier := r.Job.Build < b.ID || r.Job.Build > b.ID && !r.EndedAt.After(at)
-		isReplaced := r.Status == Canceled && isEarlier || b.RetryOf != 0 && r.isRetriedBy(origin, at)
-		return isReplaced && hasNoJobFor(r, jobs)
+		isEarlier := r.Status == Canceled && r.Job.Build < b.ID || b.RetryOf != 0 && r.isRetriedBy(origin, at)
+		return isEarlier && hasNoJobFor(r, jobs)
 	})
 }
 

@@ -110,7 +110,8 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 		job.Changes = Changes{Unchecked: true}
 	default:
 		job.Changes = r.filters.matched
-		job.Changes.Postponed = job.Skip != "" && facts.FollowUp == nil && (job.Changes.All || len(job.Changes.Paths) > 0)
+		isSelected := !r.filters.skips && (job.Changes.All || len(job.Changes.Paths) > 0)
+		job.Changes.Postponed = isSelected && job.Skip != "" && facts.FollowUp == nil
 	}
 	return job
 }
@@ -177,6 +178,7 @@ type pathFilters struct {
 	matched Changes
 
 	isForOtherRefs bool // the "when" of the job or of its pipeline excludes the event or the ref
+	skips          bool // a path filter of either has skipped the job
 }
 
 // matchesChanges reports whether a path filter matches the commit's changes or the job's pending ones. It also matches

@@ -175,6 +175,12 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 			automatic.addOutcomes(c)
 		}
 	}
+
+	isUnchanged := func(reason string) bool { return strings.HasPrefix(reason, noChangedPath) }
+	if len(reasons) == len(all) && slices.ContainsFunc(reasons, isUnchanged) {
+		r.filters.skips = true
+	}
+
 	switch {
 	case len(reasons) == len(all) && len(all) == 1:
 		return whenResult{skip: reasons[0]}
@@ -214,13 +220,15 @@ func (c condition) refMismatch(f Facts) string {
 	return ""
 }
 
+const noChangedPath = "no changed path matches "
+
 // mismatch returns the reason why c does not match the commit, or "" if it matches.
 func (r *reader) mismatch(c condition, f Facts) string {
 	if reason := c.refMismatch(f); reason != "" {
 		return reason
 	}
 	if c.paths != nil && !r.matchesChanges(pathGlobs(c.paths), f) {
-		return "no changed path matches " + describeGlobs(c.paths)
+		return noChangedPath + describeGlobs(c.paths)
 	}
 
 	for _, envCond := range c.env {

@@ -174,9 +174,15 @@ func (h *CommitHistory) withJobs(jobs []pipeline.Job) *CommitHistory {
 // setDeployed records a deployment that has passed. Work from before an earlier rollback still cannot replace it.
 func (e *Environment) setDeployed(d *Deployment) {
 	last, own := *d, d.service()
-	others := slices.DeleteFunc(slices.Clone(e.Jobs), func(old *Deployment) bool {
+	matches := slices.DeleteFunc(slices.Clone(e.Jobs), func(old *Deployment) bool {
 		s := old.service()
-		isReplaced := s.job.is(own.job) && s.repo == own.repo && s.trigger.is(own.trigger)
+		return !s.job.is(own.job) || s.repo != own.repo || !s.trigger.is(own.trigger)
+	})
+
+	others := slices.DeleteFunc(slices.Clone(e.Jobs), func(old *Deployment) bool {
+		// If several jobs were renamed, another service must keep the record that orders its deployments.
+		mayBeOther := len(matches) > 1 && old.JobName != d.JobName && old.Of == "" && old.History.hasAncestor(d.SHA)
+		isReplaced := slices.Contains(matches, old) && !mayBeOther
 		if isReplaced {
 			last.RolledBack = cmp.Or(last.RolledBack, old.RolledBack)
 		}

@@ -197,8 +197,11 @@ func TestImageWithNonRootUser(t *testing.T) {
 func TestOrphansAreReaped(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
-	task := h.task(t, `for i in 1 2 3 4 5 6 7 8; do (true &) ; done; i=0
-		while ps -o stat= | grep -q Z && [ $i -lt 600 ]; do sleep 0.1; i=$((i+1)); done; ps -o stat= | grep -c Z || true`)
+
+	// An orphan is briefly a zombie whenever it exits, so the script waits until each is gone.
+	task := h.task(t, `orphans=$(for i in 1 2 3 4 5 6 7 8; do (sleep 0.1 & echo /proc/$!); done); i=0
+		left() { ls -d $orphans 2>/dev/null | wc -l; }
+		while [ $(left) -gt 0 ] && [ $i -lt 600 ]; do sleep 0.1; i=$((i+1)); done; left`)
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "0\n" {
 		t.Errorf("zombies: %q", got)

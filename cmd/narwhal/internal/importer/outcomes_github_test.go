@@ -20,10 +20,9 @@ type githubFacts struct {
 	result           map[string]string // of the direct ones
 }
 
-// has reports whether needs.*.result has a value. That includes a failure behind a dependency that did not finish.
+// has reports whether needs.*.result has a value. That includes the failure of an indirect dependency.
 func (f githubFacts) has(result string) bool {
-	hidesFailure := f.failure && (f.result["b"] == "skipped" || f.result["b"] == "cancelled")
-	return result == "failure" && hidesFailure || f.result["a"] == result || f.result["b"] == result
+	return result == "failure" && f.failure || f.result["a"] == result || f.result["b"] == result
 }
 
 const onlyPullRequests = "github.event_name == 'pull_request'"

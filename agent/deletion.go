@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 // Deletion reports that a branch or a tag was deleted.
@@ -16,7 +18,7 @@ type Deletion struct {
 	Branch string `json:"branch"`
 	// Head is the branch's last SHA. It is empty if the forge does not send it.
 	Head string `json:"head,omitempty"`
-	// Tag is set instead of Branch and Head.
+	// Tag is set instead of Branch and Head. Only this package's queues get such a deletion.
 	Tag string `json:"tag,omitempty"`
 }
 
@@ -55,6 +57,23 @@ func CheckDeletion(d Deletion) error {
 // SupersededFunc reports whether the branch has been pushed again since the deletion. This check is needed because a
 // deletion can be redelivered at any time.
 type SupersededFunc func(Deletion) bool
+
+// forget enqueues a valid deletion. The error wraps activity.ErrIgnored for a tag if q or the leader knows only branches.
+func forget(ctx context.Context, q Queue, d Deletion, delivery string) error {
+	switch q.(type) {
+	case LogQueue, LeaderQueue, FallbackQueue, *Publisher:
+	default:
+		if d.Tag != "" {
+			return activity.ErrIgnored
+		}
+	}
+
+	err := q.Forget(ctx, d, delivery)
+	if d.Tag != "" && errors.Is(err, ErrBadCommit) {
+		return activity.ErrOldCluster
+	}
+	return err
+}
 
 // dropSchedules applies a deletion to the replicated state. dropped is false if it is superseded.
 func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d Deletion) (dropped bool, err error) {

@@ -39,7 +39,9 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 	outcome := inbox.Outcome{Status: inbox.Accepted}
 	if event.deleted != nil {
 		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted "+event.deleted.subject()
-		err = h.queue.Forget(ctx, *event.deleted, d.ForgeID)
+		if err = forget(ctx, h.queue, *event.deleted, d.ForgeID); errors.Is(err, activity.ErrIgnored) {
+			return inbox.Outcome{Status: inbox.Ignored, Reason: outcome.Reason}, nil
+		}
 	} else {
 		outcome.Key, outcome.Reason = event.commit.Key(), oneLine(event.warning, maxReason)
 		var receipt Receipt

@@ -153,10 +153,10 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 		if kind == "gitlab" {
 			event = "Push Hook"
 		}
-		var q recordingQueue
-		status, body, _ := post(t, testConfig(), &q, forgeRequest(kind, event, testdata(t, file), acmeSecret))
-		if status != http.StatusAccepted || len(q.deleted) != 1 || q.deleted[0] != want {
-			t.Errorf("%s: response %d %s, deletions %v", file, status, body, q.deleted)
+		var leader scriptedLeader
+		status, body, _ := post(t, testConfig(), LeaderQueue{Client: &leader}, forgeRequest(kind, event, testdata(t, file), acmeSecret))
+		if status != http.StatusAccepted || leader.deleted != want {
+			t.Errorf("%s: response %d %s, deletion %v", file, status, body, leader.deleted)
 		}
 	}
 }

@@ -258,7 +258,7 @@ func TestDeletions(t *testing.T) {
 		{"branch with a slash", "heads/old", "heads/team/old", acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "team/old", Head: head}},
 		{"detected by the all-zero SHA", `"deleted": true`, `"deleted": false`, acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old", Head: head}},
 		{"unknown head", head, strings.Repeat("0", 40), acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old"}},
-		{"a tag", "refs/heads/old", "refs/tags/old", acmeSecret, 202, &Deletion{Repo: "acme/api", Tag: "old"}},
+		{"a tag, which a program's own queue does not expect", "refs/heads/old", "refs/tags/old", acmeSecret, 200, nil},
 		{"a note", "refs/heads/old", "refs/notes/old", acmeSecret, 200, nil},
 		{"another repository's secret", "", "", otherSecret, 403, nil},
 		{"two repositories in the body", "{", `{"Repository": {"full_name": "other/api"},`, otherSecret, 403, nil},
@@ -282,6 +282,29 @@ func TestDeletions(t *testing.T) {
 	status, reply, header := post(t, testConfig(), &q, githubRequest("push", body, acmeSecret))
 	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(reply, "amqp.internal") {
 		t.Errorf("queue unavailable: response %d %s", status, reply)
+	}
+}
+
+// scriptedLeader records the deletion that it gets, and rejects it if bad is set.
+type scriptedLeader struct {
+	bad     string
+	deleted Deletion
+}
+
+func (l *scriptedLeader) SubmitCommit(_ context.Context, request LeaderRequest) (LeaderResponse, error) {
+	l.deleted = *request.Deleted
+	return LeaderResponse{Bad: l.bad}, nil
+}
+
+// TestDeletedTag also checks that an older leader causes no error, because a forge turns off a webhook that keeps failing.
+func TestDeletedTag(t *testing.T) {
+	body := strings.Replace(testdata(t, "push_branch_deleted"), "refs/heads/old", "refs/tags/old", 1)
+	for bad, want := range map[string]int{"": http.StatusAccepted, "invalid branch": http.StatusOK} {
+		leader := &scriptedLeader{bad: bad}
+		status, reply, _ := post(t, testConfig(), LeaderQueue{Client: leader}, githubRequest("push", body, acmeSecret))
+		if status != want || leader.deleted != (Deletion{Repo: "acme/api", Tag: "old"}) {
+			t.Errorf("response %d %s after %+v; want %d", status, reply, leader.deleted, want)
+		}
 	}
 }
 

@@ -149,7 +149,7 @@ func (tx *txn) checkRetryRollback(c *AddBuild) error {
 // not require one, it sets the job's warning, and the caller must store the job.
 func (tx *txn) refuseOlder(j *Job) bool {
 	if d := tx.undoneRollback(j); d != nil {
-		tx.endJob(j, refusedOutcome(notDeployed+rolledBackMessage(j, d.Job)))
+		tx.endJob(j, tx.rolledBackOutcome(j, d))
 		return true
 	}
 
@@ -166,12 +166,19 @@ func (tx *txn) refuseOlder(j *Job) bool {
 	if tx.isForcedBack(c.env, j) { // otherwise the branch would be green without running its head
 		o.Status, o.Cause = Errored, CauseDenied
 	}
-	if tx.mayBeOtherService(c.env, j) { // otherwise the build would be green although no job has deployed the service
-		o.Status, o.Cause = Errored, CauseDenied
-		o.Message += fmt.Sprintf(". That is safe if %q deploys another service", c.newer.JobName)
+	if tx.mayBeOtherService(c.env, j) {
+		o = uncertainOutcome(o, c.newer)
 	}
 	tx.endJob(j, o)
 	return true
+}
+
+// uncertainOutcome makes a refusal an error, because d may deploy another service. Otherwise the build would be green
+// although no job has deployed its own.
+func uncertainOutcome(o Outcome, d *Deployment) Outcome {
+	o.Status, o.Cause = Errored, CauseDenied
+	o.Message += fmt.Sprintf(". That is safe if %q deploys another service", d.JobName)
+	return o
 }
 
 // notDeployed starts the message of a deployment that was refused before it ran.

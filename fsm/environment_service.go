@@ -221,3 +221,21 @@ func (tx *txn) mayBeOtherService(env *Environment, j *Job) bool {
 		return tx.rollbackOver(j, d) == nil && tx.wouldRevert(j, d) && !own.job.isVariantOf(d.service().job)
 	})
 }
+
+// mayBeOtherThan reports whether d and newer, which are treated as one service under two names, could be two because
+// several jobs were renamed.
+func (d *Deployment) mayBeOtherThan(newer *Deployment) bool {
+	own, other := d.service(), newer.service()
+	return own.job.isOneOfRenamed(other.job) || own.trigger.isOneOfRenamed(other.trigger)
+}
+
+func (j jobIdentity) isOneOfRenamed(newer jobIdentity) bool {
+	if j.name == newer.name || !j.commit.listsJobs() || !newer.commit.listsJobs() {
+		return false
+	}
+
+	return slices.ContainsFunc(j.commit.Jobs, func(name string) bool {
+		return name != j.name && !j.comesFrom(name) && !strings.HasSuffix(name, "/") &&
+			jobIdentity{name: name, of: strings.Split(name, " (")[0]}.isGoneAt(newer.commit)
+	})
+}

@@ -136,11 +136,20 @@ func rolledBackMessage(j *Job, rollback JobID) string {
 		rollback, j.Environment(), j.ID)
 }
 
+// rolledBackOutcome returns the outcome of a job that began before a rollback, and has not started.
+func (tx *txn) rolledBackOutcome(j *Job, rollback *Deployment) Outcome {
+	o := refusedOutcome(notDeployed + rolledBackMessage(j, rollback.Job))
+	if rollback.mayBeOtherThan(tx.deploymentOf(j)) {
+		return uncertainOutcome(o, rollback)
+	}
+	return o
+}
+
 // stopWorkBeforeRollback stops the deployments among others that began before a queued or running rollback.
 func (tx *txn) stopWorkBeforeRollback(j *Job, others []JobID) {
-	isActive := func(j *Job) bool { return (j.Status == Queued || j.Status.Placed()) && j.Overtaken == "" }
+	isActive := func(j *Job) bool { return (j.Status == Queued || j.Status.Placed()) && j.CanceledBy == "" }
 	r := tx.rollbackOf(j)
-	if r == nil || !isActive(j) || j.CanceledBy != "" {
+	if r == nil || !isActive(j) {
 		return
 	}
 
@@ -150,11 +159,11 @@ func (tx *txn) stopWorkBeforeRollback(j *Job, others []JobID) {
 			continue
 		}
 
-		other := *old
-		if other.Status == Queued {
-			tx.endJob(&other, refusedOutcome(notDeployed+rolledBackMessage(old, j.ID)))
-			continue
+		switch other, rollback := *old, tx.deploymentOf(j); {
+		case old.Status == Queued:
+			tx.endJob(&other, tx.rolledBackOutcome(old, rollback))
+		case old.awaitsStep() || !rollback.mayBeOtherThan(tx.deploymentOf(old)): // otherwise the rollback waits for it
+			tx.stopOvertaken(&other, "stopped: "+rolledBackMessage(old, j.ID), j.ID.Build)
 		}
-		tx.stopOvertaken(&other, "stopped: "+rolledBackMessage(old, j.ID), j.ID.Build)
 	}
 }

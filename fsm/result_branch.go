@@ -55,6 +55,8 @@ type branchJob struct {
 	OnPush   bool `json:"on_push,omitempty"`  // a push has selected it or, in a workflow, has run it
 	Filtered bool `json:"filtered,omitempty"` // a path filter has selected it
 
+	// Added is the first push that had it.
+	Added BuildID `json:"added,omitempty"`
 	// Ran is the commit of its last real result.
 	Ran position `json:"ran,omitzero"`
 	// Changes holds what has changed since it last passed, beginning with the push Since. SettledBy is the build in
@@ -131,13 +133,22 @@ func (r *branchRecord) job(name string) *branchJob {
 	return nil
 }
 
-// PathChanges returns what the path filters of a push's plan job see: the differences from each of bases, and
+// PathChanges returns what the path filters of a plan job see: the differences from each of bases, and
 // pipeline.Facts.Pending. If the first base is empty, the commit is compared with baseBranch, or else everything matches.
 // repair is a commit of baseBranch, and a further base unless it is an ancestor.
 func (s *State) PathChanges(b *Build, plan *Job) (
 	bases []string, baseBranch, repair string, pending map[string]pipeline.Changes,
 ) {
 	tx, c := begin(s, s.index), b.Commit
+	changes := pendingChanges{plan: plan, byName: make(map[string]pipeline.Changes)}
+	if plan.IsFollowUp() && !plansGeneratedFile(plan.Placeholder) {
+		changes.add(plan.Placeholder.Name, plan.Placeholder.Changes)
+	}
+	tx.addRetriedChanges(changes, b)
+	if c.Event != EventPush {
+		return []string{c.Before}, "", "", changes.byName
+	}
+
 	if s.version < stateversion.SafeDefaults { // nothing is stored yet
 		tx.migrateResults(&c)
 	}
@@ -146,7 +157,6 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 	last, planned := r.plan(plan.planName())
 	bases, isNew := tx.basesOf(b, own, last)
 
-	changes := pendingChanges{plan: plan, byName: make(map[string]pipeline.Changes)}
 	switch {
 	case planned && (b.RetryOf == 0 || b.RefState != RefBehind):
 		changes.addRecord(r, own, func(j *branchJob) bool { return j.Known })
@@ -163,11 +173,6 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 	if base := tx.defaultRef(c.Repo); isNew && b.Commit.Ref != base {
 		baseBranch = cutRef(base, "refs/heads/")
 	}
-
-	if plan.IsFollowUp() && !plansGeneratedFile(plan.Placeholder) {
-		changes.add(plan.Placeholder.Name, plan.Placeholder.Changes)
-	}
-	tx.addRetriedChanges(changes, b)
 	return bases, baseBranch, repair, changes.byName
 }
 
@@ -219,7 +224,8 @@ func (tx *txn) basesOf(b *Build, own, last position) (bases []string, isNew bool
 	return bases, bases[0] == ""
 }
 
-// addRetriedChanges makes a retry run the same jobs, even if they have passed in another build since.
+// addRetriedChanges makes a retry run the same jobs, even if they have passed in another build since, or the pull
+// request was merged.
 func (tx *txn) addRetriedChanges(changes pendingChanges, b *Build) {
 	for ok := true; ok && b.RetryOf != 0 && b.RetryOf < b.ID; b, ok = tx.builds.Get(b.RetryOf.key()) {
 		jobs := collect(tx.jobs, b.RetryOf.key())

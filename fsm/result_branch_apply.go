@@ -114,12 +114,12 @@ func (u branchUpdate) recordPlan(plan *Job) {
 		}
 
 		spec, entry := j.declared().Spec, u.modify(j.recordName())
-		entry.Plan = name
+		entry.Plan, entry.Added = name, cmp.Or(entry.Added, u.at.Build)
 		if spec.Workflow != nil {
 			entry.Workflow = spec.Pipeline
 		}
 
-		entry.Filtered = entry.Filtered || j.hasChanges()
+		entry.Filtered = entry.Filtered || j.hasChanges() || spec.Workflow != nil && plan.hasChanges()
 		entry.OnPush = entry.OnPush || spec.Workflow == nil && (entry.Filtered || spec.Skip == "")
 		entry.Known = entry.Known || entry.OnPush || spec.Workflow != nil || !planned
 		if spec.Changes.Unchecked {
@@ -158,7 +158,7 @@ func (u branchUpdate) dropRemovedJobs(plan string, added []*Job) {
 	}
 
 	for _, j := range slices.Clone(u.Jobs) {
-		isRemoved := j.Plan == plan && !names[j.Name] || plan == "" && j.Plan != "" && !mayReturn(j.Name)
+		isRemoved := !names[j.Name] && (j.Plan == plan || plan == "" && !mayReturn(j.Name))
 		isIdle := j.Workflow != "" && !started[j.Workflow]
 
 		switch {

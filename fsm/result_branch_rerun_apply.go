@@ -29,7 +29,7 @@ func (u branchUpdate) recordResult(j *Job) {
 			u.recordOlderDeployment(old, j)
 		}
 	case j.hasFailed():
-		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil {
+		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil || u.headMayAwaitRenamed(r) {
 			entry := u.modify(r.Result.Name)
 			entry.Ran, entry.Rerun = u.at, r
 		}
@@ -62,14 +62,38 @@ func (u branchUpdate) followRename(j *Job) {
 
 // mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since awaits approval.
 func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
-	if isUnchanged(r.Changes) || r.Result.Event != EventPush || !r.Result.hasFailed() || jobNamed(u.jobs, r.Result.Name) != nil {
+	isFiltered := r.Filtered || !isUnchanged(r.Changes)
+	if !isFiltered || r.Result.Event != EventPush || !r.Result.hasFailed() || jobNamed(u.jobs, r.Result.Name) != nil {
 		return false
 	}
 
 	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		entry := u.job(j.recordName())
-		return j.unreleased() && entry != nil && entry.Ran == position{} && entry.Since > r.At.Build
+		return j.unreleased() && entry != nil && entry.Ran == position{} && entry.Added > r.At.Build && u.followsFilter(j)
 	})
+}
+
+// headMayAwaitRenamed is mayAwaitRenamed for the newest push that has a result.
+func (u branchUpdate) headMayAwaitRenamed(r *rerun) bool {
+	u.jobs = collect(u.tx.jobs, u.Decided.Build.key())
+	return u.mayAwaitRenamed(r)
+}
+
+// followsFilter reports whether a path filter has selected j or one of its dependencies, in this build or an earlier one.
+func (u branchUpdate) followsFilter(j *Job) bool {
+	var seen seqSet
+	for queue := []*Job{j}; len(queue) > 0; queue = queue[1:] {
+		if entry := u.job(queue[0].recordName()); queue[0].hasChanges() || entry != nil && entry.Filtered {
+			return true
+		}
+
+		for _, seq := range queue[0].Needs {
+			if seen.add(seq) {
+				queue = append(queue, u.jobs[seq])
+			}
+		}
+	}
+	return false
 }
 
 func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
@@ -152,7 +176,8 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	return u.mayAwaitRenamed(r) || slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		mayFollowFailure := j.Status == Skipped && severity(u.build.Result()) > 0
 		isOpen := !j.Status.Terminal() || j.Status == Canceled || j.Cause == CauseNeeds || mayFollowFailure
-		return isOpen && (j.recordName() == r.Result.Name || j.mayAdd(r.Result.Name)) && (r.Filtered || !behind(j))
+		isSame := j.recordName() == r.Result.Name || j.mayAdd(r.Result.Name)
+		return isOpen && isSame && (r.Filtered || !behind(j) || u.followsFilter(j))
 	})
 }
 

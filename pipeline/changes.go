@@ -12,8 +12,8 @@ import (
 // maxChangesSize limits the paths of one Changes, in bytes. It keeps the plans of 256 jobs small.
 const maxChangesSize = 512
 
-// Changes records why the path filters of a job and its steps matched a push. If the job does not pass, the next push
-// is planned with them, so that the same filters match again.
+// Changes records why the path filters of a job and its steps matched a push or a pull request. A retry is planned
+// with them, and so is the next push if the job does not pass, so that the same filters match again.
 type Changes struct {
 	// Paths has one changed path for each filter that matched.
 	Paths []string `json:"paths,omitempty"`
@@ -95,7 +95,7 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 	return shared.Union(own)
 }
 
-// filteredJob is like job, for a job with pending changes. It records in a push's job what its path filters have matched.
+// filteredJob is like job, for a job with pending changes. It records what the job's path filters have matched.
 func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts, pending Changes) Job {
 	r.filters = pathFilters{pending: pending}
 	job := r.job(f, decl, inst, base, facts)
@@ -105,6 +105,8 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 	}
 
 	switch {
+	case facts.Event == "pull_request" && job.Skip == "":
+		job.Changes = r.filters.matched
 	case facts.Event != "push" || facts.Manual:
 	case r.filters.isForOtherRefs:
 		job.Changes = Changes{Unchecked: true}

@@ -5,9 +5,9 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// addChanges sets what the path filters of a push see.
+// addChanges sets what the path filters of a push or a pull request see.
 func addChanges(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
-	if b.Commit.Event != fsm.EventPush {
+	if b.Commit.Event != fsm.EventPush && b.Commit.Event != fsm.EventPullRequest {
 		return
 	}
 

@@ -35,7 +35,7 @@ type Result struct {
 	// Inputs is the inputs context, and EventInputs is jobspec.Spec.EventInputs.
 	Inputs      expr.Value
 	EventInputs map[string]string
-	// Changes is why a path filter matched a push.
+	// Changes is why a path filter matched a push or a pull request.
 	Changes pipeline.Changes
 }
 
@@ -77,7 +77,7 @@ func Match(wf *workflow.Workflow, w *link.Work, changed ChangedPaths) (Result, e
 		return Result{}, err
 	}
 	result := filters.matchPaths(paths, known)
-	if result.Inputs = none; c.Event != fsm.EventPush {
+	if result.Inputs = none; c.Event != fsm.EventPush && c.Event != fsm.EventPullRequest {
 		result.Changes = pipeline.Changes{}
 	}
 	return result, nil

@@ -21,9 +21,9 @@ type branchJob struct {
 	plan                    string
 	known, onPush, filtered bool
 
-	changes   pending
-	since     int
-	settledBy *build
+	changes      pending
+	added, since int
+	settledBy    *build
 
 	ran   *build
 	rerun *rerun
@@ -112,7 +112,7 @@ func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
 	maps.DeleteFunc(s.plans, func(name string, _ *build) bool { return plan == "" && name != "" && !mayReturn(name) })
 	maps.DeleteFunc(s.jobs, func(name string, e *branchJob) bool {
 		isListed := slices.ContainsFunc(jobs, func(j *job) bool { return j.name == name })
-		isRemoved := e.plan == plan && !isListed || plan == "" && e.plan != "" && !mayReturn(name)
+		isRemoved := !isListed && (e.plan == plan || plan == "" && !mayReturn(name))
 		if isRemoved {
 			e.setChanges(pending{}, b, nil)
 		}
@@ -127,7 +127,7 @@ func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
 		}
 
 		e := s.jobs[j.name]
-		e.job, e.plan = j, plan
+		e.job, e.plan, e.added = j, plan, cmp.Or(e.added, b.push.id)
 		e.filtered = e.filtered || j.changes != 0
 		e.onPush = e.onPush || e.filtered || !j.excluded
 		e.known = e.known || e.onPush || last == nil
@@ -179,7 +179,7 @@ func (m *model) recordResult(j *job) {
 			s.recordRepair(e.rerun, j.build)
 			e.ran, e.rerun = j.build, nil
 		}
-	case j.precedes(s.decided) && !r.filtered:
+	case j.precedes(s.decided) && !r.filtered && !s.mayAwaitRenamed(s.decided, j.name, r):
 	case e == nil:
 		s.jobs[j.name] = &branchJob{ran: j.build, rerun: r}
 	default:
@@ -242,21 +242,21 @@ func (m *model) updateBranch(b *build) {
 	for name, e := range s.jobs {
 		switch r := e.rerun; {
 		case r == nil:
-		case decides && r.at.precedes(b) && !b.stillAwaits(name, r) && !s.mayAwaitRenamed(b, name, r),
+		case decides && r.at.precedes(b) && !s.stillAwaits(b, name, r) && !s.mayAwaitRenamed(b, name, r),
 			r.status != "" && r.at.origin() == b.origin() && b.passesWithout(name):
 			e.rerun = nil
 		}
 	}
 }
 
-func (b *build) stillAwaits(name string, r *rerun) bool {
+func (s *branchState) stillAwaits(b *build, name string, r *rerun) bool {
 	if j := b.job(name); j != nil && r.status == failed && r.at.event == doPush && j.parent == nil && j.changes != 0 && j.excluded {
 		return true
 	}
 
 	return r.filtered && r.endedAt > b.plannedAt || b.has(func(j *job) bool {
 		isOpen := j.status.open() || j.status == canceled || j.status == skipped && (b.result == failed || b.result == errored)
-		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval())
+		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval() || s.followsFilter(j))
 	})
 }
 
@@ -272,9 +272,14 @@ func (b *build) passesWithout(name string) bool {
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
-	isGone := r.changes != pending{} && r.at.event == doPush && r.status != "" && b.job(name) == nil
+	isGone := (r.filtered || r.changes != pending{}) && r.at.event == doPush && r.status != "" && b.job(name) == nil
 	return isGone && b.has(func(j *job) bool {
 		e := s.jobs[j.name]
-		return j.unreleased() && e != nil && e.ran == nil && e.since > r.at.origin().id
+		return j.unreleased() && e != nil && e.ran == nil && e.added > r.at.origin().id && s.followsFilter(j)
 	})
+}
+
+func (s *branchState) followsFilter(j *job) bool {
+	isFiltered := func(j *job) bool { return j.changes != 0 || s.jobs[j.name] != nil && s.jobs[j.name].filtered }
+	return isFiltered(j) || j.dependsOn(isFiltered)
 }

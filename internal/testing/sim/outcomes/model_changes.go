@@ -26,7 +26,9 @@ type pendingOf struct {
 func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 	switch {
 	case j.event == doPullRequest:
-		return pending{job: j.commit.diff(j.commit.mergeBase(m.git.heads[j.ref.main()]))}
+		selected := slices.DeleteFunc(j.seenEarlier(planner), func(p pendingOf) bool { return p.of.excluded })
+		own, _ := j.shareOf(selected, jobs)
+		return own.with(pending{job: j.commit.diff(j.commit.mergeBase(m.git.heads[j.ref.main()]))})
 	case j.event != doPush:
 		return pending{job: allDirs}
 	}
@@ -48,11 +50,20 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 		}
 	}
 
+	own, isKnown := j.shareOf(append(earlier, j.seenEarlier(planner)...), jobs)
+	if runsUnknown && !isKnown && (planner == nil || planner.kind != placeholder) {
+		changed = allDirs
+	}
+	return own.with(pending{job: changed})
+}
+
+// seenEarlier returns what the filters of a placeholder and of the retried build have matched.
+func (b *build) seenEarlier(planner *job) (earlier []pendingOf) {
 	if planner != nil && planner.kind == placeholder {
 		earlier = append(earlier, pendingOf{planner, planner.matched()})
-		runsUnknown = false
 	}
-	for b := j.retryOf; b != nil; b = b.retryOf { // a retry sees what the original build saw
+
+	for b = b.retryOf; b != nil; b = b.retryOf {
 		if retried, planned := b.plannedBy(planner); planned {
 			for _, old := range retried {
 				earlier = append(earlier, pendingOf{old, old.matched()})
@@ -60,12 +71,7 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 			break
 		}
 	}
-
-	own, isKnown := j.shareOf(earlier, jobs)
-	if runsUnknown && !isKnown {
-		changed = allDirs
-	}
-	return own.with(pending{job: changed})
+	return earlier
 }
 
 // changesSince compares a push with the last one that was planned, which may be nil, and with the unfinished ones since.

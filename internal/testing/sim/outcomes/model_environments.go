@@ -270,8 +270,8 @@ func (m *model) waitsForRival(j *job) bool {
 
 // stopWorkBefore stops the deployments that began before j, if that is a rollback.
 func (m *model) stopWorkBefore(j *job) {
-	isActive := func(j *job) bool { return (j.status == queued || j.status == running) && !j.overtaken }
-	if !isActive(j) || j.stop != 0 || j.rollbackAt() == 0 {
+	isActive := func(j *job) bool { return (j.status == queued || j.status == running) && j.stop == 0 }
+	if !isActive(j) || j.rollbackAt() == 0 {
 		return
 	}
 

@@ -197,7 +197,7 @@ func (j *job) matches(c condition, changed dirSet) bool {
 		return false
 	case c.Path != "" && changed&dirOf(c.Path) == 0:
 		return false
-	case c.Path != "" && j.event == doPush:
+	case c.Path != "" && (j.event == doPush || j.event == doPullRequest):
 		j.changes |= dirOf(c.Path)
 	}
 	return (!c.Input || j.input) && (!c.Flag || j.kind == placeholder || j.reads == "true")

@@ -17,7 +17,7 @@ package outcomes
 
 import "slices"
 
-// The exceptions. Each is a case in which no CI system could keep a property.
+// The exceptions, each with its properties and its reason.
 const (
 	// 1, 2: a job that handles a failure or a cancellation cannot run again once the other jobs pass.
 	exceptHandler = "failed handler"
@@ -26,6 +26,8 @@ const (
 	exceptTrustedRef = "status of main"
 	// 1: a closed pull request gets no new builds, so its failure would permanently block another with the same commit.
 	exceptClosedPull = "closed pull request"
+	// 1: a badge is not about a job that only a scheduled workflow runs, even while another job of that run makes it red.
+	exceptScheduled = "scheduled workflow"
 	// 3: a user has rejected or canceled the approval that these files need.
 	exceptDeclined = "declined approval"
 	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.
@@ -85,7 +87,11 @@ func (o *observer) checkBadge(badge *indicator, linked *seenBuild) {
 	}
 
 	for _, x := range badge.causes {
-		if badge.color == green && o.stillFails(x, "") {
+		isOtherCause := func(other *execution) bool { return other.build == x.build && other.job.For != forSchedule }
+		isIncidental := x.job.For == forSchedule && x.build.revision.files["narwhal.yml"] == "" &&
+			slices.ContainsFunc(badge.causes, isOtherCause)
+
+		if badge.color == green && o.stillFails(x, "") && !o.excuse(exceptScheduled, isIncidental) {
 			o.violate(kind, "%s has turned green, but %s failed", badge.name, x)
 		}
 	}

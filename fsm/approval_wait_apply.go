@@ -54,6 +54,9 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	}
 	statusChanged := next.Verdict != b.Verdict || next.StatusWithheld != b.StatusWithheld
 	sameWait := next.AwaitingSince.Equal(b.AwaitingSince) && next.LastVerdict == b.LastVerdict
+	if !statusChanged && awaiting && tx.hasEndedBlockingJob(b) { // it has kept the commit pending
+		tx.notifyForge(b)
+	}
 	if !statusChanged && sameWait && len(next.Entered) == len(b.Entered) {
 		return
 	}
@@ -67,6 +70,14 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	if next.failedSoFar(tx.version) {
 		tx.endUpstream(&next)
 	}
+}
+
+// hasEndedBlockingJob reports whether this command has ended a blocking job of b.
+func (tx *txn) hasEndedBlockingJob(b *Build) bool {
+	return slices.ContainsFunc(tx.endedJobs, func(id JobID) bool {
+		j, ok := tx.jobs.Get(id.key())
+		return ok && id.Build == b.ID && j.blocksCommit()
+	})
 }
 
 // clearVerdict removes the verdict of j's build, because it does not include the result that j is about to get.

@@ -46,7 +46,8 @@ func checkStatuses(before, after *fsm.State) error {
 // mayBePending reports whether a build has no result yet, waits in the middle of a job, or cannot pass without an approval.
 func mayBePending(s *fsm.State, b *fsm.Build) bool {
 	for j := range s.Jobs(b.ID) {
-		if j.Status.Placed() || !j.Status.Terminal() && (b.Result() == fsm.Skipped || j.Spec != nil && j.Spec.Blocking) {
+		retriesCancellation := b.Result() == fsm.Canceled && len(j.EarlierRuns) > 0
+		if j.Status.Placed() || !j.Status.Terminal() && (b.Result() == fsm.Skipped || retriesCancellation || j.Spec != nil && j.Spec.Blocking) {
 			return true
 		}
 	}

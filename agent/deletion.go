@@ -61,7 +61,7 @@ type SupersededFunc func(Deletion) bool
 // forget enqueues a valid deletion. The error wraps activity.ErrIgnored for a tag if q or the leader knows only branches.
 func forget(ctx context.Context, q Queue, d Deletion, delivery string) error {
 	switch q.(type) {
-	case LogQueue, LeaderQueue, FallbackQueue, *Publisher:
+	case LogQueue, *LogQueue, LeaderQueue, *LeaderQueue, FallbackQueue, *FallbackQueue, *Publisher:
 	default:
 		if d.Tag != "" {
 			return activity.ErrIgnored

@@ -76,6 +76,7 @@ type rerun struct {
 	Needs    []string         `json:"needs,omitempty"`    // the jobs without which it cannot run
 	Filtered bool             `json:"filtered,omitempty"` // it or one of those has a path filter
 	Refused  bool             `json:"refused,omitempty"`  // it never started, so a condition that excludes it is a fix
+	Gated    bool             `json:"gated,omitempty"`    // it or a dependency may have needed an approval
 }
 
 func (r *branchRecord) key() []byte { return recordKey(r.Repo, r.Host, r.Ref) }
@@ -269,7 +270,7 @@ func (p pendingChanges) add(name string, c pipeline.Changes) {
 // addRecord adds what the jobs of r have not passed for, unless it is from a later push than own.
 func (p pendingChanges) addRecord(r *branchRecord, own position, isKnown func(*branchJob) bool) {
 	add := func(j *branchJob, c pipeline.Changes) {
-		if j != nil && j.Plan == p.plan.planName() && isKnown(j) {
+		if j != nil && j.Plan == p.plan.planName() && (isKnown(j) || c.Postponed) {
 			p.add(j.Name, c)
 		}
 	}

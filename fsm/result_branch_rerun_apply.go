@@ -67,6 +67,11 @@ func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 		return false
 	}
 
+	hasRunSince := func(j *branchJob) bool { return j.Added > r.At.Build && j.Ran != position{} }
+	if !r.Gated && slices.ContainsFunc(u.Jobs, hasRunSince) { // that job is more likely its successor
+		return false
+	}
+
 	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		entry := u.job(j.recordName())
 		return j.unreleased() && entry != nil && entry.Ran == position{} && entry.Added > r.At.Build && u.followsFilter(j)
@@ -81,9 +86,23 @@ func (u branchUpdate) headMayAwaitRenamed(r *rerun) bool {
 
 // followsFilter reports whether a path filter has selected j or one of its dependencies, in this build or an earlier one.
 func (u branchUpdate) followsFilter(j *Job) bool {
+	return u.isOrNeeds(j, func(j *Job) bool {
+		entry := u.job(j.recordName())
+		return j.hasChanges() || entry != nil && entry.Filtered
+	})
+}
+
+// mayNeedApproval reports whether a job, one of its steps, or the build that it triggers can be held.
+func (j *Job) mayNeedApproval() bool {
+	isManual := func(s pipeline.Step) bool { return s.When.Manual }
+	return j.Spec != nil && (j.NeedsApprover || j.Spec.When.Manual || j.IsTrigger() || slices.ContainsFunc(j.Spec.Steps, isManual))
+}
+
+// isOrNeeds reports whether j or one of its direct and indirect dependencies matches.
+func (u branchUpdate) isOrNeeds(j *Job, matches func(*Job) bool) bool {
 	var seen seqSet
 	for queue := []*Job{j}; len(queue) > 0; queue = queue[1:] {
-		if entry := u.job(queue[0].recordName()); queue[0].hasChanges() || entry != nil && entry.Filtered {
+		if matches(queue[0]) {
 			return true
 		}
 
@@ -110,6 +129,7 @@ func (u branchUpdate) newRerun(j *Job) *rerun {
 	r := &rerun{Result: newJobRecord(u.build, u.at.Build, j), At: u.at, Changes: pipeline.Changes{All: true}}
 	r.Result.Message = ""
 	r.Refused = j.Status == Errored && j.StartedAt.IsZero()
+	r.Gated = u.isOrNeeds(j, (*Job).mayNeedApproval)
 	if u.isPush() && j.ID.Seq != 0 {
 		r.Changes = j.declared().Spec.Changes
 	}

@@ -45,6 +45,8 @@ func (c *Changes) add(path string) {
 	c.Paths = append(c.Paths, path)
 }
 
+func (c Changes) hasMatch() bool { return c.All || len(c.Paths) > 0 }
+
 func (c *Changes) setAll() { c.Paths, c.All = nil, true }
 
 // Union returns the changes of both c and other. Its size is not limited.
@@ -91,7 +93,7 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 		own = pending[""]
 	}
 
-	shared.Rerun = shared.Rerun && decl.parallel > 0
+	shared.Rerun, shared.Postponed = shared.Rerun && decl.parallel > 0, false
 	return shared.Union(own)
 }
 
@@ -99,7 +101,7 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts, pending Changes) Job {
 	r.filters = pathFilters{pending: pending}
 	job := r.job(f, decl, inst, base, facts)
-	if job.Skip != "" && pending.Rerun && !pending.All {
+	if mustRun := pending.Rerun || pending.Postponed && r.filters.skips; job.Skip != "" && mustRun && !pending.All {
 		r.filters = pathFilters{pending: Changes{All: true}}
 		job = r.job(f, decl, inst, base, facts)
 	}
@@ -112,40 +114,8 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 		job.Changes = Changes{Unchecked: true}
 	default:
 		job.Changes = r.filters.matched
-		isSelected := !r.filters.skips && (job.Changes.All || len(job.Changes.Paths) > 0)
-		job.Changes.Postponed = isSelected && job.Skip != "" && facts.FollowUp == nil
 	}
 	return job
-}
-
-// resumePostponed returns pending with a rerun for each skipped job of p without which a postponed job cannot run. It
-// returns nil if it adds none.
-func resumePostponed(p *Pipeline, pending map[string]Changes) (next map[string]Changes) {
-	var queue []*Job
-	for i := range p.Jobs {
-		if j := &p.Jobs[i]; j.Skip == "" && pending[j.Name].Postponed {
-			queue = append(queue, j)
-		}
-	}
-
-	for n := 0; n < len(queue); n++ {
-		for i := range p.Jobs {
-			j, need := queue[n], &p.Jobs[i]
-			isRequired := j.When.On == OnSuccess && slices.Contains(j.Needs, need.Name) && !j.NeedOptions[need.DeclaredName()].Optional
-			if !isRequired || slices.Contains(queue, need) {
-				continue
-			}
-
-			queue = append(queue, need)
-			if need.Skip != "" && !pending[need.Name].Rerun {
-				if next == nil {
-					next = maps.Clone(pending)
-				}
-				next[need.Name] = pending[need.Name].Union(Changes{Rerun: true})
-			}
-		}
-	}
-	return next
 }
 
 // stepWhen is like when. The step's filters also see the changes for which only this step has not passed.
@@ -166,7 +136,7 @@ func (r *reader) stepWhen(name string, n *yaml.Node, facts *Facts) whenResult {
 		r.filters = pathFilters{pending: job.pending.Union(earlier)}
 		result = r.when(n, facts)
 	}
-	if own := r.filters.matched; own.All || len(own.Paths) > 0 {
+	if own := r.filters.matched; own.hasMatch() {
 		job.matched = job.matched.Union(Changes{Steps: map[string]Changes{name: own}})
 	}
 
@@ -181,6 +151,8 @@ type pathFilters struct {
 
 	isForOtherRefs bool // the "when" of the job or of its pipeline excludes the event or the ref
 	skips          bool // a path filter of either has skipped the job
+
+	requires []string // the dependencies whose skip makes the job's "if" false
 }
 
 // matchesChanges reports whether a path filter matches the commit's changes or the job's pending ones. It also matches

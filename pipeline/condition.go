@@ -234,6 +234,9 @@ func (r *reader) jobIf(job *Job, f *File, decl *jobDecl) {
 		}
 		return truth
 	})
+
+	job.Disabled = job.Skip != "" && scope.Disables(c.text)
+	r.filters.requires = c.requiredNeeds(decl)
 }
 
 // checkJobCondition reports the parts of a job's condition that cannot work before the job has a node.

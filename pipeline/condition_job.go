@@ -31,7 +31,6 @@ func (r *reader) decideJob(job *Job, c ifCondition, decide func(expr.Status) exp
 	switch {
 	case possible == 0:
 		job.Skip = c.skipReason()
-		job.Disabled = expr.IsFalse(c.text)
 	case !c.CallsStatus():
 	case possible == jobspec.Succeeded:
 		job.When.On = OnSuccess
@@ -64,4 +63,22 @@ func (r *reader) possibleStates(
 		possible &^= jobspec.Canceled
 	}
 	return possible
+}
+
+// requiredNeeds returns the dependencies of decl whose skip makes the condition false.
+func (c ifCondition) requiredNeeds(decl *jobDecl) (names []string) {
+	refs := c.References()
+	for _, need := range decl.needs {
+		name := decl.localName(need.text)
+		if !refs.Reads("needs", name) {
+			continue
+		}
+
+		skipped := expr.Map().With(name, expr.Map().With("result", expr.Str("skipped")))
+		readsOnlyNeed := func(ref expr.Reference) bool { return len(ref) > 1 && ref[0] == "needs" && ref[1] == name }
+		if (expr.Scope{Contexts: expr.Map().With("needs", skipped)}).RulesOut(c.Template, readsOnlyNeed) {
+			names = append(names, need.text)
+		}
+	}
+	return names
 }

@@ -53,7 +53,7 @@ func (f *File) planFollowUp(facts Facts) (Pipeline, error) {
 }
 
 func (r *reader) planAndCheck(f *File, facts Facts, inputs map[string]string) Pipeline {
-	p := r.plan(f, facts, inputs)
+	p := r.plan(f, facts, inputs).Pipeline
 	if len(r.errs) == 0 {
 		r.checkPlanSize(f, p, withHeadroom) // the generator's name is added later
 	}

@@ -103,7 +103,7 @@ type Job struct {
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
 
-	// Disabled is true if "if: false" skips the job, so that its last failure no longer counts.
+	// Disabled is true if "if" skips the job in every build of this event and ref, so that its last failure no longer counts.
 	Disabled bool `json:"disabled,omitempty" since:"12" optional:"true"`
 	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.
 	Blocking bool `json:"blocking,omitempty" since:"12"`

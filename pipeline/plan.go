@@ -53,39 +53,38 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 		return Pipeline{}, errs
 	}
 	p := r.plan(f, facts, inputs)
+	if len(r.errs) == 0 && r.exhaustedAt == nil && facts.Event == "push" && !facts.Manual && f.WantsPaths {
+		p = r.withPostponed(p, f, facts, inputs)
+	}
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
 	}
 
-	if pending := resumePostponed(&p, facts.Pending); pending != nil {
-		facts.Pending = pending
-		return f.Plan(facts)
-	}
-
-	if r.checkPlanSize(f, p, func(limit int) int { return limit }); len(r.errs) > 0 {
+	if r.checkPlanSize(f, p.Pipeline, func(limit int) int { return limit }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}
 	p.Warnings, p.Subscriptions = firstWarnings(slices.Clone(f.Warnings)), f.subscriptions
-	return p, nil
+	return p.Pipeline, nil
 }
 
 // plan builds the plan for a commit. The plan is incomplete if r reached its error limit or exhausted its budget.
-func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
+func (r *reader) plan(f *File, facts Facts, inputs map[string]string) filteredPlan {
 	base := &scope{facts: facts.variables(), operator: f.operator.withCommit(facts), inputs: inputs}
-	p := Pipeline{Name: r.pipelineName(f, base)}
+	p := filteredPlan{Pipeline: Pipeline{Name: r.pipelineName(f, base)}}
 	r.scheduled = f.scheduledJobs(facts)
 	for _, decl := range f.jobs {
 		shared := decl.sharedChanges(facts.Pending)
 		for _, inst := range decl.instances {
 			pending := decl.pendingChanges(inst.name, shared, facts.Pending)
 			p.Jobs = append(p.Jobs, r.filteredJob(f, decl, inst, base, &facts, pending))
+			p.filters = append(p.filters, r.filters)
 			if r.tooManyErrors() || r.exhaustedAt != nil {
 				return p
 			}
 		}
 	}
-	f.expandNeeds(&p)
-	r.checkNeededArtifacts(f, &p)
+	f.expandNeeds(&p.Pipeline)
+	r.checkNeededArtifacts(f, &p.Pipeline)
 	for _, s := range f.Schedules {
 		if s.Branch == facts.Branch {
 			p.Schedules = append(p.Schedules, s)
@@ -109,8 +108,8 @@ func (r *reader) checkSamplePlan(f *File) {
 	case trial.exhaustedAt != nil:
 		r.errorf(trial.exhaustedAt, "%s", expandedTooLarge)
 	case !trial.tooManyErrors():
-		r.checkPlanSize(f, p, withHeadroom)
-		r.warnSharedArtifacts(f, &p)
+		r.checkPlanSize(f, p.Pipeline, withHeadroom)
+		r.warnSharedArtifacts(f, &p.Pipeline)
 	}
 }
 

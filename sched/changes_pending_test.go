@@ -306,16 +306,75 @@ func TestJobSeesTheChangesOfPushesThatExcludedIt(t *testing.T) {
 }
 
 func TestSkippedJobRunsWithItsDependenciesOnceItsConditionHolds(t *testing.T) {
-	const jobs = "  test: {extends: .x, when: {path: api}}\n  deploy: {extends: .x, needs: [test], when: {path: api}, if: %s}"
-	f := newFilteredBranch(t, fmt.Sprintf(jobs, "true"))
-	for i, push := range []struct{ condition, path, want string }{
-		{"1 == 2", "api", "test"}, {"1 == 2", "docs", ""}, {"1 == 1", "docs", "test deploy"}, {"1 == 1", "docs", ""},
-	} {
-		f.setJobs(fmt.Sprintf(jobs, push.condition))
+	const jobs = `  test: {extends: .x, when: {path: api}}
+  gate: {extends: .x, if: %s}
+  deploy: {extends: .x, needs: [test, gate], if: %s, %s}`
+	const yes, no = "1 == 1", "1 == 2"
+
+	for _, filter := range []string{"when: {path: api}", ""} {
+		f := newFilteredBranch(t, "  first: {extends: .x}")
+		f.planFile(f.commit("docs"))
+
+		for i, push := range []struct{ gate, deploy, path, want string }{
+			{yes, no, "api", "test gate"}, {yes, no, "docs", "gate"}, {no, yes, "docs", ""},
+			{yes, yes, "docs", "test gate deploy"}, {yes, yes, "docs", "gate"},
+		} {
+			f.setJobs(fmt.Sprintf(jobs, push.gate, push.deploy, filter))
+			b := f.commit(push.path)
+			f.planFile(b)
+			if got := f.run(b, ""); got != push.want {
+				t.Errorf("%q: push %d ran %q, want %q", filter, i+1, got, push.want)
+			}
+		}
+	}
+}
+
+func TestSkippedJobRunsWithTheDependenciesThatItsConditionRequires(t *testing.T) {
+	const jobs = `  test: {extends: .x, when: {path: api}}
+  migrate: {extends: .x, when: {path: api}}
+  deploy:
+    extends: .x
+    needs: [test, migrate]
+    if: always() && needs.test.result == 'success' && needs.migrate.result != 'failure' && 1 == %d`
+
+	f := newFilteredBranch(t, fmt.Sprintf(jobs, 2))
+	f.planFile(f.commit("api"))
+	f.run(1, "")
+
+	f.setJobs(fmt.Sprintf(jobs, 1))
+	f.planFile(f.commit("docs"))
+	if got := f.run(2, "plan deploy"); got != "test plan deploy" {
+		t.Errorf("ran %q, want test and the plan of deploy", got)
+	}
+}
+
+func TestJobsWithOppositeConditionsDoNotStartEachOther(t *testing.T) {
+	const jobs = `  test: {extends: .x, when: {path: api}}
+  even: {extends: .x, needs: [test], if: 0 == %d}
+  odd: {extends: .x, needs: [test], if: 1 == %[1]d}`
+
+	f := newFilteredBranch(t, fmt.Sprintf(jobs, 0))
+	for i, push := range []struct{ path, want string }{{"api", "test even"}, {"docs", "test odd"}, {"docs", ""}} {
+		f.setJobs(fmt.Sprintf(jobs, i%2))
 		b := f.commit(push.path)
 		f.planFile(b)
 		if got := f.run(b, ""); got != push.want {
 			t.Errorf("push %d ran %q, want %q", i+1, got, push.want)
 		}
+	}
+}
+
+func TestNewManualJobDoesNotInheritTheFailureOfARenamedJob(t *testing.T) {
+	f := newFilteredBranch(t, "  test: {extends: .x, when: {path: api}}")
+	f.planFile(f.commit("api"))
+	f.run(1, "test")
+
+	f.setJobs("  unit: {extends: .x, when: {path: api}}\n  publish: {extends: .x, needs: [unit], when: manual}")
+	f.planFile(f.commit("api"))
+	f.run(2, "")
+
+	b, _ := f.s.Build(2)
+	if got, _ := f.s.BranchResult(b, b.Result()); got != fsm.Passed {
+		t.Errorf("the branch is %s", got)
 	}
 }

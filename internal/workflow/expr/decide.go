@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 )
 
 // Truth is the value of a condition whose contexts are only partly known.
@@ -25,6 +26,26 @@ func (s Scope) Decide(t *Template, known func(operand *Template) bool) (Truth, e
 	d := decider{evaluator: s.conditionEvaluator(t), known: known}
 	truth, err := d.decide(t.parts[0])
 	return truth, describe(t.source, err)
+}
+
+// RulesOut reports whether a condition is false in every status, from the references that known accepts alone.
+func (s Scope) RulesOut(t *Template, known func(Reference) bool) bool {
+	truth, _ := s.Decide(t, func(operand *Template) bool {
+		refs := operand.References()
+		return len(refs) > 0 && !operand.CallsStatus() && !slices.ContainsFunc(refs, func(r Reference) bool { return !known(r) })
+	})
+	return truth == False
+}
+
+// Disables reports whether a job's condition is "false", or is false for every build of this event and ref.
+func (s Scope) Disables(condition string) bool {
+	fixed := []string{"event_name", "ref", "ref_name", "ref_type", "repository", "repository_owner"}
+	isConstant := strings.EqualFold(strings.Trim(condition, "${} \t\n"), "false")
+	t, err := ParseCondition(condition, nil)
+
+	return isConstant || err == nil && s.RulesOut(t, func(r Reference) bool {
+		return len(r) == 2 && r[0] == "github" && slices.Contains(fixed, r[1])
+	})
 }
 
 type decider struct {

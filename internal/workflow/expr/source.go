@@ -93,8 +93,3 @@ func referenceAt(tokens []token, i int) (ref Reference, ends []int) {
 		ends = append(ends, i)
 	}
 }
-
-// IsFalse reports whether a condition is the constant false, with which users turn a job off.
-func IsFalse(condition string) bool {
-	return strings.EqualFold(strings.Trim(condition, "${} \t\n"), "false")
-}

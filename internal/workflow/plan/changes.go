@@ -6,6 +6,8 @@ import (
 
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -45,7 +47,7 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (event.Result, error) {
 	var due pipeline.Changes
 	for i := range w.Jobs {
-		if changes := p.input.Work.Pending[p.pipeline+"/"+w.Jobs[i].ID]; changes.Postponed && !p.excludes(w, &w.Jobs[i]) {
+		if changes := p.input.Work.Pending[p.pipeline+"/"+w.Jobs[i].ID]; changes.Postponed && !p.excludes(w, w.Jobs[i].ID) {
 			due = due.Union(changes)
 		}
 	}
@@ -58,18 +60,35 @@ func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (ev
 	return match, err
 }
 
-// excludes reports whether a job's condition is false for the push, whatever its dependencies do.
-func (p *planner) excludes(w *workflow.Workflow, job *workflow.Job) bool {
+// excludes reports whether the push cannot run a job, whatever the results of its dependencies.
+func (p *planner) excludes(w *workflow.Workflow, id string) bool {
+	i := slices.IndexFunc(w.Jobs, func(j workflow.Job) bool { return j.ID == id })
+	if excluded, ok := p.excluded[id]; ok || i < 0 {
+		return excluded
+	}
+
 	p.setBase(baseOf(w, nil))
-	runsIf, _ := p.declare(level{}, w, job).runsIf()
-	return runsIf == 0
+	d := p.declare(level{}, w, &w.Jobs[i])
+	condition, err := expr.ParseCondition(d.job.If, nil)
+	if err != nil {
+		return false
+	}
+
+	runsIf, _ := d.runsIf()
+	excluded := runsIf == 0 || d.scope.RulesOut(condition, func(r expr.Reference) bool { return r[0] != "needs" }) ||
+		runsIf == jobspec.Succeeded && slices.ContainsFunc(d.job.Needs, func(need string) bool { return p.excludes(w, need) })
+
+	if p.excluded == nil {
+		p.excluded = make(map[string]bool)
+	}
+	p.excluded[id] = excluded
+	return excluded
 }
 
 // changesOf returns the changes of a job of w, whose path filter has matched.
 func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pipeline.Changes) pipeline.Changes {
-	i := slices.IndexFunc(w.Jobs, func(j workflow.Job) bool { return job.Name == p.pipeline+"/"+j.ID })
 	hasFilter := matched.All || len(matched.Paths) > 0
-	isPostponed := hasFilter && job.Skip != "" && i >= 0 && p.excludes(w, &w.Jobs[i])
+	isPostponed := hasFilter && p.excludes(w, strings.TrimPrefix(job.Name, p.pipeline+"/"))
 	if isPostponed && matched.Postponed { // otherwise two jobs with opposite conditions would start each other for ever
 		return p.input.Work.Pending[job.Name]
 	}

@@ -84,7 +84,7 @@ func (d *decl) single(runsIf jobspec.States) pipeline.Job {
 func (d *decl) skipped(reason string) part {
 	job := d.single(0)
 	job.Skip = reason
-	job.Disabled = expr.IsFalse(d.job.If)
+	job.Disabled = d.scope.Disables(d.job.If)
 	return part{[]pipeline.Job{job}, d.need()}
 }
 

@@ -278,6 +278,25 @@ func TestSkippedJobStartsItsWorkflowOnceItsConditionHolds(t *testing.T) {
 	}
 }
 
+func TestConditionsThatPostponeOrDisableAJob(t *testing.T) {
+	for keys, want := range map[string][2]bool{
+		"if: github.event_name == 'pull_request'":              {true, true},
+		"if: github.ref == 'other' || github.actor == 'other'": {true, false},
+		"needs: gate":               {true, false},
+		"needs: gate, if: always()": {false, false},
+		"needs: test, if: needs.test.result == 'success' && github.actor == 'other'": {true, false},
+		"needs: test, if: needs.test.result == 'success'":                            {false, false},
+	} {
+		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}",
+			"test: {RUNS}", "gate: {if: github.actor == 'other', RUNS}", "deploy: {"+keys+", RUNS}")})
+
+		j := mustPlan(t, in).Jobs[2]
+		if got := [2]bool{j.Changes.Postponed, j.Disabled}; got != want {
+			t.Errorf("%s: postponed and disabled are %v, want %v", keys, got, want)
+		}
+	}
+}
+
 func TestPrepareErrorEndsThePlan(t *testing.T) {
 	in, want := ci("a: {RUNS}"), errors.New("the host is down")
 	in.Prepare = func(*pipeline.Job, Steps) error { return want }

@@ -49,6 +49,8 @@ type planner struct {
 	fatal             error           // fails the plan
 	mistakes          pipeline.Errors // those that every build would have
 	warnings          pipeline.Errors
+
+	excluded map[string]bool // the results of excludes
 }
 
 func newPlanner(in *Input, name, file string) *planner {

@@ -31,12 +31,12 @@ type branchJob struct {
 
 // rerun describes a failure, or the deployment of an older commit.
 type rerun struct {
-	at       *build
-	status   status // empty unless it is a failure
-	endedAt  int
-	changes  pending
-	needs    []string
-	filtered bool
+	at              *build
+	status          status // empty unless it is a failure
+	endedAt         int
+	changes         pending
+	needs           []string
+	filtered, gated bool
 }
 
 const firstPlan = "plan "
@@ -196,6 +196,8 @@ func (s *branchState) recordRepair(r *rerun, b *build) {
 func (m *model) newRerun(s *branchState, j *job) *rerun {
 	e := s.jobs[j.name]
 	r := &rerun{at: j.build, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
+	isGate := func(j *job) bool { return !j.isPlan() && (j.needsApproval() || j.def.Trigger) }
+	r.gated = isGate(j) || j.dependsOn(isGate)
 	if j.event == doPush {
 		r.changes = j.matched()
 	}
@@ -272,6 +274,12 @@ func (b *build) passesWithout(name string) bool {
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
+	for _, e := range s.jobs {
+		if !r.gated && e.added > r.at.origin().id && e.ran != nil {
+			return false
+		}
+	}
+
 	isGone := (r.filtered || r.changes != pending{}) && r.at.event == doPush && r.status != "" && b.job(name) == nil
 	return isGone && b.has(func(j *job) bool {
 		e := s.jobs[j.name]

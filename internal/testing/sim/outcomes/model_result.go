@@ -186,7 +186,8 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 
 			isObsolete := j.status != passed && slices.ContainsFunc(builds, func(retry *build) bool {
 				retries := retry.retryOf != nil && retry.origin() == b.origin() && retry.activeAt >= j.endedAt
-				follows := j.status == canceled && retry.event == b.event && retry.id > b.id
+				follows := j.status == canceled && retry.event == b.event && retry.id > b.id &&
+					(!b.open() || retry.open() || retry.activeAt >= j.endedAt)
 				return (retries || follows) && retry.passesWithout(j.name)
 			})
 			switch old := last[j.name]; {

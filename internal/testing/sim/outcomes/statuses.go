@@ -71,8 +71,16 @@ func hasJobResult(s *fsm.State, b *fsm.Build, result fsm.Status) bool {
 	return false
 }
 
-// hasNewResult reports whether an event has changed the result of a build, or has let one of its jobs pass.
+// hasNewResult reports whether an event has changed the result of a build, has let one of its jobs pass, or has added a
+// retry of its commit that has passed at once.
 func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
+	for retry := range after.Builds(0) {
+		_, existed := before.Build(retry.ID)
+		if !existed && retry.RetryOf != 0 && retry.Commit.SHA == b.Commit.SHA && retry.Result() == fsm.Passed {
+			return true
+		}
+	}
+
 	for j := range after.Jobs(b.ID) {
 		if old, ok := before.Job(j.ID); j.CountsAsPassed() && (!ok || !old.EndedAt.Equal(j.EndedAt)) {
 			return true

@@ -45,9 +45,15 @@ func checkStatuses(before, after *fsm.State) error {
 
 // mayBePending reports whether a build has no result yet, waits in the middle of a job, or cannot pass without an approval.
 func mayBePending(s *fsm.State, b *fsm.Build) bool {
+	nothingRan := b.Result() == fsm.Skipped || b.Result() == fsm.Canceled
 	for j := range s.Jobs(b.ID) {
-		retriesCancellation := b.Result() == fsm.Canceled && len(j.EarlierRuns) > 0
-		if j.Status.Placed() || !j.Status.Terminal() && (b.Result() == fsm.Skipped || retriesCancellation || j.Spec != nil && j.Spec.Blocking) {
+		if b.Result() == fsm.Canceled && j.Kind == fsm.KindRun && j.Status == fsm.Passed && !j.SkipsAllSteps() && !j.Spec.Auxiliary {
+			nothingRan = false
+		}
+	}
+
+	for j := range s.Jobs(b.ID) {
+		if j.Status.Placed() || !j.Status.Terminal() && (nothingRan || j.Spec != nil && j.Spec.Blocking) {
 			return true
 		}
 	}

@@ -88,7 +88,9 @@ func (fx *connectFixture) testCheckRuns(t *testing.T) {
 	fx.Rerequest(t, forgetest.AppLogin, runs[name+"/docs"])
 	fx.Rerequest(t, "otter", vet)
 	second := wantRetry("one check", first, "vet")
-	if audit, err := fx.c.Audit(testnode.Context(t), 0, 1); err != nil || audit.Deeds[0].By != "github:otter" {
+	audit, err := fx.c.Audit(testnode.Context(t), 0, 20)
+	audit.Deeds = slices.DeleteFunc(audit.Deeds, func(e fsm.AuditEvent) bool { return e.Build == 0 }) // such as catch-up's
+	if err != nil || len(audit.Deeds) == 0 || audit.Deeds[0].By != "github:otter" {
 		t.Errorf("audit log: %+v, %v", audit, err)
 	}
 	fx.Rerequest(t, "otter", vet)

@@ -88,6 +88,9 @@ func (b *Build) isOfBranch() bool {
 	return isOnRef && c.Branch() != "" && c.Event != EventPullRequest && c.Activity == nil && c.Bundle == "" && !c.fromFork()
 }
 
+// retriesOlderCommit reports whether b repeats a build of a commit that is no longer the head.
+func (b *Build) retriesOlderCommit() bool { return b.RetryOf != 0 && b.RefState == RefBehind }
+
 // branchOf returns a copy of the record of c's branch, or an empty one.
 func (tx *txn) branchOf(c *Commit) *branchRecord {
 	r := &branchRecord{Repo: tx.repoID(c.Repo), Host: c.host(), Ref: c.Ref}
@@ -159,7 +162,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 	bases, isNew := tx.basesOf(b, own, last)
 
 	switch {
-	case planned && (b.RetryOf == 0 || b.RefState != RefBehind):
+	case planned && !b.retriesOlderCommit():
 		changes.addRecord(r, own, func(j *branchJob) bool { return j.Known })
 		if last.Build < own.Build {
 			changes.runUnknownJobs()

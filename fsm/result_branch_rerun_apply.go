@@ -183,7 +183,8 @@ func (u branchUpdate) dropReruns() {
 // stillAwaits reports whether the build, which is of a newer commit, has not settled a failure. An approval that is
 // missing counts only with a path filter, because any commit changes the files of other jobs.
 func (u branchUpdate) stillAwaits(r *rerun) bool {
-	if plan, _ := u.jobs[0].Current(); r.Filtered && r.Result.EndedAt.After(plan.AssignedAt) {
+	plan, _ := u.jobs[0].Current()
+	if r.Filtered && (r.Result.EndedAt.After(plan.AssignedAt) || u.build.retriesOlderCommit()) {
 		return true // the plan did not know about it
 	}
 

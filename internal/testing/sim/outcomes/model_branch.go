@@ -256,7 +256,7 @@ func (s *branchState) stillAwaits(b *build, name string, r *rerun) bool {
 		return true
 	}
 
-	return r.filtered && r.endedAt > b.plannedAt || b.has(func(j *job) bool {
+	return r.filtered && (r.endedAt > b.plannedAt || b.old) || b.has(func(j *job) bool {
 		isOpen := j.status.open() || j.status == canceled || j.status == skipped && (b.result == failed || b.result == errored)
 		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval() || s.followsFilter(j))
 	})

@@ -210,6 +210,11 @@ func (w Worker) addReuse(o *fsm.Outcome, j *fsm.Job, claimed *fsm.ReuseReport) {
 	if !ok || result.Key != claimed.Key {
 		return
 	}
+	if w.mayHaveReplaced(result, *claimed.From, j) {
+		o.Reuse = &fsm.ReuseReport{Scope: result.Scope, From: claimed.From} // without a key, it changes no result
+		return
+	}
+
 	o.Reuse = &fsm.ReuseReport{Scope: result.Scope, Key: result.Key, From: &result.Job}
 	if a, stored := o.Artifacts, result.Artifacts; a != nil && stored != nil { // Apply copies them to the result
 		a.Files, a.Bytes, a.Named = stored.Files, stored.Bytes, stored.Named
@@ -217,4 +222,15 @@ func (w Worker) addReuse(o *fsm.Outcome, j *fsm.Job, claimed *fsm.ReuseReport) {
 			a.ExpireAt = stored.ExpireAt
 		}
 	}
+}
+
+// mayHaveReplaced reports whether a result may have replaced that of source since j looked it up.
+func (w Worker) mayHaveReplaced(result *fsm.JobResult, source fsm.JobID, j *fsm.Job) bool {
+	if source == result.Job {
+		return false
+	}
+	if old, ok := w.state.Job(source); ok {
+		return old.Repo == j.Repo && old.Name == j.Name && old.Status == fsm.Passed
+	}
+	return source.Build != 0 && source.Build < max(j.ID.Build, result.Job.Build) // it may be archived
 }

@@ -80,7 +80,10 @@ func (co *checkout) Message(_ context.Context, c fsm.Commit) (string, error) {
 }
 
 func (co *checkout) RefHead(_ context.Context, c fsm.Commit, _ fsm.BuildID) (string, error) {
-	return co.git.heads[ref{c.Repo, c.Ref}].sha, nil
+	if head := co.git.heads[ref{c.Repo, c.Ref}]; head != nil {
+		return head.sha, nil
+	}
+	return "", nil
 }
 
 func (co *checkout) IsAncestor(_ context.Context, c fsm.Commit, head string) (bool, error) {

@@ -43,6 +43,8 @@ func (w *propertyWorld) act(e *propertyEvent) {
 		w.changePullRequest(e)
 	case doTag:
 		w.pushTag(e)
+	case doDelete:
+		w.deleteRef(e)
 	case doStart:
 		w.startBuild(e)
 	case doTick:
@@ -91,6 +93,25 @@ func (w *propertyWorld) pushTag(e *propertyEvent) {
 
 	w.seen.logf("%s is created", r.name)
 	w.sendWebhook((&webhook{event: doTag, ref: r, commit: w.git.heads[r]}).fsmCommit(w.requestKey()))
+}
+
+func (w *propertyWorld) deleteRef(e *propertyEvent) {
+	r := refNamed(e.Ref)
+	drop := &fsm.DropSchedules{Repo: appRepo, Branch: e.Ref, By: fsm.ByWebhook}
+	for _, b := range w.seen.builds {
+		if tag, ok := strings.CutPrefix(b.ref.name, "refs/tags/"); ok && e.Ref == "" {
+			r = b.ref
+			drop.Tag = tag
+		}
+	}
+	if w.git.heads[r] == nil {
+		return
+	}
+
+	delete(w.git.heads, r)
+	delete(w.git.reported, r)
+	w.seen.deleteRef(r)
+	w.request(fsm.Command{DropSchedules: drop})
 }
 
 func (w *propertyWorld) changePullRequest(e *propertyEvent) {

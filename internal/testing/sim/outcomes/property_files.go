@@ -16,6 +16,7 @@ import (
 const (
 	renamedSuffix = "_x"
 	review        = "review" // an environment with approvers, for jobs that deploy no service
+	quickMark     = "[quick]"
 	commandStep   = "work"
 	hourly        = `cron: "0 * * * *"`
 	labelActions  = "[opened, synchronize, reopened, labeled, unlabeled]"
@@ -25,6 +26,8 @@ const (
 type revision struct {
 	renamed, removed []string
 	hasExtra         bool
+	isQuick          bool // the commit's message has quickMark
+	isInvalid        bool
 
 	jobs  propertyJobs
 	files map[string]string
@@ -32,14 +35,16 @@ type revision struct {
 
 // revise returns the revision of the commit that e creates on top of old.
 func (s *propertyScenario) revise(old *revision, e *propertyEvent) *revision {
-	if old.files != nil && e.Rename+e.Remove == "" && !e.Add {
+	if old.files != nil && e.Rename+e.Remove == "" && !e.Add && e.Quick == old.isQuick && e.Invalid == old.isInvalid {
 		return old
 	}
 
 	r := &revision{
-		renamed:  append(slices.Clip(old.renamed), e.Rename),
-		removed:  append(slices.Clip(old.removed), e.Remove),
-		hasExtra: old.hasExtra || e.Add,
+		renamed:   append(slices.Clip(old.renamed), e.Rename),
+		removed:   append(slices.Clip(old.removed), e.Remove),
+		hasExtra:  old.hasExtra || e.Add,
+		isQuick:   e.Quick,
+		isInvalid: e.Invalid,
 	}
 	r.jobs = s.jobsOf(r)
 	if len(r.jobs) == 0 {
@@ -50,6 +55,11 @@ func (s *propertyScenario) revise(old *revision, e *propertyEvent) *revision {
 		r.files = r.workflowFiles()
 	} else {
 		r.files = map[string]string{"narwhal.yml": r.pipelineFile()}
+	}
+	if r.isInvalid {
+		for path := range r.files {
+			r.files[path] += "]"
+		}
 	}
 	return r
 }
@@ -127,9 +137,9 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 	}
 	f.add(needs != nil, "needs", list(needs))
 
-	condition := j.If
+	condition := j.condition()
 	if j.Partial {
-		condition = conjunction(j.If, "(matrix.n == 1 || github.event_name == 'schedule')")
+		condition = conjunction(condition, "(matrix.n == 1 || github.event_name == 'schedule')")
 	}
 	f.add(condition != "", "if", strconv.Quote(condition))
 	f.add(j.Matrix, "matrix", "{n: [1, 2]}")
@@ -185,7 +195,7 @@ func (r *revision) workflowEvents(j *propertyJob) fields {
 
 func (r *revision) workflowJob(j *propertyJob) fields {
 	const isPush, hasLabel = "github.event_name == 'push' && ", "contains(github.event.pull_request.labels.*.name, '%s')"
-	condition := conjunction(j.If, map[string]string{
+	condition := conjunction(j.condition(), map[string]string{
 		forChanges:  "(" + isPush + "github.ref_type == 'branch' || github.event_name == 'pull_request')",
 		forBranches: isPush + "(github.ref_name == 'main' || github.ref_name == 'dev')",
 		forMain:     isPush + "github.ref_name == 'main'",
@@ -235,4 +245,13 @@ func (co *revisionCheckout) ReadFile(_ context.Context, c fsm.Commit, path strin
 
 func (co *revisionCheckout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {
 	return listFiles(co.revisions[co.commit(c)].files, dir)
+}
+
+func (co *revisionCheckout) CommitObject(_ context.Context, c fsm.Commit) (string, error) {
+	const person = "author <author@example.com> 0 +0000"
+	object := fmt.Sprintf("tree %s\nauthor %s\ncommitter %[2]s\n\nchange ", c.SHA, person)
+	if co.revisions[co.commit(c)].isQuick {
+		object += quickMark
+	}
+	return object, nil
 }

@@ -15,10 +15,15 @@ const serviceDirs = "ab"
 func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *observer) {
 	g := newGenerator(seed)
 	s := &propertyScenario{Workflows: g.chance(0.3), JobStatuses: g.chance(0.4), Jobs: g.propertyJobs()}
+	variation := newGenerator(^seed)
+	for i := range s.Jobs {
+		s.Jobs[i].Slow = variation.use("quick commits", 0.15)
+	}
 	w := newPropertyWorld(ctx, s)
 
 	e := propertyEvent{Do: doPush, Touch: serviceDirs}
 	for i := range 8 + g.IntN(16) {
+		e = variation.vary(e, w)
 		e.ID = i + 1
 		s.Events = append(s.Events, e)
 		w.step(e)
@@ -164,6 +169,19 @@ func (g *generator) propertyEvent(w *propertyWorld) propertyEvent {
 		return g.commitEvent(w, doPush, pick(g, "dev", "dev", "topic"))
 	}
 	return g.commitEvent(w, doPush, "")
+}
+
+// vary sometimes makes the commit of an event quick or invalid, or deletes a ref instead of the event.
+func (g *generator) vary(e propertyEvent, w *propertyWorld) propertyEvent {
+	if len(w.seen.builds) > 0 && g.use("deletions", 0.1) {
+		if r := pick(g, w.seen.builds...).ref; r.isTag() || r.branch() != "" && r.name != mainRef {
+			return propertyEvent{Do: doDelete, Ref: r.branch()}
+		}
+	}
+
+	e.Quick = e.Do == doPush && g.use("quick commits", 0.25)
+	e.Invalid = e.Do == doPush && g.use("invalid files", 0.06)
+	return e
 }
 
 func (g *generator) openJobEvent(j openJob) propertyEvent {

@@ -41,6 +41,7 @@ type seenBuild struct {
 	event       string // as in the name of its commit status
 	base        string // of a pull request
 	labels      []string
+	refDeleted  bool // even if the ref was created again since
 
 	createdAt, retriedAt, approvedAt, canceledAt int
 
@@ -157,6 +158,7 @@ func (o *observer) pull(r ref) *seenPull {
 func (o *observer) addBuild(b seenBuild) *seenBuild {
 	b.revision = o.revisions[b.commit]
 	b.createdAt = o.now
+	b.refDeleted = o.git.heads[b.ref] == nil
 	b.approvals = map[jobKey]int{}
 	b.rollbacks = map[string]int{}
 	b.stopped = map[string]string{}
@@ -164,6 +166,16 @@ func (o *observer) addBuild(b seenBuild) *seenBuild {
 	o.builds = append(o.builds, &b)
 	o.logf("  build %d: %s, %s, commit %d", b.id, b.event, b.ref.name, b.commit.id)
 	return &b
+}
+
+func (o *observer) deleteRef(r ref) {
+	o.logf("%s is deleted", r.name)
+	o.unrelated = doDelete
+	delete(o.badges, r)
+
+	for _, b := range o.builds {
+		b.refDeleted = b.refDeleted || b.ref == r
+	}
 }
 
 // retry records a retry whose jobs run in b.

@@ -26,6 +26,8 @@ const (
 	exceptTrustedRef = "status of main"
 	// 1: a closed pull request gets no new builds, so its failure would permanently block another with the same commit.
 	exceptClosedPull = "closed pull request"
+	// 1, 2, 3: the same holds for a deleted branch or tag, which also no longer asks for a deployment.
+	exceptDeletedRef = "deleted ref"
 	// 1: a badge is not about a job that only a scheduled workflow runs, even while another job of that run makes it red.
 	exceptScheduled = "scheduled workflow"
 	// 3: a user has rejected or canceled the approval that these files need.
@@ -58,7 +60,8 @@ func (o *observer) stillFails(x *execution, dir string) bool {
 		later := pass.endedAt > x.endedAt || b.id > failed.id || b.commit.id > failed.commit.id
 		return pass.key == x.key && pass.passed() && later && sameBase && b.commit.version(dir) == failed.commit.version(dir)
 	})
-	return !repaired && !o.excuse(exceptHandler, failed.revision.jobs.anyUpstream(x.job, (*propertyJob).isHandler))
+	return !repaired && !o.excuse(exceptDeletedRef, failed.refDeleted) &&
+		!o.excuse(exceptHandler, failed.revision.jobs.anyUpstream(x.job, (*propertyJob).isHandler))
 }
 
 // checkStatus checks property 1 for a commit status.
@@ -139,7 +142,7 @@ func (all propertyJobs) inputOf(j *propertyJob) string {
 
 // isWanted reports whether a push to r is meant to run j and all that it needs.
 func (all propertyJobs) isWanted(j *propertyJob, r ref) bool {
-	return j != nil && !all.anyUpstream(j, func(u *propertyJob) bool { return !u.isFor(r) || u.isHandler() })
+	return j != nil && !all.anyUpstream(j, func(u *propertyJob) bool { return !u.isFor(r) || u.skipsPush || u.isHandler() })
 }
 
 // checkGreenBranch checks property 2.
@@ -221,6 +224,7 @@ func (o *observer) checkService(j *propertyJob) {
 	switch {
 	case !jobs.isWanted(j, head.ref), live != nil && live.build.commit.version(dir) == want:
 	case o.lastRollback(j) > first.createdAt, slices.ContainsFunc(o.held, blocks):
+	case o.excuse(exceptDeletedRef, head.refDeleted):
 	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, blocks)):
 	case o.excuse(exceptReplaced, wasReplaced && slices.ContainsFunc(o.unapproved, blocks)):
 	default:
@@ -311,7 +315,7 @@ func (b *seenBuild) stopReason(j *propertyJob) string {
 
 // checkCleanup checks property 6.
 func (o *observer) checkCleanup(pull *seenPull) {
-	if pull.closedAt == 0 || o.revisions[o.git.heads[pull.ref]].jobs.find(roleCleanup) == nil {
+	if head := o.revisions[o.git.heads[pull.ref]]; pull.closedAt == 0 || head.isInvalid || head.jobs.find(roleCleanup) == nil {
 		return
 	}
 

@@ -30,6 +30,9 @@ type propertyJob struct {
 	Cancel   bool     `yaml:"cancel,omitempty"`  // the group cancels older jobs
 	Trigger  bool     `yaml:"trigger,omitempty"` // downstreamRepo deploys for it; only in narwhal.yml
 	NoWait   bool     `yaml:"no_wait,omitempty"` // the trigger does not wait
+	Slow     bool     `yaml:"slow,omitempty"`    // its condition skips the push of a quick commit
+
+	skipsPush bool // it is slow, and its revision is quick
 }
 
 // The roles with an effect. The command of any other job only passes or fails.
@@ -83,15 +86,17 @@ type propertyEvent struct {
 	Do string `yaml:"do"`
 	ID int    `yaml:"id,omitempty"` // names the builds that it creates
 
-	Ref    string `yaml:"ref,omitempty"`    // a branch, or the number of a pull request; main or 1 by default
-	From   string `yaml:"from,omitempty"`   // the ref moves forward to this one, and gets no new commit
-	Touch  string `yaml:"touch,omitempty"`  // the directories that the commit changes, or the service of a tag
-	Break  bool   `yaml:"break,omitempty"`  // their tests fail until they change again
-	Rename string `yaml:"rename,omitempty"` // the job that the commit renames
-	Remove string `yaml:"remove,omitempty"` // the job that it removes
-	Add    bool   `yaml:"add,omitempty"`    // it adds the job with roleExtra
-	Back   int    `yaml:"back,omitempty"`   // a tag names this ancestor of main
-	Label  string `yaml:"label,omitempty"`  // is added or removed; labelOther by default
+	Ref     string `yaml:"ref,omitempty"`     // a branch, or the number of a pull request; main or 1 by default
+	From    string `yaml:"from,omitempty"`    // the ref moves forward to this one, and gets no new commit
+	Touch   string `yaml:"touch,omitempty"`   // the directories that the commit changes, or the service of a tag
+	Break   bool   `yaml:"break,omitempty"`   // their tests fail until they change again
+	Rename  string `yaml:"rename,omitempty"`  // the job that the commit renames
+	Remove  string `yaml:"remove,omitempty"`  // the job that it removes
+	Add     bool   `yaml:"add,omitempty"`     // it adds the job with roleExtra
+	Quick   bool   `yaml:"quick,omitempty"`   // its message has quickMark
+	Invalid bool   `yaml:"invalid,omitempty"` // its CI files have a syntax error, which the next commit corrects
+	Back    int    `yaml:"back,omitempty"`    // a tag names this ancestor of main
+	Label   string `yaml:"label,omitempty"`   // is added or removed; labelOther by default
 
 	Of       int    `yaml:"of,omitempty"`   // the ID of the build's event; by default the newest build that fits
 	Job      string `yaml:"job,omitempty"`  // as jobKey prints it
@@ -102,6 +107,7 @@ type propertyEvent struct {
 // More values of propertyEvent.Do. With doRun, commands end until none is running.
 const (
 	doClose   = "close"   // a pull request
+	doDelete  = "delete"  // the branch Ref, or else the newest tag
 	doArchive = "archive" // all finished builds but one
 )
 
@@ -143,6 +149,14 @@ func (j *propertyJob) isFor(r ref) bool {
 // isHandler reports whether the job runs only after another has not passed.
 func (j *propertyJob) isHandler() bool { return j.If == ifFailure || j.If == ifCanceled }
 
+// condition returns the part of the job's "if" that both syntaxes share.
+func (j *propertyJob) condition() string {
+	if !j.Slow {
+		return j.If
+	}
+	return conjunction(j.If, "!contains(github.event.head_commit.message, '"+quickMark+"')")
+}
+
 // workflow returns the name of the job's workflow. Path filters and the actions of pull requests apply to a whole file.
 func (j *propertyJob) workflow() string {
 	switch j.events() {
@@ -181,6 +195,7 @@ func (s *propertyScenario) jobsOf(r *revision) (all propertyJobs) {
 			return need == nil || s.Workflows && need.workflow() != j.workflow()
 		})
 		j.Trigger = j.Trigger && !s.Workflows
+		j.skipsPush = j.Slow && r.isQuick
 		j.NoWait = j.NoWait && j.Trigger
 		j.Partial = j.Partial && j.Matrix && !s.Workflows
 

@@ -192,7 +192,8 @@ func (w *propertyWorld) findBuilds() {
 		}
 		w.newest = b.ID
 
-		if b.Cause == fsm.CauseConfig || b.Cause == fsm.CauseCheckout {
+		isInvalid := w.seen.revisions[w.git.commits[b.Commit.SHA]].isInvalid
+		if b.Cause == fsm.CauseConfig && !isInvalid || b.Cause == fsm.CauseCheckout {
 			w.seen.violate("invalid-file", "build %d: %s", b.ID, b.Message)
 		}
 		if b.Commit.Repo == downstreamRepo {

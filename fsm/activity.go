@@ -126,7 +126,7 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		tx.markRefGone(*c)
 	}
 
-	push := tx.pushesOf(c).current()
+	push := tx.subscriberOf(c)
 	switch {
 	case push != nil && c.matches(push.Subscriptions):
 		c.SHA = cmp.Or(c.SHA, push.Commit.SHA)
@@ -141,6 +141,21 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		c.SHA = r.Subscribed.SHA
 	}
 	return tx.admitSender(c)
+}
+
+// subscriberOf returns the push whose subscriptions apply to the ref of c, or nil. Until the head of a pull request has a
+// plan, an earlier push stands in for it.
+func (tx *txn) subscriberOf(c *Commit) *Build {
+	pushes := tx.pushesOf(c)
+	head := pushes.current()
+	if tx.version < stateversion.SafeDefaults || c.Event != EventPullRequest || head == nil || head.Status.Terminal() {
+		return head
+	}
+
+	if i := slices.IndexFunc(pushes, func(b *Build) bool { return b.RefState == RefCurrent && b.Jobs > 1 }); i >= 0 {
+		return pushes[i]
+	}
+	return head
 }
 
 // defaultRef is State.DefaultRef for use during Apply.

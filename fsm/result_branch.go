@@ -24,6 +24,8 @@ type branchRecord struct {
 	Decided position `json:"decided,omitzero"`
 	// Repaired is the newest commit at which a job with a path filter has passed after failing at an earlier one.
 	Repaired position `json:"repaired,omitzero"`
+	// Unplanned is set until a push has a plan. It has the first push, and the commit before that one.
+	Unplanned position `json:"unplanned,omitzero"`
 
 	Plans []branchPlan `json:"plans,omitempty"`
 	Jobs  []*branchJob `json:"jobs,omitempty"` // ordered by name
@@ -160,6 +162,9 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 	r, own := tx.branchOf(&c), tx.positionOf(b)
 	last, planned := r.plan(plan.planName())
 	bases, isNew := tx.basesOf(b, own, last)
+	if first := r.Unplanned; first.Build != 0 && first.Build < own.Build && bases[0] != "" { // it may be archived
+		bases[0], isNew = first.SHA, first.SHA == ""
+	}
 
 	switch {
 	case planned && !b.retriesOlderCommit():

@@ -92,7 +92,7 @@ func (u branchUpdate) isPush() bool { return u.build.Commit.Event == EventPush }
 // recordPlan records the jobs that a plan job has added to the newest push. It ignores other jobs.
 func (u branchUpdate) recordPlan(plan *Job) {
 	b := u.build
-	if plan.Kind != KindPlan || plan.Status != Passed || !u.isPush() || b.RefState != RefCurrent {
+	if plan.Kind != KindPlan || !u.isPush() || b.RefState != RefCurrent {
 		return
 	}
 
@@ -102,7 +102,16 @@ func (u branchUpdate) recordPlan(plan *Job) {
 		return
 	}
 
+	if plan.Status != Passed {
+		if len(u.Plans) == 0 && (u.Unplanned.Build == 0 || u.at.Build < u.Unplanned.Build) {
+			u.prepareChange()
+			u.Unplanned = position{u.at.Build, b.Commit.Before}
+		}
+		return
+	}
+
 	u.prepareChange()
+	u.Unplanned = position{}
 	u.Plans = slices.DeleteFunc(u.Plans, func(p branchPlan) bool { return p.Name == name })
 	u.Plans = append(u.Plans[:min(len(u.Plans), maxRecordedJobs)], branchPlan{name, u.at})
 

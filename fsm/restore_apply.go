@@ -142,7 +142,7 @@ func (tx *txn) holdInterrupted(j *Job) {
 	}
 	wasHeld := j.Status == Held
 	if !wasHeld {
-		j.keepFailure()
+		tx.keepFailure(j)
 	}
 	if j.ApprovedBy != "" {
 		j.Rollback = nil
@@ -162,11 +162,15 @@ func (tx *txn) holdInterrupted(j *Job) {
 
 // keepFailure makes the last failed attempt of a job count until the job runs again. Otherwise, a job that is held
 // instead of being retried would let its build show a pass.
-func (j *Job) keepFailure() {
+func (tx *txn) keepFailure(j *Job) {
 	attempts := j.runAttempts()
-	for _, a := range slices.Backward(attempts) {
+	for i, a := range slices.Backward(attempts) {
 		if a.Status == Failed {
 			run := earlierRun{Attempts: len(j.Attempts) - len(attempts), Status: a.Status, Cause: a.Cause, Message: a.Message}
+			if tx.version >= stateversion.SafeDefaults {
+				run.FailedAttempt = i + 1
+			}
+
 			j.EarlierRuns = append(slices.Clip(j.EarlierRuns), run)
 			return
 		}

@@ -77,19 +77,19 @@ func (j *Job) lastRealRun() *Job {
 		return j
 	}
 
+	hasAttempts := true
 	for i, run := range slices.Backward(j.EarlierRuns) {
+		hasAttempts = hasAttempts && run.TakenFrom == nil // see reopened
 		if !isRealResult(run.Status) {
 			continue
 		}
 
 		old := j.inRun(&j.EarlierRuns[i])
-		old.Attempts = j.Attempts[:run.Attempts]
 		old.EarlierRuns = nil
 		old.RunCanceled = nil
-		for n := run.Attempts; run.Key == "" && n < len(j.Attempts); n++ { // see keepFailure
-			if j.Attempts[n].Status == Failed {
-				old.Attempts = j.Attempts[:n+1]
-			}
+		old.Attempts = nil
+		if hasAttempts {
+			old.Attempts = j.Attempts[:run.Attempts+run.FailedAttempt]
 		}
 
 		a, _ := old.Current()

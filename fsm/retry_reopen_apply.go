@@ -20,6 +20,8 @@ type earlierRun struct {
 	By       string `json:"by,omitempty"`
 	Index    uint64 `json:"index"`              // of the retry's Raft log entry
 	Attempts int    `json:"attempts,omitempty"` // the number of attempts before the retry
+	// FailedAttempt is the number of an interrupted job's failed attempt, among those that follow Attempts.
+	FailedAttempt int `json:"failed_attempt,omitempty"`
 
 	Status     Status  `json:"status"`
 	Cause      Cause   `json:"cause,omitempty"`

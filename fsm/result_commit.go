@@ -182,8 +182,11 @@ func (s *resultSource) add(r *jobRecord) {
 		return strings.Compare(r.Name, name)
 	})
 
+	wasRetried := r.isRetriedBy(s.RetriedOrigin, s.RetriedAt) && r.EndedAt.Before(s.RetriedAt)
+	isInherited := r.EndedAt.IsZero() // s has the original, unless the retry has dropped it
+
 	switch {
-	case r.isRetriedBy(s.RetriedOrigin, s.RetriedAt) && r.EndedAt.Before(s.RetriedAt) && (!found || s.Jobs[i].weight() == 0):
+	case wasRetried && (!found || s.Jobs[i].weight() == 0 || isInherited):
 	case !found:
 		s.Jobs = slices.Insert(s.Jobs, i, r)
 	case r.replaces(s.Jobs[i]):
@@ -218,7 +221,7 @@ func hasNoJobFor(r *jobRecord, jobs []*Job) bool {
 		return j.TakenFrom == nil && (j.Status == Skipped && j.Cause != CauseNeeds || j.Status == Passed && j.SkipsAllSteps())
 	}
 
-	return !slices.ContainsFunc(jobs, func(j *Job) bool { return j.unreleased() && j.mayAdd(r.Name) })
+	return !slices.ContainsFunc(jobs, func(j *Job) bool { return (j.unreleased() || j.Status == Canceled) && j.mayAdd(r.Name) })
 }
 
 // jobNamed returns the job with a recordName, or nil.

@@ -270,7 +270,7 @@ func (b *build) passesWithout(name string) bool {
 	if j := b.job(name); j != nil {
 		return !j.taken && (j.status == skipped || j.status == passed && !j.hasResult())
 	}
-	return !b.has(func(j *job) bool { return j.unreleased() && j.mayAdd(name) })
+	return !b.has(func(j *job) bool { return (j.unreleased() || j.status == canceled) && j.mayAdd(name) })
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {

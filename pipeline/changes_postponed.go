@@ -47,7 +47,7 @@ func (p filteredPlan) canRun(index int) bool {
 // withPostponed returns the plan of a push with the dependencies of each postponed job that can run now, and sets
 // Changes.Postponed in those that cannot.
 func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs map[string]string) filteredPlan {
-	p, pending := first, facts.Pending
+	p, pending := first, first.withRenamed(facts.Pending)
 	isDue := func(int) bool { return true }
 	for range 2 { // the first round shows which jobs could run
 		p = first
@@ -73,6 +73,25 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 		}
 	}
 	return p
+}
+
+// withRenamed returns pending with each new job postponed, if a postponed job is gone.
+func (p filteredPlan) withRenamed(pending map[string]Changes) map[string]Changes {
+	isGone := false
+	for name, changes := range pending {
+		isGone = isGone || changes.Postponed && !slices.ContainsFunc(p.Jobs, func(j Job) bool { return j.Name == name })
+	}
+	if !isGone || !pending[""].All {
+		return pending
+	}
+
+	next := maps.Clone(pending)
+	for i := range p.Jobs {
+		if _, isKnown := pending[p.Jobs[i].Name]; !isKnown {
+			next[p.Jobs[i].Name] = Changes{All: true, Postponed: true}
+		}
+	}
+	return next
 }
 
 // withReruns returns pending with a rerun for each skipped job that a postponed job needs, or nil if there is none.

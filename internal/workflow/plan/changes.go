@@ -47,7 +47,7 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (event.Result, error) {
 	var due pipeline.Changes
 	for i := range w.Jobs {
-		if changes := p.input.Work.Pending[p.pipeline+"/"+w.Jobs[i].ID]; changes.Postponed && !p.excludes(w, w.Jobs[i].ID) {
+		if changes := p.pendingOf(w, w.Jobs[i].ID); changes.Postponed && !p.excludes(w, w.Jobs[i].ID) {
 			due = due.Union(changes)
 		}
 	}
@@ -58,6 +58,24 @@ func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (ev
 	match, err := event.Match(w, p.input.Work, func() ([]string, bool, error) { return due.Paths, !due.All, nil })
 	match.Changes.Postponed = true
 	return match, err
+}
+
+// pendingOf returns the changes for which a job of w has not passed. A new job may have been renamed, so it gets the
+// postponed changes of the jobs that w no longer has.
+func (p *planner) pendingOf(w *workflow.Workflow, id string) (ofRemoved pipeline.Changes) {
+	for name, changes := range p.input.Work.Pending {
+		other, isOwn := strings.CutPrefix(name, p.pipeline+"/")
+		other = other[:strings.IndexAny(other+" ", " /")]
+
+		switch {
+		case !isOwn:
+		case other == id:
+			return p.input.Work.Pending[p.pipeline+"/"+id]
+		case changes.Postponed && !slices.ContainsFunc(w.Jobs, func(j workflow.Job) bool { return j.ID == other }):
+			ofRemoved = ofRemoved.Union(changes)
+		}
+	}
+	return ofRemoved
 }
 
 // excludes reports whether the push cannot run a job, whatever the results of its dependencies.
@@ -88,9 +106,10 @@ func (p *planner) excludes(w *workflow.Workflow, id string) bool {
 // changesOf returns the changes of a job of w, whose path filter has matched.
 func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pipeline.Changes) pipeline.Changes {
 	hasFilter := matched.All || len(matched.Paths) > 0
-	isPostponed := hasFilter && p.excludes(w, strings.TrimPrefix(job.Name, p.pipeline+"/"))
+	id := strings.TrimPrefix(job.Name, p.pipeline+"/")
+	isPostponed := hasFilter && p.excludes(w, id)
 	if isPostponed && matched.Postponed { // otherwise two jobs with opposite conditions would start each other for ever
-		return p.input.Work.Pending[job.Name]
+		return p.pendingOf(w, id)
 	}
 
 	matched.Postponed = isPostponed

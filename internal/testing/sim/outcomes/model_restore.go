@@ -14,7 +14,9 @@ func (m *model) restore(e *event) {
 		}
 	}
 	for _, b := range slices.Backward(m.builds) { // one that now awaits approval keeps its result if the schedule cancels it
+		old := b.result
 		b.update()
+		b.changed = b.changed || b.result != old
 	}
 	if e.Overdue {
 		m.fireSchedule(true)

@@ -188,13 +188,20 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 				retries := retry.retryOf != nil && retry.origin() == b.origin() && retry.activeAt >= j.endedAt
 				follows := j.status == canceled && retry.event == b.event && retry.id > b.id &&
 					(!b.open() || retry.open() || retry.activeAt >= j.endedAt)
-				return (retries || follows) && retry.passesWithout(j.name)
+				return (retries || follows) && retry.offRef == b.offRef && retry.passesWithout(j.name)
 			})
-			switch old := last[j.name]; {
+
+			old := last[j.name]
+			isLater := j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt)
+			sameSource := old != nil && old.event == j.event && old.offRef == j.offRef
+
+			switch {
+			case isObsolete && isLater && sameSource && old.hasResult() && !old.build.open():
+				delete(last, j.name)
 			case isObsolete:
-			case j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt), isRequired && old == nil:
+			case isLater, isRequired && old == nil:
 				last[j.name] = j
-			case old != nil && !old.hasResult() && old.event == j.event && old.offRef == j.offRef && !isRequired && (j.status.open() || j.status == canceled):
+			case sameSource && !old.hasResult() && !isRequired && (j.status.open() || j.status == canceled):
 				delete(last, j.name)
 			}
 		}

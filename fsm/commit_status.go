@@ -147,9 +147,12 @@ func (c *commitStatuses) ofGroup(own *JobStatus, wasSent bool, sources func(*sou
 	})
 	status, worst := v.overall()
 
+	// A more trusted job that was canceled behind an approval sends no status, so the build's own would stay pending.
+	endsOwn := wasSent && own.Status.Terminal() && status == Canceled
+
 	s := *own
 	switch {
-	case !counts:
+	case !counts && !endsOwn:
 		return nil
 	case status == Skipped && own.Status == Skipped && c.source.Level.rank() < v.topRank:
 		s.Job, s.Message = v.top.Job, v.top.Message

@@ -208,11 +208,15 @@ func (v decidingResults) overall() (Status, *jobRecord) {
 // BranchResult returns the status of a branch, and the build that it comes from. b is the newest build of the branch
 // that has a result, and own is that result. The branch is red while a job's last real result is a failure.
 func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
-	if !b.isOfBranch() || b.Commit.Workflow != "" {
+	if !b.isOfBranch() {
 		return own, b.ID
 	}
 
 	tx := begin(s, s.index)
+	if b.Commit.Workflow != "" {
+		return tx.resultOfWorkflows(b, own)
+	}
+
 	ref := refVerdict{last: make(map[string]*jobRecord)}
 	isRunning := false
 	for _, source := range tx.resultsOf(&b.Commit).Sources {
@@ -234,6 +238,18 @@ func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
 
 	status, job := v.overall()
 	if job == nil || status == own || !job.hasFailed() && (isRunning || b.Unreported) {
+		return own, b.ID
+	}
+	return status, job.Job.Build
+}
+
+// resultOfWorkflows is BranchResult for a branch on which only dispatched and scheduled workflows have run.
+func (tx *txn) resultOfWorkflows(b *Build, own Status) (Status, BuildID) {
+	isOfBranch := func(id *sourceID) bool { return id.Ref == b.Commit.Ref && !id.Activity }
+	hasEnded := func(_ *sourceID, j *jobRecord) bool { return isRealResult(j.Status) }
+
+	status, job := tx.decide(tx.resultsOf(&b.Commit), b.Commit.Repo, isOfBranch, hasEnded).overall()
+	if severity(status) <= severity(own) {
 		return own, b.ID
 	}
 	return status, job.Job.Build

@@ -72,7 +72,8 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	}
 }
 
-// hasEndedBlockingJob reports whether this command has ended a blocking job of b.
+// hasEndedBlockingJob reports whether this command has ended a blocking job of b. Those exist only from
+// stateversion.SafeDefaults on.
 func (tx *txn) hasEndedBlockingJob(b *Build) bool {
 	return slices.ContainsFunc(tx.endedJobs, func(id JobID) bool {
 		j, ok := tx.jobs.Get(id.key())
@@ -136,14 +137,19 @@ func downstreamVerdict(get jobLookup, builds buildLookup, j *Job, version uint) 
 	return verdict
 }
 
-// finalVerdict returns the verdict of a build that ends with the given status. A canceled build keeps a verdict that
-// was reported while it awaited approval, because nothing has run since.
+// finalVerdict returns the verdict of a build that ends with the given status. It cannot pass without a blocking job.
 func (tx *txn) finalVerdict(b *Build, status Status) Status {
+	verdict := tx.lastVerdict(b, status)
 	isUnapproved := func(j *Job) bool { return j.blocksCommit() && j.Status == Canceled }
-	if status == Canceled && severity(b.Verdict) == 0 && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), isUnapproved) {
+	if status == Canceled && severity(verdict) == 0 && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), isUnapproved) {
 		return ""
 	}
+	return verdict
+}
 
+// lastVerdict is finalVerdict without blocking jobs. A canceled build keeps a verdict that was reported while it awaited
+// approval, because nothing has run since.
+func (tx *txn) lastVerdict(b *Build, status Status) Status {
 	if status == Canceled && (b.Verdict != "" || b.CanceledBy != "" || tx.version < stateversion.AwaitingApproval) {
 		return b.Verdict
 	}

@@ -151,6 +151,9 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 		changes.add(plan.Placeholder.Name, plan.Placeholder.Changes)
 	}
 	tx.addRetriedChanges(changes, b)
+	if c.closesPullRequest() {
+		tx.addPullRequestChanges(changes, &c)
+	}
 	if c.Event != EventPush {
 		return []string{c.Before}, "", "", changes.byName
 	}
@@ -247,6 +250,17 @@ func (tx *txn) addRetriedChanges(changes pendingChanges, b *Build) {
 			changes.add(j.declared().Name, j.declared().Spec.Changes)
 		}
 		return
+	}
+}
+
+// addPullRequestChanges lets a clean-up see each change for which its pull request has run a job, even a reverted one.
+func (tx *txn) addPullRequestChanges(changes pendingChanges, c *Commit) {
+	for _, push := range tx.pushesOf(c) {
+		each(tx.jobs.Root(), push.ID.key(), func(j *Job) {
+			if j.hasChanges() && !push.Commit.Unverified {
+				changes.add("", pipeline.Changes{Paths: j.declared().Spec.Changes.Paths})
+			}
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -13,12 +14,8 @@ func (u branchUpdate) settleChanges() {
 	var unsettled []bool
 	for _, j := range u.jobs[1:] {
 		changes := j.declared().Spec.Changes
-		if isUnchanged(changes) || changes.Postponed {
-			continue
-		}
-
 		entry := u.job(j.recordName())
-		if entry == nil {
+		if entry == nil || changes.Postponed || isUnchanged(changes) && !entry.Changes.Postponed {
 			continue
 		}
 		if last, _ := u.plan(entry.Plan); last != u.at {
@@ -99,9 +96,15 @@ func markRequired(jobs []*Job, seq uint32, marked []bool) {
 	j := jobs[seq]
 	marked[seq] = true
 	markRequired(jobs, j.Parent, marked)
-	if j.Spec.When.On == pipeline.OnSuccess {
-		for _, need := range j.Needs {
+	for _, need := range j.Needs {
+		if j.Spec.When.On == pipeline.OnSuccess || j.conditionRequires(jobs[need]) {
 			markRequired(jobs, need, marked)
 		}
 	}
+}
+
+// conditionRequires reports whether the "if" of j is false after a dependency was skipped.
+func (j *Job) conditionRequires(need *Job) bool {
+	spec := j.declared().Spec
+	return slices.Contains(spec.Requires, strings.TrimPrefix(need.declared().Spec.DeclaredName(), spec.GeneratedBy+"/"))
 }

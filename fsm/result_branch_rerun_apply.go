@@ -67,14 +67,19 @@ func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 		return false
 	}
 
-	hasRunSince := func(j *branchJob) bool { return j.Added > r.At.Build && j.Ran != position{} }
-	if !r.Gated && slices.ContainsFunc(u.Jobs, hasRunSince) { // that job is more likely its successor
-		return false
-	}
-
 	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		entry := u.job(j.recordName())
-		return j.unreleased() && entry != nil && entry.Ran == position{} && entry.Added > r.At.Build && u.followsFilter(j)
+		isNew := entry != nil && entry.Ran == position{} && entry.Added > r.At.Build
+		return isNew && j.unreleased() && u.followsFilter(j) && (r.Gated || !u.hasSuccessor(r, entry.Added))
+	})
+}
+
+// hasSuccessor reports whether a job has run that is likely the renamed job of r: it follows a path filter, and was
+// added after the failure, but not after the push last.
+func (u branchUpdate) hasSuccessor(r *rerun, last BuildID) bool {
+	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
+		entry := u.job(j.recordName())
+		return entry != nil && entry.Ran != position{} && entry.Added > r.At.Build && entry.Added <= last && u.followsFilter(j)
 	})
 }
 
@@ -189,7 +194,7 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	}
 
 	isFailureOfPush := !r.Refused && r.Result.hasFailed() && r.Result.Event == EventPush
-	if j := jobNamed(u.jobs, r.Result.Name); j != nil && isFailureOfPush && j.isPostponed() {
+	if j := jobNamed(u.jobs, r.Result.Name); j != nil && isFailureOfPush && u.isPostponed(j) {
 		return true
 	}
 
@@ -202,9 +207,10 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	})
 }
 
-// isPostponed reports whether a condition on the event has skipped the job although its path filter matched.
-func (j *Job) isPostponed() bool {
-	return j.Parent == 0 && j.hasChanges() && j.Spec.Skip != "" && !j.Spec.Disabled
+// isPostponed reports whether a condition that can hold for a later push keeps j from running for a change.
+func (u branchUpdate) isPostponed(j *Job) bool {
+	spec := j.declared().Spec
+	return spec != nil && spec.Changes.Postponed && !u.isOrNeeds(j, func(j *Job) bool { return j.declared().Spec.Disabled })
 }
 
 // rerunAfterRollback makes a branch deploy again if j, a rollback on another ref or of a merged job, has replaced

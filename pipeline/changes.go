@@ -93,7 +93,8 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 		own = pending[""]
 	}
 
-	shared.Rerun, shared.Postponed = shared.Rerun && decl.parallel > 0, false
+	shared.Rerun = shared.Rerun && decl.parallel > 0
+	shared.Postponed = false
 	return shared.Union(own)
 }
 
@@ -101,11 +102,14 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts, pending Changes) Job {
 	r.filters = pathFilters{pending: pending}
 	job := r.job(f, decl, inst, base, facts)
-	if mustRun := pending.Rerun || pending.Postponed && r.filters.skips; job.Skip != "" && mustRun && !pending.All {
+
+	isDue := pending.Postponed && r.filters.skips
+	if mustRun := pending.Rerun || isDue; job.Skip != "" && mustRun && !pending.All {
 		r.filters = pathFilters{pending: Changes{All: true}}
 		job = r.job(f, decl, inst, base, facts)
 	}
 
+	job.Requires = r.filters.requires
 	switch {
 	case facts.Event == "pull_request" && job.Skip == "":
 		job.Changes = r.filters.matched
@@ -152,7 +156,7 @@ type pathFilters struct {
 	isForOtherRefs bool // the "when" of the job or of its pipeline excludes the event or the ref
 	skips          bool // a path filter of either has skipped the job
 
-	requires []string // the dependencies whose skip makes the job's "if" false
+	requires []string // see Job.Requires
 }
 
 // matchesChanges reports whether a path filter matches the commit's changes or the job's pending ones. It also matches

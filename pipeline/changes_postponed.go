@@ -14,25 +14,30 @@ type filteredPlan struct {
 	filters []pathFilters
 }
 
-// required returns the direct and indirect dependencies without which the job at an index cannot run.
-func (p filteredPlan) required(index int) (needs []*Job) {
+// required returns the indexes of the direct and indirect dependencies without which a job cannot run.
+func (p filteredPlan) required(index int) (needs []int) {
 	unseen := make(map[string]int, len(p.Jobs))
+	runs := make(map[string]bool) // a matrix is skipped only if all its jobs are
 	for i := range p.Jobs {
 		unseen[p.Jobs[i].Name] = i
+		if p.Jobs[i].Skip == "" {
+			runs[p.Jobs[i].DeclaredName()] = true
+		}
 	}
 
 	for queue := []int{index}; len(queue) > 0; queue = queue[1:] {
 		j := &p.Jobs[queue[0]]
 		for _, name := range j.Needs {
 			i, ok := unseen[name]
-			if !ok {
+			if !ok || p.Jobs[i].Skip != "" && runs[p.Jobs[i].DeclaredName()] {
 				continue
 			}
 
 			need := p.Jobs[i].DeclaredName()
-			if j.When.On == OnSuccess && !j.NeedOptions[need].Optional || slices.Contains(p.filters[queue[0]].requires, need) {
+			if j.When.On == OnSuccess && !j.NeedOptions[need].Optional || slices.Contains(j.Requires, need) {
 				delete(unseen, name)
-				queue, needs = append(queue, i), append(needs, &p.Jobs[i])
+				queue = append(queue, i)
+				needs = append(needs, i)
 			}
 		}
 	}
@@ -41,7 +46,19 @@ func (p filteredPlan) required(index int) (needs []*Job) {
 
 // canRun reports whether the plan skips neither the job at an index nor one that it requires.
 func (p filteredPlan) canRun(index int) bool {
-	return p.Jobs[index].Skip == "" && !slices.ContainsFunc(p.required(index), func(j *Job) bool { return j.Skip != "" })
+	return p.Jobs[index].Skip == "" && !slices.ContainsFunc(p.required(index), func(i int) bool { return p.Jobs[i].Skip != "" })
+}
+
+// isUnselected reports whether a path filter, the event or the ref has skipped the job at an index.
+func (p filteredPlan) isUnselected(index int) bool {
+	return p.filters[index].isForOtherRefs || p.filters[index].skips
+}
+
+// missesChange reports whether only conditions keep the job at an index from running for a change.
+func (p filteredPlan) missesChange(index int) bool {
+	jobs := append(p.required(index), index)
+	hasMatch := func(i int) bool { return p.Jobs[i].Changes.hasMatch() }
+	return slices.ContainsFunc(jobs, hasMatch) && !slices.ContainsFunc(jobs, p.isUnselected) && !p.canRun(index)
 }
 
 // withPostponed returns the plan of a push with the dependencies of each postponed job that can run now, and sets
@@ -51,25 +68,26 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 	isDue := func(int) bool { return true }
 	for range 2 { // the first round shows which jobs could run
 		p = first
-		if facts.Pending = first.withReruns(pending, isDue); facts.Pending == nil {
+		facts.Pending = first.withReruns(pending, isDue)
+		if facts.Pending == nil {
 			break
 		}
 
 		*r = reader{files: r.files, budget: maxExpanded, needed: r.needed}
-		if p = r.plan(f, facts, inputs); len(p.Jobs) < len(first.Jobs) {
+		p = r.plan(f, facts, inputs)
+		if len(p.Jobs) < len(first.Jobs) {
 			return p // r has the error
 		}
 		isDue = p.canRun
 	}
 
-	runsForChange := func(j *Job) bool { return j.Skip == "" && j.Changes.hasMatch() }
 	for i := range p.Jobs {
 		switch j := &p.Jobs[i]; {
-		case p.filters[i].isForOtherRefs, p.filters[i].skips:
+		case p.isUnselected(i):
 		case pending[j.Name].Postponed:
 			j.Changes.Postponed = !p.canRun(i)
-		case j.Skip != "": // a rerun is no change, or two jobs with opposite conditions would start each other for ever
-			j.Changes.Postponed = j.Changes.hasMatch() || slices.ContainsFunc(first.required(i), runsForChange)
+		default: // a rerun is no change, or two jobs with opposite conditions would start each other for ever
+			j.Changes.Postponed = first.missesChange(i)
 		}
 	}
 	return p
@@ -101,7 +119,8 @@ func (p filteredPlan) withReruns(pending map[string]Changes, isDue func(index in
 			continue
 		}
 
-		for _, need := range p.required(i) {
+		for _, index := range p.required(i) {
+			need := &p.Jobs[index]
 			if need.Skip == "" || pending[need.Name].Rerun {
 				continue
 			}

@@ -67,16 +67,8 @@ func (r *reader) possibleStates(
 
 // requiredNeeds returns the dependencies of decl whose skip makes the condition false.
 func (c ifCondition) requiredNeeds(decl *jobDecl) (names []string) {
-	refs := c.References()
 	for _, need := range decl.needs {
-		name := decl.localName(need.text)
-		if !refs.Reads("needs", name) {
-			continue
-		}
-
-		skipped := expr.Map().With(name, expr.Map().With("result", expr.Str("skipped")))
-		readsOnlyNeed := func(ref expr.Reference) bool { return len(ref) > 1 && ref[0] == "needs" && ref[1] == name }
-		if (expr.Scope{Contexts: expr.Map().With("needs", skipped)}).RulesOut(c.Template, readsOnlyNeed) {
+		if c.Requires(decl.localName(need.text)) {
 			names = append(names, need.text)
 		}
 	}

@@ -105,6 +105,8 @@ type Job struct {
 
 	// Disabled is true if "if" skips the job in every build of this event and ref, so that its last failure no longer counts.
 	Disabled bool `json:"disabled,omitempty" since:"12" optional:"true"`
+	// Requires has the declared names of the dependencies whose skip makes "if" false, without a generator's prefix.
+	Requires []string `json:"requires,omitempty" since:"12" optional:"true"`
 	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.
 	Blocking bool `json:"blocking,omitempty" since:"12"`
 	// Auxiliary means that nothing ran in a build in which only this job did.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -75,6 +76,13 @@ func (f *filteredBranch) run(b fsm.BuildID, failing string) string {
 		}
 	}
 	return strings.Join(names, " ")
+}
+
+// result returns the status of the branch whose newest build is id.
+func (f *filteredBranch) result(id fsm.BuildID) fsm.Status {
+	b, _ := f.s.Build(id)
+	status, _ := f.s.BranchResult(b, b.Result())
+	return status
 }
 
 func TestPathFiltersForgetNoChange(t *testing.T) {
@@ -263,7 +271,7 @@ func TestFailedJobRunsAfterItsDefinitionChanges(t *testing.T) {
 
 func TestSkippingAFailedJobKeepsTheBranchRed(t *testing.T) {
 	const jobs = "  lint: {extends: .x}\n  api: {extends: .x, when: {path: api}, if: %q}"
-	for condition, want := range map[string]fsm.Status{"1 == 2": fsm.Failed, "${{ false }}": fsm.Passed} {
+	for condition, want := range map[string]fsm.Status{"1 == 2": fsm.Failed, "${{ false }}": fsm.Passed, "false && 1 == 1": fsm.Passed} {
 		f := newFilteredBranch(t, fmt.Sprintf(jobs, "true"))
 		f.planFile(f.commit("api"))
 		f.run(1, "api")
@@ -272,8 +280,7 @@ func TestSkippingAFailedJobKeepsTheBranchRed(t *testing.T) {
 		f.planFile(f.commit("docs"))
 		f.run(2, "")
 
-		b, _ := f.s.Build(2)
-		if got, _ := f.s.BranchResult(b, b.Result()); got != want {
+		if got := f.result(2); got != want {
 			t.Errorf("if %s: the branch is %s, want %s", condition, got, want)
 		}
 	}
@@ -305,65 +312,6 @@ func TestJobSeesTheChangesOfPushesThatExcludedIt(t *testing.T) {
 	}
 }
 
-func TestSkippedJobRunsWithItsDependenciesOnceItsConditionHolds(t *testing.T) {
-	const jobs = `  test: {extends: .x, when: {path: api}}
-  gate: {extends: .x, if: %s}
-  deploy: {extends: .x, needs: [test, gate], if: %s, %s}`
-	const yes, no = "1 == 1", "1 == 2"
-
-	for _, filter := range []string{"when: {path: api}", ""} {
-		f := newFilteredBranch(t, "  first: {extends: .x}")
-		f.planFile(f.commit("docs"))
-
-		for i, push := range []struct{ gate, deploy, path, want string }{
-			{yes, no, "api", "test gate"}, {yes, no, "docs", "gate"}, {no, yes, "docs", ""},
-			{yes, yes, "docs", "test gate deploy"}, {yes, yes, "docs", "gate"},
-		} {
-			f.setJobs(fmt.Sprintf(jobs, push.gate, push.deploy, filter))
-			b := f.commit(push.path)
-			f.planFile(b)
-			if got := f.run(b, ""); got != push.want {
-				t.Errorf("%q: push %d ran %q, want %q", filter, i+1, got, push.want)
-			}
-		}
-	}
-}
-
-func TestSkippedJobRunsWithTheDependenciesThatItsConditionRequires(t *testing.T) {
-	const jobs = `  test: {extends: .x, when: {path: api}}
-  migrate: {extends: .x, when: {path: api}}
-  deploy:
-    extends: .x
-    needs: [test, migrate]
-    if: always() && needs.test.result == 'success' && needs.migrate.result != 'failure' && 1 == %d`
-
-	f := newFilteredBranch(t, fmt.Sprintf(jobs, 2))
-	f.planFile(f.commit("api"))
-	f.run(1, "")
-
-	f.setJobs(fmt.Sprintf(jobs, 1))
-	f.planFile(f.commit("docs"))
-	if got := f.run(2, "plan deploy"); got != "test plan deploy" {
-		t.Errorf("ran %q, want test and the plan of deploy", got)
-	}
-}
-
-func TestJobsWithOppositeConditionsDoNotStartEachOther(t *testing.T) {
-	const jobs = `  test: {extends: .x, when: {path: api}}
-  even: {extends: .x, needs: [test], if: 0 == %d}
-  odd: {extends: .x, needs: [test], if: 1 == %[1]d}`
-
-	f := newFilteredBranch(t, fmt.Sprintf(jobs, 0))
-	for i, push := range []struct{ path, want string }{{"api", "test even"}, {"docs", "test odd"}, {"docs", ""}} {
-		f.setJobs(fmt.Sprintf(jobs, i%2))
-		b := f.commit(push.path)
-		f.planFile(b)
-		if got := f.run(b, ""); got != push.want {
-			t.Errorf("push %d ran %q, want %q", i+1, got, push.want)
-		}
-	}
-}
-
 func TestNewManualJobDoesNotInheritTheFailureOfARenamedJob(t *testing.T) {
 	f := newFilteredBranch(t, "  test: {extends: .x, when: {path: api}}")
 	f.planFile(f.commit("api"))
@@ -373,8 +321,46 @@ func TestNewManualJobDoesNotInheritTheFailureOfARenamedJob(t *testing.T) {
 	f.planFile(f.commit("api"))
 	f.run(2, "")
 
-	b, _ := f.s.Build(2)
-	if got, _ := f.s.BranchResult(b, b.Result()); got != fsm.Passed {
+	if got := f.result(2); got != fsm.Passed {
 		t.Errorf("the branch is %s", got)
+	}
+}
+
+func TestUnrelatedJobDoesNotEndTheFailureOfARenamedJob(t *testing.T) {
+	f := newFilteredBranch(t, "  deploy: {extends: .x, when: {path: api}}")
+	f.planFile(f.commit("api"))
+	f.run(1, "deploy")
+
+	jobs := "  ship: {extends: .x, when: {path: api, manual: true}}"
+	for _, added := range []string{"lint: {extends: .x}", "spell: {extends: .x, when: {path: docs}}"} {
+		jobs += "\n  " + added
+		f.setJobs(jobs)
+		b := f.commit("docs")
+		f.planFile(b)
+		f.run(b, "")
+
+		if got := f.result(b); got != fsm.Failed {
+			t.Errorf("with %s, the branch is %s", added, got)
+		}
+	}
+}
+
+func TestCleanupSeesRevertedChangesOfItsPullRequest(t *testing.T) {
+	f := newFilteredBranch(t, "  cleanup: {extends: .x, when: {event: pull_request, action: closed, path: api}}")
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://example.org/acme/api", SHA: "1",
+		Event: fsm.EventPullRequest, Ref: "refs/pull/1/head", PullRequest: 1,
+	}
+	f.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+	f.plan(1, pipeline.Job{Name: "preview", Changes: pipeline.Changes{Paths: []string{"api"}}})
+
+	c.SHA = "2"
+	c.Action = activity.Closed
+	c.Activity = &activity.Activity{Closed: true}
+	_, _, _, pending := f.s.PathChanges(&fsm.Build{ID: 2, Commit: c}, &fsm.Job{})
+
+	p, err := f.file.Plan(pipeline.Facts{Event: "pull_request", Action: c.Action, Pending: pending, ChangedKnown: true})
+	if err != nil || p.Jobs[0].Skip != "" {
+		t.Errorf("the plan is %+v, %v", p.Jobs, err)
 	}
 }

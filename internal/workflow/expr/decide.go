@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 )
 
 // Truth is the value of a condition whose contexts are only partly known.
@@ -32,18 +31,28 @@ func (s Scope) Decide(t *Template, known func(operand *Template) bool) (Truth, e
 func (s Scope) RulesOut(t *Template, known func(Reference) bool) bool {
 	truth, _ := s.Decide(t, func(operand *Template) bool {
 		refs := operand.References()
-		return len(refs) > 0 && !operand.CallsStatus() && !slices.ContainsFunc(refs, func(r Reference) bool { return !known(r) })
+		if len(refs) == 0 {
+			return operand.parts[0].op == opLiteral
+		}
+		return !operand.CallsStatus() && !slices.ContainsFunc(refs, func(r Reference) bool { return !known(r) })
 	})
 	return truth == False
 }
 
-// Disables reports whether a job's condition is "false", or is false for every build of this event and ref.
+// Requires reports whether a job's condition reads a dependency, and is false if that was skipped.
+func (t *Template) Requires(need string) bool {
+	skipped := Scope{Contexts: Map().With("needs", Map().With(need, Map().With("result", Str("skipped"))))}
+	return t.References().Reads("needs", need) && skipped.RulesOut(t, func(r Reference) bool {
+		return len(r) > 1 && r[0] == "needs" && r[1] == need
+	})
+}
+
+// Disables reports whether a job's condition is false for every build of this event and ref.
 func (s Scope) Disables(condition string) bool {
 	fixed := []string{"event_name", "ref", "ref_name", "ref_type", "repository", "repository_owner"}
-	isConstant := strings.EqualFold(strings.Trim(condition, "${} \t\n"), "false")
 	t, err := ParseCondition(condition, nil)
 
-	return isConstant || err == nil && s.RulesOut(t, func(r Reference) bool {
+	return err == nil && s.RulesOut(t, func(r Reference) bool {
 		return len(r) == 2 && r[0] == "github" && slices.Contains(fixed, r[1])
 	})
 }

@@ -40,7 +40,7 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 	if !isRecorded && slices.Contains(changed, p.base.File) {
 		own = others
 	}
-	return slices.Concat(own.Paths, changed), known && !own.All, err
+	return slices.Concat(own.Paths, p.input.Work.Pending[""].Paths, changed), known && !own.All, err
 }
 
 // matchPostponed is match for the changes of jobs that their conditions have skipped, and no longer skip.
@@ -93,8 +93,11 @@ func (p *planner) excludes(w *workflow.Workflow, id string) bool {
 	}
 
 	runsIf, _ := d.runsIf()
-	excluded := runsIf == 0 || d.scope.RulesOut(condition, func(r expr.Reference) bool { return r[0] != "needs" }) ||
-		runsIf == jobspec.Succeeded && slices.ContainsFunc(d.job.Needs, func(need string) bool { return p.excludes(w, need) })
+	isFalse := runsIf == 0 || d.scope.RulesOut(condition, func(r expr.Reference) bool { return r[0] != "needs" })
+	lacksNeed := slices.ContainsFunc(d.job.Needs, func(need string) bool {
+		return (runsIf == jobspec.Succeeded || condition.Requires(need)) && p.excludes(w, need)
+	})
+	excluded := isFalse || lacksNeed
 
 	if p.excluded == nil {
 		p.excluded = make(map[string]bool)

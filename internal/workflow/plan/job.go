@@ -75,6 +75,7 @@ func (d *decl) single(runsIf jobspec.States) pipeline.Job {
 	}
 	job := d.newJob(d.level, d.job.ID, display.Line(cmp.Or(title, d.job.ID), maxLine))
 	job.Needs, job.Workflow.RunsIf = d.after, runsIf
+	job.Disabled = d.scope.Disables(d.job.If)
 	if allowed, err := toBool(d.job.ContinueOnError, false); err == nil {
 		job.AllowFailure, job.AllowErrors = allowed, allowed
 	}
@@ -84,7 +85,6 @@ func (d *decl) single(runsIf jobspec.States) pipeline.Job {
 func (d *decl) skipped(reason string) part {
 	job := d.single(0)
 	job.Skip = reason
-	job.Disabled = d.scope.Disables(d.job.If)
 	return part{[]pipeline.Job{job}, d.need()}
 }
 

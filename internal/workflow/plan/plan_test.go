@@ -282,8 +282,10 @@ func TestConditionsThatPostponeOrDisableAJob(t *testing.T) {
 	for keys, want := range map[string][2]bool{
 		"if: github.event_name == 'pull_request'":              {true, true},
 		"if: github.ref == 'other' || github.actor == 'other'": {true, false},
-		"needs: gate":               {true, false},
-		"needs: gate, if: always()": {false, false},
+		"needs: gate": {true, false},
+		"needs: gate, if: always() && needs.gate.result == 'success'":                {true, false},
+		"needs: test, if: needs.test.result == 'success' && false":                   {true, true},
+		"needs: gate, if: always()":                                                  {false, false},
 		"needs: test, if: needs.test.result == 'success' && github.actor == 'other'": {true, false},
 		"needs: test, if: needs.test.result == 'success'":                            {false, false},
 	} {

@@ -274,16 +274,17 @@ func (b *build) passesWithout(name string) bool {
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
-	for _, e := range s.jobs {
-		if !r.gated && e.added > r.at.origin().id && e.ran != nil {
-			return false
-		}
+	hasSuccessor := func(last int) bool {
+		return !r.gated && b.has(func(j *job) bool {
+			e := s.jobs[j.name]
+			return e != nil && e.ran != nil && e.added > r.at.origin().id && e.added <= last && s.followsFilter(j)
+		})
 	}
 
 	isGone := (r.filtered || r.changes != pending{}) && r.at.event == doPush && r.status != "" && b.job(name) == nil
 	return isGone && b.has(func(j *job) bool {
 		e := s.jobs[j.name]
-		return j.unreleased() && e != nil && e.ran == nil && e.added > r.at.origin().id && s.followsFilter(j)
+		return j.unreleased() && e != nil && e.ran == nil && e.added > r.at.origin().id && s.followsFilter(j) && !hasSuccessor(e.added)
 	})
 }
 

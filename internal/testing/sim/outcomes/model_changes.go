@@ -135,7 +135,8 @@ func (j *job) complete() bool {
 // neededBy reports whether a matching job cannot run in the next build unless j does.
 func (j *job) neededBy(match func(*job) bool) bool {
 	return slices.ContainsFunc(j.jobs, func(other *job) bool {
-		return (other.parent == j || other.after == "" && other.requires(j)) && (match(other) || other.neededBy(match))
+		readsFlag := other.def.If != nil && other.def.If.Flag && j.declared == other.qualify(other.def.Reads)
+		return (other.parent == j || (other.after == "" || readsFlag) && other.requires(j)) && (match(other) || other.neededBy(match))
 	})
 }
 

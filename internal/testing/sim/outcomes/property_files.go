@@ -137,7 +137,7 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 	}
 	f.add(needs != nil, "needs", list(needs))
 
-	condition := j.condition()
+	condition := r.condition(j)
 	if j.Partial {
 		condition = conjunction(condition, "(matrix.n == 1 || github.event_name == 'schedule')")
 	}
@@ -153,6 +153,21 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 	f.add(j.Trigger, "trigger", fmt.Sprintf(
 		`{repo: %s, ref: main, inputs: {service: %s, commit: "${NARWHAL_COMMIT}"}, wait: %t}`, downstreamRepo, j.dir(), !j.NoWait))
 	return f
+}
+
+// condition returns the part of a job's "if" that both syntaxes share.
+func (r *revision) condition(j *propertyJob) string {
+	text := j.If
+	if j.Slow {
+		text = conjunction(text, "!contains(github.event.head_commit.message, '"+quickMark+"')")
+	}
+
+	if j.Strict {
+		for _, name := range j.Needs {
+			text = conjunction(text, "needs."+r.nameOf(name)+".result == 'success'")
+		}
+	}
+	return text
 }
 
 func conjunction(a, b string) string {
@@ -195,7 +210,7 @@ func (r *revision) workflowEvents(j *propertyJob) fields {
 
 func (r *revision) workflowJob(j *propertyJob) fields {
 	const isPush, hasLabel = "github.event_name == 'push' && ", "contains(github.event.pull_request.labels.*.name, '%s')"
-	condition := conjunction(j.condition(), map[string]string{
+	condition := conjunction(r.condition(j), map[string]string{
 		forChanges:  "(" + isPush + "github.ref_type == 'branch' || github.event_name == 'pull_request')",
 		forBranches: isPush + "(github.ref_name == 'main' || github.ref_name == 'dev')",
 		forMain:     isPush + "github.ref_name == 'main'",

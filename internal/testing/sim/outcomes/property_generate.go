@@ -18,6 +18,7 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 	variation := newGenerator(^seed)
 	for i := range s.Jobs {
 		s.Jobs[i].Slow = variation.use("quick commits", 0.15)
+		s.Jobs[i].Strict = variation.use("results", 0.25)
 	}
 	w := newPropertyWorld(ctx, s)
 

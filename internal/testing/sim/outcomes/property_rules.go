@@ -36,6 +36,8 @@ const (
 	exceptReplaced = "replaced approval"
 	// 6: after the closing, a user has canceled or retried a build of the pull request.
 	exceptOverruled = "request after closing"
+	// 6: the file that has the clean-up is invalid at the pull request's head.
+	exceptInvalid = "invalid clean-up"
 )
 
 // excuse returns applies, and records the use of the exception.
@@ -142,7 +144,12 @@ func (all propertyJobs) inputOf(j *propertyJob) string {
 
 // isWanted reports whether a push to r is meant to run j and all that it needs.
 func (all propertyJobs) isWanted(j *propertyJob, r ref) bool {
-	return j != nil && !all.anyUpstream(j, func(u *propertyJob) bool { return !u.isFor(r) || u.skipsPush || u.isHandler() })
+	return j != nil && !all.anyUpstream(j, func(u *propertyJob) bool { return !u.isFor(r) || u.isHandler() })
+}
+
+// isDue is isWanted for this push, which a condition can skip.
+func (all propertyJobs) isDue(j *propertyJob, r ref) bool {
+	return all.isWanted(j, r) && !all.anyUpstream(j, func(u *propertyJob) bool { return u.skipsPush })
 }
 
 // checkGreenBranch checks property 2.
@@ -154,7 +161,8 @@ func (o *observer) checkGreenBranch(r ref) {
 			continue
 		}
 		j := files.jobs.find(x.key.name)
-		if !files.jobs.isWanted(j, r) || j.Partial && x.key.combination == "2" {
+		isForPushes := files.jobs.isDue(j, r) || x.build.event == doPush && files.jobs.isWanted(j, r)
+		if !isForPushes || j.Partial && x.key.combination == "2" {
 			continue
 		}
 		dir := files.jobs.inputOf(j)
@@ -174,7 +182,7 @@ func (o *observer) checkGreenBranch(r ref) {
 func (o *observer) checkHasRun(j *propertyJob, r ref) {
 	head := o.git.heads[r]
 	jobs := o.revisions[head].jobs
-	if !jobs.isWanted(j, r) || jobs.anyUpstream(j, func(u *propertyJob) bool { return u.Gate != "" && u.Gate != gateBlocking }) {
+	if !jobs.isDue(j, r) || jobs.anyUpstream(j, func(u *propertyJob) bool { return u.Gate != "" && u.Gate != gateBlocking }) {
 		return
 	}
 
@@ -222,7 +230,7 @@ func (o *observer) checkService(j *propertyJob) {
 	wasReplaced := j.Group && j.Cancel && slices.ContainsFunc(o.builds, isLaterTag)
 
 	switch {
-	case !jobs.isWanted(j, head.ref), live != nil && live.build.commit.version(dir) == want:
+	case !jobs.isDue(j, head.ref), live != nil && live.build.commit.version(dir) == want:
 	case o.lastRollback(j) > first.createdAt, slices.ContainsFunc(o.held, blocks):
 	case o.excuse(exceptDeletedRef, head.refDeleted):
 	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, blocks)):
@@ -315,7 +323,8 @@ func (b *seenBuild) stopReason(j *propertyJob) string {
 
 // checkCleanup checks property 6.
 func (o *observer) checkCleanup(pull *seenPull) {
-	if head := o.revisions[o.git.heads[pull.ref]]; pull.closedAt == 0 || head.isInvalid || head.jobs.find(roleCleanup) == nil {
+	head := o.revisions[o.git.heads[pull.ref]]
+	if pull.closedAt == 0 || head.jobs.find(roleCleanup) == nil {
 		return
 	}
 
@@ -333,6 +342,7 @@ func (o *observer) checkCleanup(pull *seenPull) {
 	overrules := func(b *seenBuild) bool { return b.ref == pull.ref && max(b.retriedAt, b.canceledAt) > pull.closedAt }
 	switch {
 	case previewAt <= cleanupAt, o.excuse(exceptOverruled, slices.ContainsFunc(o.builds, overrules)):
+	case o.excuse(exceptInvalid, head.isInvalid):
 	case cleanupAt < pull.closedAt:
 		o.violate("6-no-cleanup", "%s is closed, but its clean-up has not run", pull.ref.name)
 	default:

@@ -31,6 +31,7 @@ type propertyJob struct {
 	Trigger  bool     `yaml:"trigger,omitempty"` // downstreamRepo deploys for it; only in narwhal.yml
 	NoWait   bool     `yaml:"no_wait,omitempty"` // the trigger does not wait
 	Slow     bool     `yaml:"slow,omitempty"`    // its condition skips the push of a quick commit
+	Strict   bool     `yaml:"strict,omitempty"`  // its condition also tests that each dependency has passed
 
 	skipsPush bool // it is slow, and its revision is quick
 }
@@ -148,14 +149,6 @@ func (j *propertyJob) isFor(r ref) bool {
 
 // isHandler reports whether the job runs only after another has not passed.
 func (j *propertyJob) isHandler() bool { return j.If == ifFailure || j.If == ifCanceled }
-
-// condition returns the part of the job's "if" that both syntaxes share.
-func (j *propertyJob) condition() string {
-	if !j.Slow {
-		return j.If
-	}
-	return conjunction(j.If, "!contains(github.event.head_commit.message, '"+quickMark+"')")
-}
 
 // workflow returns the name of the job's workflow. Path filters and the actions of pull requests apply to a whole file.
 func (j *propertyJob) workflow() string {

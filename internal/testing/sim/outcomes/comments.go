@@ -32,7 +32,7 @@ func (c *comparison) deliverComments() error {
 func (c *comparison) checkComments() error {
 	for n := range c.cluster.state.Notifications(forgeName) {
 		b, shown := n.Build, c.comments[n.Build.Commit.Ref]
-		if n.Job != nil || !c.isOfPullRequestHead(b) || !hasVerdict(b) || c.mayBeApprovedElsewhere(b) {
+		if n.Job != nil || !c.isOfPullRequestHead(b) || !hasVerdict(b) || c.sharesCommit(b) {
 			continue
 		}
 		if shown == nil || shown.ID != b.ID || shown.Result() != b.Result() {
@@ -42,10 +42,10 @@ func (c *comparison) checkComments() error {
 	return nil
 }
 
-// mayBeApprovedElsewhere reports whether b lacks an approval, and another pull request has a build of its commit. The
-// status counts that build's jobs, but the comment does not.
-func (c *comparison) mayBeApprovedElsewhere(b *fsm.Build) bool {
-	return b.Outcome() != b.Result() && slices.ContainsFunc(c.model.builds, func(other *build) bool {
+// sharesCommit reports whether another pull request has a build of b's commit. The status counts that build's jobs,
+// but the comment does not.
+func (c *comparison) sharesCommit(b *fsm.Build) bool {
+	return slices.ContainsFunc(c.model.builds, func(other *build) bool {
 		return other.event == doPullRequest && other.commit.sha == b.Commit.SHA && other.ref.name != b.Commit.Ref
 	})
 }

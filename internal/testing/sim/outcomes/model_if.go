@@ -105,7 +105,9 @@ func (j *job) applyIf(planner *job) {
 	} else if !j.excluded && j.kind == runsSteps && (c.Result || !isLikeWhen) {
 		j.kind, j.name = placeholder, "plan "+j.name
 	}
-	j.after = after
+	if !j.excluded {
+		j.after = after
+	}
 }
 
 // seesResultOf reports whether a dependency is in the needs context of the condition of j. A generated job sees only its

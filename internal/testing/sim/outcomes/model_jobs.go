@@ -11,6 +11,7 @@ func (m *model) settle() {
 	for {
 		m.replaceOlder()
 		m.refuseOlder()
+		m.replaceOlder() // a refusal can release jobs
 		for _, b := range slices.Backward(m.builds) { // a downstream build comes before its trigger
 			if !slices.Contains(m.unplanned, b) {
 				old := b.result

@@ -179,21 +179,22 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 	for _, b := range builds {
 		for _, j := range append([]*job{b.planJob()}, b.jobs...) {
 			isOptional := (j.isBehindApproval() && (j.unreleased() || b.canceled) || b.result == passed || b.result == skipped) && !j.blocks()
-			isRequired := j.status == canceled && !isOptional && (b.event == doPush || b == newest)
+			isRequired := j.status == canceled && !isOptional && j.lastResult == nil && (b.event == doPush || b == newest)
 			if j.status != skipped && j.status != passed && !j.hasResult() && j.lastResult != nil {
 				j = j.lastResult
 			}
 
-			isObsolete := j.status != passed && slices.ContainsFunc(builds, func(retry *build) bool {
+			isObsolete := j.status != passed && !j.status.open() && slices.ContainsFunc(builds, func(retry *build) bool {
 				retries := retry.retryOf != nil && retry.origin() == b.origin() && retry.activeAt >= j.endedAt
-				follows := j.status == canceled && retry.event == b.event && retry.id > b.id &&
-					(!b.open() || retry.open() || retry.activeAt >= j.endedAt)
-				return (retries || follows) && retry.offRef == b.offRef && retry.passesWithout(j.name)
+				endedLater := !b.open() && retry.has(func(other *job) bool { return other.endedAt >= j.endedAt })
+				follows := j.status == canceled && retry.id > b.id &&
+					(endedLater || retry.open() || retry.activeAt >= j.endedAt)
+				return (retries || follows) && retry.sharesResults(b) && retry.passesWithout(j.name)
 			})
 
 			old := last[j.name]
 			isLater := j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt)
-			sameSource := old != nil && old.event == j.event && old.offRef == j.offRef
+			sameSource := old != nil && old.sharesResults(b)
 
 			switch {
 			case isObsolete && isLater && sameSource && old.hasResult() && !old.build.open():
@@ -207,4 +208,9 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 		}
 	}
 	return last
+}
+
+// sharesResults reports whether any result of b replaces one of other, which is of the same ref and commit.
+func (b *build) sharesResults(other *build) bool {
+	return b.event == other.event && b.offRef == other.offRef && (b.when == doPullRequest) == (other.when == doPullRequest)
 }

@@ -137,7 +137,7 @@ func (m *model) reopen(b *build, again func(*job) bool, e *event) bool {
 		if !j.status.open() && !j.unreleased() {
 			j.before = new(*j)
 		}
-		if j.hasResult() {
+		if j.hasResult() || j.status == passed {
 			j.lastResult = new(*j)
 		}
 		if j.status != blocked {

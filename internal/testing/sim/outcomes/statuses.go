@@ -45,12 +45,7 @@ func checkStatuses(before, after *fsm.State) error {
 
 // mayBePending reports whether a build has no result yet, waits in the middle of a job, or cannot pass without an approval.
 func mayBePending(s *fsm.State, b *fsm.Build) bool {
-	nothingRan := b.Result() == fsm.Skipped || b.Result() == fsm.Canceled
-	for j := range s.Jobs(b.ID) {
-		if b.Result() == fsm.Canceled && j.Kind == fsm.KindRun && j.Status == fsm.Passed && !j.SkipsAllSteps() && !j.Spec.Auxiliary {
-			nothingRan = false
-		}
-	}
+	nothingRan := b.Result() == fsm.Skipped || b.Result() != fsm.Passed && !hasOwnVerdict(s, b)
 
 	for j := range s.Jobs(b.ID) {
 		if j.Status.Placed() || !j.Status.Terminal() && (nothingRan || j.Spec != nil && j.Spec.Blocking) {
@@ -58,6 +53,18 @@ func mayBePending(s *fsm.State, b *fsm.Build) bool {
 		}
 	}
 	return !b.Result().Terminal()
+}
+
+// hasOwnVerdict reports whether a job of b has tested the commit, or has a failure that no other build has replaced.
+func hasOwnVerdict(s *fsm.State, b *fsm.Build) bool {
+	for j := range s.Jobs(b.ID) {
+		tests := j.Kind == fsm.KindRun && !j.SkipsAllSteps() && !j.Spec.Auxiliary
+		fails := (j.Status == fsm.Failed || j.Status == fsm.Errored) && !j.Allowed()
+		if tests && j.Status == fsm.Passed || fails && (tests || !hasOtherResult(s, b, j)) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasJobResult reports whether a job of b has or had a result. TestProperties checks which job's result must count.
@@ -98,7 +105,7 @@ func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
 
 // checkJobStatus checks the status of a job, a matrix or a pipeline.
 func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
-	if !shown.Status.Terminal() && b.Status.Terminal() && !hasOpenNamesake(s, b, strings.TrimSuffix(shown.Name, " [narwhal]")) {
+	if !shown.Status.Terminal() && b.Status.Terminal() && !awaitsOtherBuild(s, b, strings.TrimSuffix(shown.Name, " [narwhal]")) {
 		return errors.New("is pending after the build has ended")
 	}
 	if !isSuccess(shown.Status) || shown.Allowed {
@@ -132,7 +139,7 @@ func hasOtherResult(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 		}
 
 		for later := range s.Jobs(other.ID) {
-			replaces := later.Name == j.Name || other.RetryOf != 0 && other.Result() == fsm.Passed
+			replaces := later.Name == j.Name || other.RetryOf != 0 && (other.Result() == fsm.Passed || other.LastVerdict == fsm.Passed)
 			if replaces && later.CountsAsPassed() && (!hasFailed || !later.EndedAt.Before(j.EndedAt)) {
 				return true
 			}
@@ -141,13 +148,14 @@ func hasOtherResult(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 	return !hasFailed && len(j.EarlierRuns) > 0 && j.EarlierRuns[0].Status == fsm.Passed
 }
 
-// hasOpenNamesake reports whether a build of b's commit has an unfinished job of a workflow with this title. The builds
-// of a commit share the status of such a job.
-func hasOpenNamesake(s *fsm.State, b *fsm.Build, title string) bool {
+// awaitsOtherBuild reports whether a build of b's commit has an unfinished job that shares a status: a workflow's job
+// with this title, or a blocking job of this pipeline.
+func awaitsOtherBuild(s *fsm.State, b *fsm.Build, name string) bool {
 	for other := range s.Builds(0) {
 		for j := range s.Jobs(other.ID) {
-			open := !j.Status.Terminal() && j.Spec != nil && j.Spec.Workflow != nil
-			if open && other.Commit.SHA == b.Commit.SHA && j.Spec.Workflow.Title == title {
+			switch {
+			case j.Status.Terminal(), j.Spec == nil, other.Commit.SHA != b.Commit.SHA:
+			case j.Spec.Workflow != nil && j.Spec.Workflow.Title == name, j.Spec.Blocking && j.Spec.Pipeline == name:
 				return true
 			}
 		}

@@ -129,7 +129,7 @@ func (j jobIdentity) isVariantOf(newer jobIdentity) bool {
 
 // isGoneAt reports whether a commit lacks the job, and all others of its matrix.
 func (j jobIdentity) isGoneAt(commit *CommitHistory) bool {
-	declared := cmp.Or(j.of, j.name)
+	declared, _, _ := strings.Cut(cmp.Or(j.of, j.name), " (") // the matrix may be that of its generator
 	isSibling := func(name string) bool { return strings.HasPrefix(name, declared+" (") }
 	return commit.listsJobs() && !commit.hasJob(j) && !slices.ContainsFunc(commit.Jobs, isSibling)
 }

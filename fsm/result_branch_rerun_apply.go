@@ -194,7 +194,8 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	}
 
 	isFailureOfPush := !r.Refused && r.Result.hasFailed() && r.Result.Event == EventPush
-	if j := jobNamed(u.jobs, r.Result.Name); j != nil && isFailureOfPush && u.isPostponed(j) {
+	postpones := func(j *Job) bool { return u.isPostponed(j) && j.standsFor(r.Result.Name) }
+	if isFailureOfPush && slices.ContainsFunc(u.jobs, postpones) {
 		return true
 	}
 

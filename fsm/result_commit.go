@@ -235,10 +235,12 @@ func jobNamed(jobs []*Job, name string) *Job {
 // mayAdd reports whether j is a placeholder or a generator from which a job with this recordName can come.
 func (j *Job) mayAdd(name string) bool {
 	spec := j.declared().Spec
-	if spec == nil || spec.Deferred == nil && spec.Generate == nil {
-		return false
-	}
+	return spec != nil && (spec.Deferred != nil || spec.Generate != nil) && j.standsFor(name)
+}
 
-	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, followUpName("")), strings.TrimPrefix(spec.Name, followUpName("")))
+// standsFor reports whether a recordName is that of j, or of a job of its matrix, call or generated file.
+func (j *Job) standsFor(name string) bool {
+	own := strings.TrimPrefix(j.declared().Spec.Name, followUpName(""))
+	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, followUpName("")), own)
 	return ok && (rest == "" || rest[0] == '/' || rest[0] == ' ')
 }

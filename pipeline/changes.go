@@ -111,9 +111,10 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 
 	job.Requires = r.filters.requires
 	switch {
+	case facts.Manual:
 	case facts.Event == "pull_request" && job.Skip == "":
 		job.Changes = r.filters.matched
-	case facts.Event != "push" || facts.Manual:
+	case facts.Event != "push":
 	case r.filters.isForOtherRefs:
 		job.Changes = Changes{Unchecked: true}
 	default:

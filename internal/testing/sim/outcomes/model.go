@@ -89,6 +89,7 @@ type build struct {
 
 	createdAt, plannedAt, activeAt int
 	changed                        bool // since the last updateBranch
+	resumed                        bool // the present command has ended its wait for approval
 	hasWorked                      bool // a job was queued, or it has a result
 
 	interrupted bool // it was unfinished or due at a restore, or follows from such a build

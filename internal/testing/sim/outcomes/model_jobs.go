@@ -11,7 +11,7 @@ func (m *model) settle() {
 	for {
 		m.replaceOlder()
 		m.refuseOlder()
-		m.replaceOlder() // a refusal can release jobs
+		m.replaceOlder()                              // a refusal can release jobs
 		for _, b := range slices.Backward(m.builds) { // a downstream build comes before its trigger
 			if !slices.Contains(m.unplanned, b) {
 				old := b.result
@@ -25,6 +25,9 @@ func (m *model) settle() {
 		if j := m.first((*job).hasDownstreamResult); j != nil {
 			m.endTrigger(j)
 			continue
+		}
+		for _, b := range m.builds {
+			b.resumed = false
 		}
 		if m.startWorkflowRuns(); len(m.unplanned) > 0 {
 			m.plan(m.unplanned[0])

@@ -65,6 +65,7 @@ func (b *build) update() {
 	case b.unplanned != "":
 		b.outcome, b.result = b.unplanned, b.unplanned
 	case b.has((*job).active):
+		b.resumed = b.resumed || b.outcome == awaitingApproval
 		b.outcome = queued
 		if b.started {
 			b.outcome = running
@@ -78,6 +79,8 @@ func (b *build) update() {
 		}
 	case b.outcome == awaitingApproval && (b.canceled || worst(b.jobs) == canceled):
 		b.outcome = canceled // it keeps its result
+	case b.resumed && b.canceled:
+		b.outcome, b.result = canceled, b.lastResult
 	case b.outcome == "" || b.outcome.open() || b.outcome == awaitingApproval:
 		b.outcome, b.result = worst(b.jobs), b.resultSoFar()
 		if b.outcome == failed || b.outcome == errored {

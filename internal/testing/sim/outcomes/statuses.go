@@ -84,21 +84,26 @@ func hasJobResult(s *fsm.State, b *fsm.Build, result fsm.Status) bool {
 	return false
 }
 
-// hasNewResult reports whether an event has changed the result of a build, has let one of its jobs pass, or has added a
-// retry of its commit that has passed at once.
+// hasNewResult reports whether an event has changed the result of a build, has let a job of its commit and ref pass, or
+// has added a retry of them that has passed at once.
 func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
-	for retry := range after.Builds(0) {
-		_, existed := before.Build(retry.ID)
-		if !existed && retry.RetryOf != 0 && retry.Commit.SHA == b.Commit.SHA && retry.Result() == fsm.Passed {
+	for other := range after.Builds(0) {
+		if other.Commit.SHA != b.Commit.SHA {
+			continue
+		}
+		if _, existed := before.Build(other.ID); !existed && other.RetryOf != 0 && other.Result() == fsm.Passed {
 			return true
+		}
+
+		for j := range after.Jobs(other.ID) {
+			old, ok := before.Job(j.ID)
+			counts := other.ID == b.ID || other.Commit.Ref == b.Commit.Ref && j.Kind == fsm.KindRun
+			if counts && j.CountsAsPassed() && (!ok || !old.EndedAt.Equal(j.EndedAt)) {
+				return true
+			}
 		}
 	}
 
-	for j := range after.Jobs(b.ID) {
-		if old, ok := before.Job(j.ID); j.CountsAsPassed() && (!ok || !old.EndedAt.Equal(j.EndedAt)) {
-			return true
-		}
-	}
 	old, ok := before.Build(b.ID)
 	return !ok || old.Result() != b.Result()
 }
@@ -149,13 +154,14 @@ func hasOtherResult(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 }
 
 // awaitsOtherBuild reports whether a build of b's commit has an unfinished job that shares a status: a workflow's job
-// with this title, or a blocking job of this pipeline.
+// with this title, a blocking job of this pipeline, or a job that a restore has interrupted.
 func awaitsOtherBuild(s *fsm.State, b *fsm.Build, name string) bool {
 	for other := range s.Builds(0) {
 		for j := range s.Jobs(other.ID) {
 			switch {
 			case j.Status.Terminal(), j.Spec == nil, other.Commit.SHA != b.Commit.SHA:
-			case j.Spec.Workflow != nil && j.Spec.Workflow.Title == name, j.Spec.Blocking && j.Spec.Pipeline == name:
+			case j.Spec.Workflow != nil && j.Spec.Workflow.Title == name, j.Spec.Blocking && j.Spec.Pipeline == name,
+				other.Interrupted && slices.Contains([]string{j.Name, j.Spec.Of, j.Spec.Pipeline}, name):
 				return true
 			}
 		}

@@ -118,8 +118,11 @@ func (u branchUpdate) recordPlan(plan *Job) {
 	added := addedBy(plan, u.jobs)
 	u.dropRemovedJobs(name, added)
 	for _, j := range added {
-		if last.Build == u.at.Build && u.job(j.recordName()) != nil { // a retry
-			continue
+		if old := u.job(j.recordName()); old != nil {
+			recorded, _ := u.plan(old.Plan) // a newer push may have skipped the job without a follow-up plan
+			if isRetry := last.Build == u.at.Build; isRetry || recorded.Build > u.at.Build && old.Changes.Postponed {
+				continue
+			}
 		}
 
 		spec, entry := j.declared().Spec, u.modify(j.recordName())

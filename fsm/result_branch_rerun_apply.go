@@ -60,7 +60,8 @@ func (u branchUpdate) followRename(j *Job) {
 	}
 }
 
-// mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since awaits approval.
+// mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since awaits approval
+// or is postponed.
 func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 	isFiltered := r.Filtered || !isUnchanged(r.Changes)
 	if !isFiltered || r.Result.Event != EventPush || !r.Result.hasFailed() || jobNamed(u.jobs, r.Result.Name) != nil {
@@ -70,7 +71,8 @@ func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		entry := u.job(j.recordName())
 		isNew := entry != nil && entry.Ran == position{} && entry.Added > r.At.Build
-		return isNew && j.unreleased() && u.followsFilter(j) && (r.Gated || !u.hasSuccessor(r, entry.Added))
+		waits := j.unreleased() || u.isPostponed(j)
+		return isNew && waits && u.followsFilter(j) && (r.Gated || !u.hasSuccessor(r, entry.Added))
 	})
 }
 

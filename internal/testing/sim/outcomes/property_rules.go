@@ -142,6 +142,12 @@ func (all propertyJobs) inputOf(j *propertyJob) string {
 	return ""
 }
 
+// needsChange reports whether j cannot run unless a path filter matches.
+func (all propertyJobs) needsChange(j *propertyJob) bool {
+	isStrict := j.Strict || !j.Optional && j.If == ""
+	return j.Filter || isStrict && slices.ContainsFunc(j.Needs, func(name string) bool { return all.needsChange(all.find(name)) })
+}
+
 // isWanted reports whether a push to r is meant to run j and all that it needs.
 func (all propertyJobs) isWanted(j *propertyJob, r ref) bool {
 	return j != nil && !all.anyUpstream(j, func(u *propertyJob) bool { return !u.isFor(r) || u.isHandler() })
@@ -161,7 +167,7 @@ func (o *observer) checkGreenBranch(r ref) {
 			continue
 		}
 		j := files.jobs.find(x.key.name)
-		isForPushes := files.jobs.isDue(j, r) || x.build.event == doPush && files.jobs.isWanted(j, r)
+		isForPushes := files.jobs.isDue(j, r) || x.build.event == doPush && files.jobs.isWanted(j, r) && files.jobs.needsChange(j)
 		if !isForPushes || j.Partial && x.key.combination == "2" {
 			continue
 		}

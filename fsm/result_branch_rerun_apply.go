@@ -4,6 +4,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -68,20 +69,25 @@ func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 		return false
 	}
 
-	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
-		entry := u.job(j.recordName())
-		isNew := entry != nil && entry.Ran == position{} && entry.Added > r.At.Build
-		waits := j.unreleased() || u.isPostponed(j)
-		return isNew && waits && u.followsFilter(j) && (r.Gated || !u.hasSuccessor(r, entry.Added))
+	return slices.ContainsFunc(u.Jobs, func(entry *branchJob) bool {
+		if entry.Ran != (position{}) || entry.Added <= r.At.Build {
+			return false
+		}
+
+		waits := entry.Changes.Postponed && strings.HasPrefix(r.Result.Name, entry.Workflow+"/") // that may not have started
+		if j := jobNamed(u.jobs, entry.Name); j != nil {
+			waits = u.isPostponed(j) || j.unreleased() && u.followsFilter(j)
+		}
+		return waits && (r.Gated || !u.hasSuccessor(entry.Added))
 	})
 }
 
-// hasSuccessor reports whether a job has run that is likely the renamed job of r: it follows a path filter, and was
-// added after the failure, but not after the push last.
-func (u branchUpdate) hasSuccessor(r *rerun, last BuildID) bool {
+// hasSuccessor reports whether a push has added a job that follows a path filter and has run. That job is more likely the
+// renamed one than a job of the same push that still waits.
+func (u branchUpdate) hasSuccessor(push BuildID) bool {
 	return slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		entry := u.job(j.recordName())
-		return entry != nil && entry.Ran != position{} && entry.Added > r.At.Build && entry.Added <= last && u.followsFilter(j)
+		return entry != nil && entry.Ran != position{} && entry.Added == push && u.followsFilter(j)
 	})
 }
 

@@ -146,6 +146,7 @@ func TestSkipDoesNotEndTheErrorOfAJobThatHasStarted(t *testing.T) {
 	env.run(env.push("main", "a", api), Errored)
 
 	api.Skip = "if"
+	api.Changes.Postponed = true
 	next := env.push("main", "ab", api, runsTests)
 	env.run(next, Passed)
 

@@ -274,10 +274,10 @@ func (b *build) passesWithout(name string) bool {
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
-	hasSuccessor := func(last int) bool {
+	hasSuccessor := func(push int) bool {
 		return !r.gated && b.has(func(j *job) bool {
 			e := s.jobs[j.name]
-			return e != nil && e.ran != nil && e.added > r.at.origin().id && e.added <= last && s.followsFilter(j)
+			return e != nil && e.ran != nil && e.added == push && s.followsFilter(j)
 		})
 	}
 

@@ -157,13 +157,19 @@ func (j *Job) hasChanges() bool {
 	return spec != nil && (spec.Changes.All || len(spec.Changes.Paths) > 0)
 }
 
+// isInvalidWorkflow reports whether j is the only job of a workflow that cannot start.
+func (j *Job) isInvalidWorkflow() bool {
+	w := j.workflow()
+	return w != nil && w.Failure != "" && w.Title == w.File
+}
+
 // dropRemovedJobs deletes the jobs that a plan no longer has, and those that they would add. A failure stays until the
 // push has a result. So does a workflow that its path filter may have kept from starting.
 func (u branchUpdate) dropRemovedJobs(plan string, added []*Job) {
 	names, started := make(map[string]bool, len(added)), make(map[string]bool)
 	for _, j := range added {
 		names[j.recordName()] = true
-		started[j.pipeline()] = true
+		started[j.pipeline()] = !j.isInvalidWorkflow()
 	}
 	mayReturn := func(name string) bool {
 		return slices.ContainsFunc(added, func(j *Job) bool { return j.mayAdd(name) })

@@ -20,7 +20,7 @@ func (u branchUpdate) recordResult(j *Job) {
 	if old == nil && !j.hasFailed() || u.build.Commit.Workflow != "" && (old == nil || !old.OnPush && old.Rerun == nil) {
 		return
 	}
-	if old != nil && old.Workflow != "" && !old.OnPush && u.isPush() {
+	if old != nil && (old.Workflow != "" || old.Plan != "") && !old.OnPush && u.isPush() {
 		u.modify(old.Name).OnPush = true
 	}
 
@@ -202,7 +202,12 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	}
 
 	isFailureOfPush := !r.Refused && r.Result.hasFailed() && r.Result.Event == EventPush
-	postpones := func(j *Job) bool { return u.isPostponed(j) && j.standsFor(r.Result.Name) }
+	postpones := func(j *Job) bool {
+		if j.isInvalidWorkflow() {
+			return strings.HasPrefix(r.Result.Name, j.pipeline()+"/")
+		}
+		return u.isPostponed(j) && j.standsFor(r.Result.Name)
+	}
 	if isFailureOfPush && slices.ContainsFunc(u.jobs, postpones) {
 		return true
 	}

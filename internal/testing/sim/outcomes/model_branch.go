@@ -167,6 +167,10 @@ func (m *model) recordResult(j *job) {
 		return
 	}
 
+	if e != nil && e.plan != "" && j.event == doPush {
+		e.onPush = true
+	}
+
 	r := m.newRerun(s, j)
 	switch {
 	case e != nil && j.precedes(e.ran):

@@ -215,6 +215,12 @@ func (o *observer) stop(b *seenBuild, job, how string) {
 			o.declined = append(o.declined, h)
 		}
 	}
+
+	for _, x := range o.executions {
+		if x.build == b && x.endedAt == 0 && x.job.Gate != "" && isStopped(x.job) { // this withdraws its approval
+			o.declined = append(o.declined, x.buildJob)
+		}
+	}
 }
 
 func (o *observer) start(b *seenBuild, key jobKey) *execution {

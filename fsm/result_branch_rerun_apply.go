@@ -30,7 +30,7 @@ func (u branchUpdate) recordResult(j *Job) {
 			u.recordOlderDeployment(old, j)
 		}
 	case j.hasFailed():
-		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil || u.headMayAwaitRenamed(r) {
+		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil || u.headAwaits(r) {
 			entry := u.modify(r.Result.Name)
 			entry.Ran, entry.Rerun = u.at, r
 		}
@@ -91,10 +91,11 @@ func (u branchUpdate) hasSuccessor(push BuildID) bool {
 	})
 }
 
-// headMayAwaitRenamed is mayAwaitRenamed for the newest push that has a result.
-func (u branchUpdate) headMayAwaitRenamed(r *rerun) bool {
+// headAwaits reports whether the newest push that has a result has yet to run the job of a late failure.
+func (u branchUpdate) headAwaits(r *rerun) bool {
 	u.jobs = collect(u.tx.jobs, u.Decided.Build.key())
-	return u.mayAwaitRenamed(r)
+	j := jobNamed(u.jobs, r.Result.Name)
+	return u.mayAwaitRenamed(r) || j != nil && !j.Status.Terminal() && u.followsFilter(j)
 }
 
 // followsFilter reports whether a path filter has selected j or one of its dependencies, in this build or an earlier one.

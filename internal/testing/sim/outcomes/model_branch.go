@@ -183,7 +183,7 @@ func (m *model) recordResult(j *job) {
 			s.recordRepair(e.rerun, j.build)
 			e.ran, e.rerun = j.build, nil
 		}
-	case j.precedes(s.decided) && !r.filtered && !s.mayAwaitRenamed(s.decided, j.name, r):
+	case j.precedes(s.decided) && !r.filtered && !s.headAwaits(j.name, r):
 	case e == nil:
 		s.jobs[j.name] = &branchJob{ran: j.build, rerun: r}
 	default:
@@ -275,6 +275,11 @@ func (b *build) passesWithout(name string) bool {
 		return !j.taken && (j.status == skipped || j.status == passed && !j.hasResult())
 	}
 	return !b.has(func(j *job) bool { return (j.unreleased() || j.status == canceled) && j.mayAdd(name) })
+}
+
+func (s *branchState) headAwaits(name string, r *rerun) bool {
+	j := s.decided.job(name)
+	return s.mayAwaitRenamed(s.decided, name, r) || j != nil && j.status.open() && s.followsFilter(j)
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {

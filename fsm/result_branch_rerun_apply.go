@@ -95,7 +95,7 @@ func (u branchUpdate) hasSuccessor(push BuildID) bool {
 func (u branchUpdate) headAwaits(r *rerun) bool {
 	u.jobs = collect(u.tx.jobs, u.Decided.Build.key())
 	j := jobNamed(u.jobs, r.Result.Name)
-	return u.mayAwaitRenamed(r) || j != nil && !j.Status.Terminal() && u.followsFilter(j)
+	return u.mayAwaitRenamed(r) || j != nil && (!j.Status.Terminal() || j.unreleased()) && u.followsFilter(j)
 }
 
 // followsFilter reports whether a path filter has selected j or one of its dependencies, in this build or an earlier one.

@@ -279,7 +279,7 @@ func (b *build) passesWithout(name string) bool {
 
 func (s *branchState) headAwaits(name string, r *rerun) bool {
 	j := s.decided.job(name)
-	return s.mayAwaitRenamed(s.decided, name, r) || j != nil && j.status.open() && s.followsFilter(j)
+	return s.mayAwaitRenamed(s.decided, name, r) || j != nil && (j.status.open() || j.unreleased()) && s.followsFilter(j)
 }
 
 func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {

@@ -143,14 +143,22 @@ func hasOtherResult(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 			continue
 		}
 
+		isPassedRetry := other.RetryOf != 0 && (other.Result() == fsm.Passed || other.LastVerdict == fsm.Passed)
 		for later := range s.Jobs(other.ID) {
-			replaces := later.Name == j.Name || other.RetryOf != 0 && (other.Result() == fsm.Passed || other.LastVerdict == fsm.Passed)
+			plansIt := !hasFailed && later.Placeholder != nil && later.Placeholder.Name == j.Name
+			replaces := later.Name == j.Name || plansIt || isPassedRetry
 			if replaces && later.CountsAsPassed() && (!hasFailed || !later.EndedAt.Before(j.EndedAt)) {
 				return true
 			}
 		}
 	}
-	return !hasFailed && len(j.EarlierRuns) > 0 && j.EarlierRuns[0].Status == fsm.Passed
+
+	for _, run := range slices.Backward(j.EarlierRuns) {
+		if run.Status == fsm.Passed || run.Status == fsm.Failed || run.Status == fsm.Errored {
+			return !hasFailed && run.Status == fsm.Passed
+		}
+	}
+	return false
 }
 
 // awaitsOtherBuild reports whether a build of b's commit has an unfinished job that shares a status: a workflow's job

@@ -242,7 +242,7 @@ func (e *entry) evaluate() bool {
 	case runs && e.def.isLeftOut():
 		e.notRun = true
 		e.ended = resultSuccess
-	case e.isRefused(runs):
+	case e.isRefused(runs || e.def.Dynamic && e.holds(cancelled)): // the environment of a dynamic job is not known yet
 		e.refused = true
 		e.ended = resultFailure
 	case runs:

@@ -304,11 +304,26 @@ func (m *workflowModel) advanceClaims() bool {
 		}
 	}
 	for _, j := range all {
-		if j.status == queued && j.nextGate() != nil && j.nextGate().enter(all) {
+		if j.status == queued && j.nextGate() != nil && !j.yieldsSlot() && j.nextGate().enter(all) {
 			return true
 		}
 	}
 	return false
+}
+
+// yieldsSlot reports whether another combination gets the slot for which a job waits. GitHub defines no order. In
+// narwhal, a job that reads its needs is created last.
+func (u *unit) yieldsSlot() bool {
+	gate := u.nextGate()
+	isLate := func(j *unit) bool {
+		return slices.ContainsFunc(j.path()[len(gate.path()):], func(inner *unit) bool {
+			return inner.def.Dynamic || inner.def.conditionReadsNeed()
+		})
+	}
+
+	return gate.needsSlot() && isLate(u) && slices.ContainsFunc(gate.of.units, func(other *unit) bool {
+		return other.needsSlot() && slices.ContainsFunc(other.all(), func(j *unit) bool { return j.status == queued && !isLate(j) })
+	})
 }
 
 // group returns the name of the unit's concurrency group. Runs can share theirs.

@@ -20,8 +20,7 @@ func (j *workflowJob) isLeftOut() bool { return j.Here == hereWindows || j.Here 
 // limitNotRun removes the combinations that the model leaves out. A call has the rule "run", which covers its jobs. So
 // has a job whose condition reads a need, because narwhal refuses it without evaluating that.
 func (j *workflowJob) limitNotRun(called, first bool) {
-	readsNeed := strings.Contains(strings.ToUpper(j.If), "NEED")
-	if j.Jobs != nil || readsNeed || called && (first || j.Here == "") {
+	if j.Jobs != nil || j.conditionReadsNeed() || called && (first || j.Here == "") {
 		j.Here = hereRun
 	}
 	if j.isLeftOut() {

@@ -93,7 +93,7 @@ func validJobs(jobs []workflowJob, called bool) (valid []workflowJob) {
 		if len(j.Needs) == 0 {
 			j.Dynamic = false
 		}
-		if len(j.Needs) == 0 && strings.Contains(strings.ToUpper(j.If), "NEED") {
+		if len(j.Needs) == 0 && j.conditionReadsNeed() {
 			j.If = ""
 		}
 		if called && i == 0 {
@@ -109,6 +109,10 @@ func validJobs(jobs []workflowJob, called bool) (valid []workflowJob) {
 		valid = append(valid, j)
 	}
 	return valid
+}
+
+func (j *workflowJob) conditionReadsNeed() bool {
+	return strings.Contains(strings.ToUpper(j.If), "NEED")
 }
 
 // removeGroups is for the jobs of a call with a matrix. Their copies could reach a group at once, in no defined order.

@@ -58,11 +58,12 @@ func TestHeldJobsAreNoSuccess(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			fx := newFixture(t)
 			forge, cloneURL := fx.startForge(kind, "right")
-			fx.startNotifier()
 			b := fx.push(cloneURL, sha)
 			fx.assignPlanJob(b)
 			fx.finishPlanJob(b, fsm.Outcome{Status: fsm.Passed,
 				Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
+
+			fx.startNotifier() // only now, because GitLab keeps the description of a status that is already running
 			fx.waitForDelivery()
 			fx.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "ann"}})
 			fx.waitForDelivery()

@@ -216,7 +216,7 @@ func (m *model) finish(j *job, e *event) {
 	}
 	if j.conclusion(st) == st {
 		m.storeResult(j, st)
-	} else if st != passed || j.stop == byUser || j.overtaken { // a stopped generator keeps its outputs
+	} else if st != passed || j.stop != bySibling || j.overtaken { // a generator that fail_fast stops keeps its outputs
 		j.jobResult = jobResult{}
 	}
 	m.conclude(j, st)

@@ -151,8 +151,7 @@ func (tx *txn) enqueueStatuses(
 ) string {
 	sent := bytes.Repeat([]byte{statusUnsent}, len(groups))
 	copy(sent, previous)
-	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
-	build.Commit.Payload = nil
+	build := b.forJobStatus()
 	for i, g := range groups {
 		state := g.state(tx.version)
 		opens := sent[i] == statusUnsent || state == statusPending && tx.version >= stateversion.Outcomes
@@ -172,6 +171,9 @@ func (tx *txn) enqueueStatuses(
 		}
 
 		sent[i] = state
+		if owner := tx.ownerOfCancellation(b, n.Job); owner != nil {
+			n.Build = owner.forJobStatus()
+		}
 		if forge.Kind == KindGitLab {
 			tx.setStatusRef(forge, n)
 		}
@@ -179,6 +181,27 @@ func (tx *txn) enqueueStatuses(
 		tx.nextNotification++
 	}
 	return string(sent)
+}
+
+// forJobStatus returns the part of b that a job's status needs. A snapshot has a copy for each notification.
+func (b *Build) forJobStatus() *Build {
+	part := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status}
+	part.Commit.Payload = nil
+	return part
+}
+
+// ownerOfCancellation returns the more trusted build whose canceled job ends a status of b, or nil. Such a status must
+// have nothing of b in it.
+func (tx *txn) ownerOfCancellation(b *Build, s *JobStatus) *Build {
+	if tx.version < stateversion.SafeDefaults || s.Status != Canceled {
+		return nil
+	}
+
+	owner, ok := tx.builds.Get(s.Job.Build.key())
+	if !ok || !tx.policy().statusLevel(owner).outranks(tx.policy().statusLevel(b)) {
+		return nil
+	}
+	return owner
 }
 
 // state returns the group's value for Build.JobStatuses.

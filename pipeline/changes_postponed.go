@@ -78,6 +78,8 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 		if len(p.Jobs) < len(first.Jobs) {
 			return p // r has the error
 		}
+
+		p.skipRepeatedDeployments(first, pending)
 		isDue = p.canRun
 	}
 
@@ -91,6 +93,28 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 		}
 	}
 	return p
+}
+
+// skipRepeatedDeployments skips the deployments that only the reruns would start, unless a postponed deployment
+// requires them. first is the plan without reruns.
+func (p filteredPlan) skipRepeatedDeployments(first filteredPlan, pending map[string]Changes) {
+	var repeated, required []int
+	for i := range p.Jobs {
+		switch j := &p.Jobs[i]; {
+		case j.Environment == "" && j.Trigger == nil, first.canRun(i), !p.canRun(i):
+		case pending[j.Name].Postponed, pending[j.Name].Rerun, first.Jobs[i].Changes.hasMatch():
+			required = append(required, p.required(i)...)
+		default:
+			repeated = append(repeated, i)
+		}
+	}
+
+	for _, i := range repeated {
+		if !slices.Contains(required, i) {
+			p.Jobs[i].Skip = "it has no changes to deploy"
+			p.Jobs[i].Changes = first.Jobs[i].Changes
+		}
+	}
 }
 
 // withRenamed returns pending with each new job postponed, if a postponed job is gone.

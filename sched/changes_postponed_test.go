@@ -122,3 +122,33 @@ func TestPostponedJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
+	const jobs = `  test: {extends: .x, when: {path: api}}
+  deploy: {extends: .x, needs: [test], environment: staging}
+  late: {extends: .x, if: true == %t, %s}`
+
+	for keys, want := range map[string]string{
+		"needs: [test]":                            "test late",
+		"needs: [test], environment: production":   "test late",
+		"needs: [deploy]":                          "",
+		"needs: [deploy], environment: production": "test deploy late",
+	} {
+		f := newFilteredBranch(t, fmt.Sprintf(jobs, false, keys))
+		f.apply(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://example.org/acme/api", By: "ann"}})
+		for _, name := range []string{"staging", "production"} {
+			f.apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: name}})
+		}
+
+		for i, push := range []struct{ path, want string }{
+			{"api", "test deploy"}, {"docs", want}, {"docs", ""}, {"api", "test deploy late"},
+		} {
+			b := f.commit(push.path)
+			f.planFile(b)
+			if got := f.run(b, ""); got != push.want {
+				t.Errorf("%s: push %d ran %q, want %q", keys, i+1, got, push.want)
+			}
+			f.setJobs(fmt.Sprintf(jobs, true, keys))
+		}
+	}
+}

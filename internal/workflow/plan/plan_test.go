@@ -278,6 +278,29 @@ func TestSkippedJobStartsItsWorkflowOnceItsConditionHolds(t *testing.T) {
 	}
 }
 
+func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
+	for keys, want := range map[string]string{
+		"needs: test":                            "test late",
+		"needs: test, environment: production":   "test late undo",
+		"needs: deploy":                          "",
+		"needs: deploy, environment: production": "test deploy late undo",
+	} {
+		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}",
+			"test: {RUNS}", "deploy: {needs: test, environment: staging, RUNS}", "late: {"+keys+", RUNS}",
+			"undo: {needs: late, if: failure(), environment: production, RUNS}")})
+		in.Changed = func() ([]string, bool, error) { return []string{"README.md"}, true, nil }
+		in.Work.Pending = map[string]pipeline.Changes{"ci/late": {Paths: []string{"src/a.go"}, Postponed: true}}
+
+		var planned []string
+		for _, j := range mustPlan(t, in).Jobs {
+			if j.Skip == "" {
+				planned = append(planned, path.Base(j.Name))
+			}
+		}
+		equal(t, strings.Join(planned, " "), want)
+	}
+}
+
 func TestConditionsThatPostponeOrDisableAJob(t *testing.T) {
 	for keys, want := range map[string][2]bool{
 		"if: github.event_name == 'pull_request'":              {true, true},

@@ -82,6 +82,8 @@ func rollingUpgrade(t *testing.T, from release.Commit) {
 		quickBuilds = append(quickBuilds, trigger(t, anyNode(t, tc), r, quickJobSHA))
 		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, tc)
+		// It must end before the next stop, because the releases kill a job whose container is starting.
+		awaitEnd(t, nodeClient(t, n), quickBuilds[len(quickBuilds)-1].ID)
 		awaitVersions(t, tc, version, len(order)-1-i)
 		// A node that has just started may forward the request to an old leader.
 		await(t, "the status to show whether versions are mixed", func(context.Context) (bool, error) {

@@ -35,12 +35,15 @@ func checkSecretsSize(t Task) *fsm.Outcome {
 	return nil
 }
 
+func (t Task) requestBegin(ctx context.Context) error {
+	return supervise.Begin(ctx, filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket), t.supervisorSecrets())
+}
+
 // sendBegin sends the begin request, with the secrets, to the supervisor in a started container. It retries until
 // the job has begun or the container has exited. Wait reports the result in both cases.
 func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
-	socket := filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket)
 	for {
-		beginErr := supervise.Begin(ctx, socket, t.supervisorSecrets())
+		beginErr := d.awaitResponse(ctx, t.requestBegin)
 		if beginErr == nil {
 			return nil
 		}

@@ -38,6 +38,11 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(found) > 0 && found[0].State == container.StateCreated {
+		if found[0].State, err = d.currentState(ctx, found[0].ID); err != nil {
+			return nil, err
+		}
+	}
 	warm, err := d.adoptWarm(ctx, t)
 	if err != nil {
 		return nil, err
@@ -77,6 +82,18 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 		return &dockerRun{d: d, t: t, id: id}, nil
 	}
 	return d.startJobContainer(ctx, &attemptSetup{t: t}, id) // narwhal exited between creating and starting it
+}
+
+// currentState returns a container's state. Unlike a list, it reflects a start or removal that is still in progress.
+func (d *Docker) currentState(ctx context.Context, id string) (container.ContainerState, error) {
+	found, err := d.api.ContainerInspect(ctx, id)
+	if errdefs.IsNotFound(err) {
+		return container.StateRemoving, nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("inspect container: %w", err)
+	}
+	return found.State.Status, nil
 }
 
 // neverRan reports whether the job's container has not run and should not be started. Either it is being removed, or

@@ -74,7 +74,8 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
 	r := &dockerRun{d: d, t: s.t, id: id}
 	startJob := func() error {
-		if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
+		start := func(ctx context.Context) error { return d.api.ContainerStart(ctx, id, container.StartOptions{}) }
+		if err := d.awaitResponse(ctx, start); err != nil {
 			return err
 		}
 		r.init = openInit(d.initPID(ctx, id), id)

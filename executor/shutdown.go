@@ -3,7 +3,12 @@ package executor
 import (
 	"context"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
+
+// responseGrace is how long awaitResponse outlasts its context.
+const responseGrace = 30 * time.Second
 
 // BeginShutdown prepares for the process to exit. It starts removing the warm containers, and limits all remaining
 // cleanup to timeout. The next Sweep handles cleanup that does not finish in time. Job containers keep running.
@@ -25,6 +30,22 @@ func (d *Docker) closePools() {
 // containers. It ends only when the timeout of BeginShutdown expires.
 func (d *Docker) cleanupContext(ctx context.Context) context.Context {
 	return cleanupCtx{context.WithoutCancel(ctx), d.shutdownDeadline}
+}
+
+// awaitResponse sends a request that may let a job begin, and waits for its result even if ctx ends meanwhile. Without the
+// result, the start would count as failed, and its cleanup would kill a job that should survive narwhal's restart.
+func (d *Docker) awaitResponse(ctx context.Context, request func(context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+
+	extended, cancel := context.WithCancel(d.cleanupContext(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		backoff.Sleep(extended, responseGrace)
+		cancel()
+	})()
+	return request(extended)
 }
 
 type cleanupCtx struct {

@@ -107,7 +107,7 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *warmpool
 	if err := d.api.ContainerRename(ctx, warm.Container, d.containerName(s.t)); err != nil {
 		return fmt.Errorf("rename container: %w", err)
 	}
-	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.supervisorSecrets())
+	return d.awaitResponse(ctx, s.t.requestBegin)
 }
 
 // sameLimits compares the limits that hostConfig derives from a job.

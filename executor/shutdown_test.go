@@ -1,0 +1,88 @@
+package executor_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// TestShutdownDuringStart stops narwhal after the engine has started a job's container, but before it has responded.
+func TestShutdownDuringStart(t *testing.T) {
+	t.Parallel()
+	for name, isLate := range map[string]bool{"the response arrives": false, "the shutdown times out": true} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+
+			host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+				if !strings.HasSuffix(r.URL.Path, "/start") {
+					engine.ServeHTTP(w, r)
+					return
+				}
+
+				response := httptest.NewRecorder()
+				engine.ServeHTTP(response, r)
+				cancel()
+				if isLate {
+					<-r.Context().Done()
+				}
+				w.WriteHeader(response.Code)
+			})
+			h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+			stopping := h.restart(t)
+			if isLate {
+				context.AfterFunc(ctx, func() { stopping.BeginShutdown(time.Second) })
+			}
+
+			task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
+			if _, err := stopping.Start(ctx, task); (err != nil) != isLate {
+				t.Errorf("Start error = %v", err)
+			}
+
+			run, err := h.ex.Adopt(t.Context(), task)
+			if err != nil {
+				t.Fatal(err)
+			}
+			touch(t, filepath.Join(task.Workspace, "go"))
+			expect(t, wait(t, run), fsm.Passed, "", "")
+		})
+	}
+}
+
+// TestAdoptDuringRemoval adopts a container that never ran, and that the engine still lists although it is removing it.
+func TestAdoptDuringRemoval(t *testing.T) {
+	t.Parallel()
+	var removed atomic.Pointer[string]
+	c := engineClient(t)
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+		if id := removed.Load(); id != nil && strings.Contains(r.URL.Path, *id) && removed.CompareAndSwap(id, nil) {
+			if err := c.ContainerRemove(r.Context(), *id, container.RemoveOptions{}); err != nil {
+				t.Error(err)
+			}
+		}
+		engine.ServeHTTP(w, r)
+	})
+
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	task, name := createNotBegun(t, h, c, nil)
+	created, err := c.ContainerInspect(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	removed.Store(&created.ID)
+	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
+		t.Errorf("Adopt error = %v, want ErrGone", err)
+	}
+}

@@ -200,7 +200,11 @@ func (r *Runner) Run(ctx context.Context) error {
 	r.reportSaved(attemptCtx)
 	r.sealFinishedLogs()
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return r.loop(gctx, attemptCtx) })
+	loopEnded := make(chan struct{})
+	g.Go(func() error {
+		defer close(loopEnded)
+		return r.loop(gctx, attemptCtx)
+	})
 	g.Go(func() error { return r.watchLease(gctx) })
 	g.Go(func() error { return r.sweep(gctx) })
 	g.Go(func() error { return r.cleanupLoop(gctx) })
@@ -217,9 +221,12 @@ func (r *Runner) Run(ctx context.Context) error {
 			return err
 		}
 	})
-	err := g.Wait()
+
+	// A sweep can last until the timeout of OnStop, which would fail the attempts that are starting and not yet detached.
+	<-loopEnded
 	last := errors.Is(context.Cause(ctx), link.ErrRefused) // no restart follows
 	r.shutdown(attemptCtx, r.cfg.LeaveRunning && !last)
+	err := g.Wait()
 	r.attemptWG.Wait()
 	if last {
 		for _, retained := range r.retained.all() {

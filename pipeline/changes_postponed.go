@@ -111,7 +111,7 @@ func (p filteredPlan) skipRepeatedDeployments(first filteredPlan, pending map[st
 
 	for _, i := range repeated {
 		if !slices.Contains(required, i) {
-			p.Jobs[i].Skip = "it has no changes to deploy"
+			p.Jobs[i].Skip = "no change applies to it"
 			p.Jobs[i].Changes = first.Jobs[i].Changes
 		}
 	}

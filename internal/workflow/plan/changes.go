@@ -46,7 +46,7 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 
 // matchPostponed is match for the changes of jobs that their conditions have skipped, and no longer skip.
 func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (event.Result, error) {
-	p.repeated = p.repeatedDeployments(w)
+	p.repeated = p.repeatedJobs(w)
 	p.excluded = maps.Clone(p.repeated)
 
 	var due pipeline.Changes
@@ -67,37 +67,6 @@ func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (ev
 // isDue reports whether a job of w is postponed, and can run now.
 func (p *planner) isDue(w *workflow.Workflow, id string) bool {
 	return p.pendingOf(w, id).Postponed && !p.excludes(w, id)
-}
-
-// repeatedDeployments returns the jobs that may deploy, except those that are due, or that run before or after such a one.
-func (p *planner) repeatedDeployments(w *workflow.Workflow) map[string]bool {
-	var due []string
-	repeated := make(map[string]bool)
-	needs := make(map[string][]string)
-	dependents := make(map[string][]string)
-	for _, j := range w.Jobs {
-		needs[j.ID] = j.Needs
-		for _, need := range j.Needs {
-			dependents[need] = append(dependents[need], j.ID)
-		}
-
-		switch {
-		case j.Environment.IsNull() && j.Uses == "":
-		case p.isDue(w, j.ID):
-			due = append(due, j.ID)
-		default:
-			repeated[j.ID] = true
-		}
-	}
-
-	for _, next := range []map[string][]string{needs, dependents} {
-		for queue := slices.Clone(due); len(queue) > 0; queue = queue[1:] {
-			queue = append(queue, next[queue[0]]...)
-			delete(next, queue[0])
-			delete(repeated, queue[0])
-		}
-	}
-	return repeated
 }
 
 // pendingOf returns the changes for which a job of w has not passed. A new job may have been renamed, so it gets the

@@ -54,7 +54,7 @@ func (p *planner) expand(d *decl) part {
 	case runsIf == 0:
 		return d.skipped(d.falseCondition())
 	case p.repeated[d.level.Key+d.job.ID]:
-		return d.skipped("it has no changes to deploy")
+		return d.skipped("no change applies to it")
 	case p.rules.ForJob(p.ruleName(d.level, d.job.ID)) == runson.Skip:
 		return d.leftOut(runsIf)
 	case err != nil:

@@ -283,11 +283,16 @@ func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
 		"needs: test":                            "test late",
 		"needs: test, environment: production":   "test late undo",
 		"needs: deploy":                          "",
-		"needs: deploy, environment: production": "test deploy late undo",
+		"needs: deploy, environment: production": "test deploy report late undo",
 	} {
-		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}",
-			"test: {RUNS}", "deploy: {needs: test, environment: staging, RUNS}", "late: {"+keys+", RUNS}",
-			"undo: {needs: late, if: failure(), environment: production, RUNS}")})
+		in := push(files{
+			"test.yml":   file("workflow_call", "test: {RUNS}"),
+			"deploy.yml": file("workflow_call", "deploy: {environment: staging, RUNS}"),
+			"ci.yml": file("{push: {paths: [src/**]}}",
+				"test: {uses: ./.github/workflows/test.yml}", "deploy: {needs: test, uses: ./.github/workflows/deploy.yml}",
+				"report: {needs: deploy, if: always(), RUNS}", "late: {"+keys+", RUNS}",
+				"undo: {needs: late, if: failure(), environment: production, RUNS}"),
+		})
 		in.Changed = func() ([]string, bool, error) { return []string{"README.md"}, true, nil }
 		in.Work.Pending = map[string]pipeline.Changes{"ci/late": {Paths: []string{"src/a.go"}, Postponed: true}}
 

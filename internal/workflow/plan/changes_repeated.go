@@ -1,0 +1,79 @@
+package plan
+
+// This file keeps a workflow that starts only for postponed jobs from repeating its deployments.
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow"
+)
+
+// repeatedJobs returns the deployments outside the chain of each due deployment, and their dependents outside the chain
+// of each due job.
+func (p *planner) repeatedJobs(w *workflow.Workflow) map[string]bool {
+	if !slices.ContainsFunc(w.Jobs, func(j workflow.Job) bool { return p.isDue(w, j.ID) }) {
+		return nil
+	}
+
+	var due, dueDeployments, deployments []string
+	needs := make(map[string][]string)
+	dependents := make(map[string][]string)
+	for _, j := range w.Jobs {
+		needs[j.ID] = j.Needs
+		for _, need := range j.Needs {
+			dependents[need] = append(dependents[need], j.ID)
+		}
+
+		switch isDue, deploys := p.isDue(w, j.ID), p.mayDeploy(&j); {
+		case isDue && deploys:
+			dueDeployments = append(dueDeployments, j.ID)
+		case isDue:
+			due = append(due, j.ID)
+		case deploys:
+			deployments = append(deployments, j.ID)
+		}
+	}
+
+	withoutChains := func(ids, of []string) []string {
+		chains := slices.Concat(reachable(of, needs), reachable(of, dependents))
+		return slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(chains, id) })
+	}
+	deployments = withoutChains(deployments, dueDeployments)
+	followers := withoutChains(reachable(deployments, dependents), slices.Concat(due, dueDeployments))
+
+	repeated := make(map[string]bool)
+	for _, id := range slices.Concat(deployments, followers) {
+		repeated[id] = true
+	}
+	return repeated
+}
+
+// mayDeploy reports whether a job has an environment, or calls a workflow that may have one.
+func (p *planner) mayDeploy(j *workflow.Job) bool {
+	isCandidate := func(j workflow.Job) bool { return !j.Environment.IsNull() || j.Uses != "" }
+	if !strings.HasPrefix(j.Uses, "./") {
+		return isCandidate(*j)
+	}
+
+	data, err := p.input.Tree.ReadFile(path.Clean(j.Uses))
+	if err != nil {
+		return true
+	}
+	called, errs := workflow.Read(j.Uses, data)
+	return len(errs) > 0 || slices.ContainsFunc(called.Jobs, isCandidate)
+}
+
+// reachable returns from, and all jobs to which edges lead from there.
+func reachable(from []string, edges map[string][]string) []string {
+	all := slices.Clone(from)
+	for i := 0; i < len(all); i++ {
+		for _, id := range edges[all[i]] {
+			if !slices.Contains(all, id) {
+				all = append(all, id)
+			}
+		}
+	}
+	return all
+}

@@ -207,14 +207,14 @@ var mayImport = map[string]string{
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
-		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
+		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
 		joblog junit link pipeline runner/internal/failure internal/job/grant
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
-		internal/job/dockerproxy internal/job/credential internal/job/grant
+		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
 		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
 		internal/lib/cgroupmem
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
@@ -247,6 +247,7 @@ var mayImport = map[string]string{
 	"internal/job/checkpoint": "",
 	"internal/job/coverage":   "fsm internal/lib/textfile internal/lib/xmlfile",
 	"internal/job/statustext": "fsm",
+	"internal/job/detach":     "",
 	"internal/job/script":     "",
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",

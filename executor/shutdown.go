@@ -2,13 +2,11 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"time"
 
-	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/job/detach"
 )
-
-// responseGrace is how long awaitResponse outlasts its context.
-const responseGrace = 30 * time.Second
 
 // BeginShutdown prepares for the process to exit. It starts removing the warm containers, and limits all remaining
 // cleanup to timeout. The next Sweep handles cleanup that does not finish in time. Job containers keep running.
@@ -32,8 +30,8 @@ func (d *Docker) cleanupContext(ctx context.Context) context.Context {
 	return cleanupCtx{context.WithoutCancel(ctx), d.shutdownDeadline}
 }
 
-// awaitResponse sends a request that may let a job begin, and waits for its result even if ctx ends meanwhile. Without the
-// result, the start would count as failed, and its cleanup would kill a job that should survive narwhal's restart.
+// awaitResponse sends a request that may let a job begin, and waits for its result even if the runner detaches.
+// Otherwise the start would count as failed, and its cleanup would kill a job that should survive narwhal's restart.
 func (d *Docker) awaitResponse(ctx context.Context, request func(context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -42,8 +40,9 @@ func (d *Docker) awaitResponse(ctx context.Context, request func(context.Context
 	extended, cancel := context.WithCancel(d.cleanupContext(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		backoff.Sleep(extended, responseGrace)
-		cancel()
+		if !errors.Is(context.Cause(ctx), detach.ErrLeftRunning) {
+			cancel()
+		}
 	})()
 	return request(extended)
 }

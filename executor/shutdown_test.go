@@ -15,15 +15,23 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/detach"
 )
 
 // TestShutdownDuringStart stops narwhal after the engine has started a job's container, but before it has responded.
 func TestShutdownDuringStart(t *testing.T) {
 	t.Parallel()
-	for name, isLate := range map[string]bool{"the response arrives": false, "the shutdown times out": true} {
+	for name, tt := range map[string]struct {
+		cause, want error
+		isLate      bool
+	}{
+		"response":    {cause: detach.ErrLeftRunning},
+		"timeout":     {cause: detach.ErrLeftRunning, isLate: true},
+		"stopped job": {cause: context.Canceled, isLate: true, want: executor.ErrGone},
+	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
 
 			host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 				if !strings.HasSuffix(r.URL.Path, "/start") {
@@ -33,29 +41,31 @@ func TestShutdownDuringStart(t *testing.T) {
 
 				response := httptest.NewRecorder()
 				engine.ServeHTTP(response, r)
-				cancel()
-				if isLate {
+				cancel(tt.cause)
+				if tt.isLate {
 					<-r.Context().Done()
 				}
 				w.WriteHeader(response.Code)
 			})
 			h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
 			stopping := h.restart(t)
-			if isLate {
+			if tt.isLate && tt.want == nil {
 				context.AfterFunc(ctx, func() { stopping.BeginShutdown(time.Second) })
 			}
 
 			task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
-			if _, err := stopping.Start(ctx, task); (err != nil) != isLate {
+			if _, err := stopping.Start(ctx, task); (err != nil) != tt.isLate {
 				t.Errorf("Start error = %v", err)
 			}
 
 			run, err := h.ex.Adopt(t.Context(), task)
-			if err != nil {
-				t.Fatal(err)
+			if !errors.Is(err, tt.want) {
+				t.Fatalf("Adopt error = %v, want %v", err, tt.want)
 			}
-			touch(t, filepath.Join(task.Workspace, "go"))
-			expect(t, wait(t, run), fsm.Passed, "", "")
+			if err == nil {
+				touch(t, filepath.Join(task.Workspace, "go"))
+				expect(t, wait(t, run), fsm.Passed, "", "")
+			}
 		})
 	}
 }

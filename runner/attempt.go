@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/detach"
 	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -20,7 +21,7 @@ import (
 
 var (
 	errStopped  = errors.New("stopped")
-	errDetached = errors.New("left running for the next start of narwhal")
+	errDetached = detach.ErrLeftRunning
 )
 
 // attempt is an attempt on this node that is not yet closed.

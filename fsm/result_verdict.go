@@ -208,7 +208,7 @@ func (v decidingResults) overall() (Status, *jobRecord) {
 // BranchResult returns the status of a branch, and the build that it comes from. b is the newest build of the branch
 // that has a result, and own is that result. The branch is red while a job's last real result is a failure.
 func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
-	if !b.isOfBranch() {
+	if !b.isOfBranch() || b.Status == Passed && !s.hasOtherResults(b) {
 		return own, b.ID
 	}
 
@@ -241,6 +241,27 @@ func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
 		return own, b.ID
 	}
 	return status, job.Job.Build
+}
+
+// hasOtherResults reports whether the commit of b may have another build, or its branch a failed job. Usually neither is
+// so, and a list of all repositories then need not read their jobs.
+func (s *State) hasOtherResults(b *Build) bool {
+	c := &b.Commit
+	host := c.host()
+	repo, ok := s.Repo(c.Repo)
+	if !ok {
+		return true
+	}
+
+	_, found := s.commitRecords.Get(recordKey(repo.ID, host, c.SHA))
+	each(s.commits.Root(), nameKey(c.SHA, ""), func(id BuildID) { found = found || id != b.ID })
+
+	if branch, ok := s.branchRecords.Get(recordKey(repo.ID, host, c.Ref)); ok {
+		for _, j := range branch.Jobs {
+			found = found || j.Rerun != nil
+		}
+	}
+	return found
 }
 
 // resultOfWorkflows is BranchResult for a branch on which only dispatched and scheduled workflows have run.

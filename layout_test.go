@@ -241,7 +241,7 @@ var mayImport = map[string]string{
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec`,
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
-	"internal/node/trigger":   "fsm internal/lib/backoff",
+	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
 	"internal/job/imagebuild": "internal/lib/tlstrust pipeline",
 	"internal/imageshare":     "fsm internal/lib/backoff",
 	"internal/job/checkpoint": "",
@@ -323,6 +323,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/dotenv":                "internal/lib/textfile",
 	"internal/lib/display":                       "",
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor",
+	"internal/job/failedstart":                   "",
 	"internal/job/dockerproxy":                   "",
 	"checkout/internal/gitproto":                 "",
 	"internal/lib/cgroupmem":                     "",
@@ -334,6 +335,7 @@ var mayImport = map[string]string{
 // openPackages may be imported by any package.
 var openPackages = []string{
 	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/lib/stateversion",
+	"internal/job/failedstart",
 }
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.

@@ -184,6 +184,8 @@ type Node struct {
 	Jobs         int                 `json:"jobs" doc:"Number of jobs placed on the node"`
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
 
+	Paused *fsm.Pause `json:"paused,omitempty" doc:"Why the host is broken and gets no jobs; absent if it is healthy"`
+
 	PlanOnly bool    `json:"plan_only,omitempty" doc:"True if the node runs only plan jobs; its capacity is then zero"`
 	Worker   *Worker `json:"worker,omitempty" doc:"Absent for a member of the cluster"`
 }
@@ -348,6 +350,7 @@ func (v *Node) fillFromState(n *fsm.Node) {
 	}
 	v.Name, v.Executor, v.Version, v.Labels, v.Allow = n.Name, n.Executor, n.Version, n.Labels, n.Allow
 	v.Drained, v.DrainedBy, v.DrainUntil = n.Drained, n.DrainedBy, n.DrainUntil
+	v.Paused = n.Paused
 	v.ReservedFor = n.Renamed.Resolve(n.ReservedFor)
 	v.Capacity, v.Reserved, v.Jobs, v.JoinedAt = &capacity, &reserved, n.Placed, n.JoinedAt
 }

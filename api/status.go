@@ -121,6 +121,8 @@ type Status struct {
 	// OneCopyLogs is empty if the log of every finished job has had a second copy, or needs none.
 	OneCopyLogs string `json:"one_copy_logs,omitempty" doc:"Which finished jobs have a log with one copy, if any"`
 
+	Paused []string `json:"paused,omitempty" doc:"The broken nodes and workers, each as NAME: REASON"`
+
 	UnconfirmedRestore string `json:"unconfirmed_restore,omitempty" doc:"What is paused until an admin confirms a restore or recovery; absent if none is pending"`
 
 	Workers *WorkerTotals `json:"workers,omitempty" doc:"Absent if the cluster has no workers, which are not among the members"`
@@ -165,6 +167,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		v.Leader = &view
 	}
 	v.UnconfirmedRestore = state.UnconfirmedRestore()
+	v.Paused = pausedHosts(state)
 	v.OneCopyLogs = oneCopyWarning(state)
 	v.StateVersion, v.Disagreement = state.Version(), bucketMismatch(v.Members)
 	v.Mixed = cmp.Or(outdatedNodes(v.Members, state.Version()), versionMismatch(v.Members))
@@ -239,4 +242,13 @@ func versionMismatch(members []Member) string {
 			fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(byVersion[version])), ", ")))
 	}
 	return strings.Join(parts, "; ") + ": finish the upgrade; new features stay disabled until all nodes support them"
+}
+
+func pausedHosts(s *fsm.State) (hosts []string) {
+	for n := range s.Nodes() {
+		if n.Paused != nil {
+			hosts = append(hosts, n.Name+": "+n.Paused.Reason)
+		}
+	}
+	return hosts
 }

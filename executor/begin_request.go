@@ -36,6 +36,9 @@ func checkSecretsSize(t Task) *fsm.Outcome {
 }
 
 func (t Task) requestBegin(ctx context.Context) error {
+	if err := t.watch.allowBegin(); err != nil {
+		return err
+	}
 	return supervise.Begin(ctx, filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket), t.supervisorSecrets())
 }
 

@@ -112,6 +112,8 @@ type Docker struct {
 	libraries []mount.Mount // empty if the binary is statically linked
 
 	cpuBudget cpuBudget
+	health    engineHealth
+	starts    sync.WaitGroup // includes the abandoned ones
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 	releases    atomic.Int32           // number of Release calls in progress
@@ -200,6 +202,7 @@ func (d *Docker) Name() string { return "docker" }
 
 // Close removes the idle containers and closes the connections to the engine. Job containers keep running.
 func (d *Docker) Close() error {
+	d.starts.Wait()
 	d.closePools()
 	return errors.Join(d.lease.Close(), d.api.Close(), d.puller.Close())
 }
@@ -215,6 +218,10 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if err := t.check(); err != nil {
 		return nil, err
 	}
+	return d.watchStart(ctx, t, d.start)
+}
+
+func (d *Docker) start(ctx context.Context, t Task) (Run, error) {
 	if failed := cmp.Or(checkSecretsSize(t), t.loadWorkflow()); failed != nil {
 		return finishedRun{*failed}, nil
 	}

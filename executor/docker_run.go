@@ -49,11 +49,21 @@ func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 		watch.Go(func() { r.watchSidecars(watchCtx) })
 	}
 	watch.Go(func() { r.trackCPU(watchCtx) })
+
+	if r.init.wait(ctx) {
+		var cancel func()
+		ctx, cancel = r.d.health.whileUp(ctx)
+		defer cancel()
+	}
+
 	var o fsm.Outcome
 	err := r.d.retry(ctx, "wait for attempt "+r.t.Ref.String(), func() (err error) {
 		o, err = r.waitOnce(ctx)
 		return err
 	})
+	if err != nil && errors.Is(context.Cause(ctx), errEngineDown) {
+		return r.outcomeWithoutEngine()
+	}
 	return o, err
 }
 

@@ -36,6 +36,10 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	if err := d.prepare(s); err != nil {
 		return nil, setupError{err}
 	}
+
+	endLimit := t.watch.limit()
+	defer endLimit()
+
 	if r, err := d.startInWarm(ctx, s); r != nil || err != nil {
 		return r, err
 	}
@@ -46,6 +50,7 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	}
 	id, err := d.createContainers(ctx, s)
 	if err == nil {
+		endLimit() // services have their own time to become ready
 		return d.startJobContainer(ctx, s, id)
 	}
 	if isConflict(err) { // the attempt is already running, so its containers must stay
@@ -74,6 +79,13 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
 	r := &dockerRun{d: d, t: s.t, id: id}
 	startJob := func() error {
+		defer s.t.watch.limit()()
+		if !needsBegin(s.t) {
+			if err := s.t.watch.allowBegin(); err != nil {
+				return err
+			}
+		}
+
 		start := func(ctx context.Context) error { return d.api.ContainerStart(ctx, id, container.StartOptions{}) }
 		if err := d.awaitResponse(ctx, start); err != nil {
 			return err
@@ -118,7 +130,11 @@ func precedesJob(s pipeline.Service) bool {
 
 // startServices starts the services concurrently, and then returns the result of awaitServices.
 func (d *Docker) startServices(ctx context.Context, s *attemptSetup) (failed *fsm.Outcome, err error) {
-	if err := d.startSidecars(ctx, s, d.serviceSpecs(s)); err != nil {
+	endLimit := s.t.watch.limit()
+	err = d.startSidecars(ctx, s, d.serviceSpecs(s))
+	endLimit()
+
+	if err != nil {
 		return nil, err
 	}
 	return d.awaitServices(ctx, s.t)

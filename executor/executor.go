@@ -72,6 +72,7 @@ type Task struct {
 	FenceGrace time.Duration
 
 	images   *resolvedImages // set by Docker.ResolveImages
+	watch    *startWatch     // set by Start
 	workflow *steps.Job      // set by loadWorkflow; it has no paths
 
 	builderImage string // set by withBuilder
@@ -137,6 +138,9 @@ type Enterer interface {
 
 // finishedRun is a Run whose outcome is already known, such as an attempt that could not start.
 type finishedRun struct{ outcome fsm.Outcome }
+
+// NothingRunning implements the runner's check for attempts that cannot start a step any more.
+func (finishedRun) NothingRunning() bool { return true }
 
 func (r finishedRun) Wait(context.Context) (fsm.Outcome, error) { return r.outcome, nil }
 func (r finishedRun) Stop(context.Context, time.Duration) error { return nil }

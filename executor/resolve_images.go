@@ -18,6 +18,9 @@ type resolvedImages struct {
 // t, so that Start uses the same images even if a tag moves. The images are not evicted until the caller calls release,
 // which it must do also after an error.
 func (d *Docker) ResolveImages(ctx context.Context, t *Task) (ids map[string]string, release func(), err error) {
+	ctx, cancel := d.health.whileUp(ctx)
+	defer cancel()
+
 	hold := d.store.Hold()
 	infos, failed, err := d.awaitImages(ctx, *t, hold)
 	if failed == nil && err != nil {

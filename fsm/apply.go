@@ -200,6 +200,8 @@ func (tx *txn) apply(c *Command) Result {
 		return tx.addAPIToken(c.AddGrant)
 	case c.UpsertNode != nil:
 		return Result{Err: tx.upsertNode(c.UpsertNode)}
+	case c.SetHealth != nil:
+		return Result{Err: tx.setHealth(c.SetHealth)}
 	case c.DrainNode != nil:
 		return Result{Err: tx.drainNode(c.DrainNode)}
 	case c.RemoveNode != nil:

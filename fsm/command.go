@@ -82,6 +82,8 @@ type Command struct {
 
 	SaveCheckpoint *SaveCheckpoint `cbor:"260,keyasint,omitempty" since:"10"`
 
+	SetHealth *SetHealth `cbor:"270,keyasint,omitempty" since:"12"`
+
 	ClearRepo *ClearRepo `cbor:"275,keyasint,omitempty" since:"11"`
 
 	SetBackups *Backups `cbor:"290,keyasint,omitempty" since:"11"`

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/buildcache"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -118,6 +119,9 @@ type Job struct {
 	LiteralOutputs []string `json:"literal_outputs,omitempty"`
 	TestList       string   `json:"test_list,omitempty"`
 
+	// WaitsUntil is set while a queued job waits for a server that is down. It is the time of its last try.
+	WaitsUntil time.Time `json:"waits_until,omitzero"`
+
 	NotBefore time.Time `json:"not_before,omitzero"` // earliest start of a retry
 	QueuedAt  time.Time `json:"queued_at,omitzero"`
 	StartedAt time.Time `json:"started_at,omitzero"`
@@ -140,7 +144,7 @@ func (j *Job) needs(seq uint32) bool { return slices.Contains(j.Needs, seq) }
 func (j *Job) countEnded(cause Cause) int {
 	n := 0
 	for _, a := range j.runAttempts() {
-		if a.Status.Terminal() && a.Cause == cause && !j.isFreeShortage(&a) {
+		if a.Status.Terminal() && a.Cause == cause && a.FailedStart == "" && !j.isFreeShortage(&a) {
 			n++
 		}
 	}
@@ -184,6 +188,8 @@ type Attempt struct {
 
 	MemoryLimit    int64 `json:"memory_limit,omitempty"`    // the job's MemoryLimit when the attempt was placed
 	MemoryShortage bool  `json:"memory_shortage,omitempty"` // see Outcome.MemoryShortage
+
+	FailedStart failedstart.Kind `json:"failed_start,omitempty"` // see Outcome.FailedStart
 
 	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty"`
 

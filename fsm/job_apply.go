@@ -38,6 +38,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}
+	next.WaitsUntil = time.Time{}
 	next.StartsOnce = tx.policy().startsOnce(j)
 	next.Checkpoints = j.resumableCheckpoints()
 	if _, privileged := tx.policy().privileges(tx.buildOf(j), j); privileged {
@@ -122,6 +123,10 @@ func (tx *txn) startAttempt(c *StartAttempt) error {
 	tx.emitJob(tx.buildOf(j), j)
 	tx.recordAttempt(j, TimelineStarted)
 	tx.recordDeployment(j)
+
+	if j.Kind == KindRun { // a plan job reports its start before it fetches
+		tx.recordGoodStart(j, a)
+	}
 	return nil
 }
 
@@ -240,6 +245,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.BuildCache = o.BuildCache
 	a.EnvironmentURL = o.EnvironmentURL
 	a.MemoryShortage = o.MemoryShortage && o.Cause == CauseNodeLost && tx.version >= stateversion.SafeDefaults
+	tx.recordStartResult(j, a, o)
 	tx.recordUsage(j, a)
 	tx.release(j, a)
 	tx.recordDurations(j, o.Durations)
@@ -248,11 +254,14 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 // requeueForRetry requeues a job whose attempt has ended, if the retry policy allows it, and reports whether it did.
 func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 	failure := o
-	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.nodesAdmitting(j)) {
+	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.nodesAdmitting(j), true) {
 		failure = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
 	}
 
 	wait, again := retry(j, failure, tx.version)
+	if a, _ := j.Current(); a.FailedStart != "" {
+		wait, again = tx.retryStart(j, &a)
+	}
 	if tx.retriesOOM(j, failure) {
 		wait, again, j.RetriedOOM = 0, true, true
 	}
@@ -260,6 +269,7 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 		return false
 	}
 
+	j.WaitsUntil = tx.outageWait(j)
 	j.NotBefore = time.Time{}
 	if wait > 0 {
 		j.NotBefore = tx.now.Add(wait)

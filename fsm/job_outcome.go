@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/buildcache"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -34,6 +35,8 @@ type Outcome struct {
 
 	// Unstarted is set for a job with an environment if its node knows that no step has started or can still start.
 	Unstarted bool `json:"unstarted,omitempty" since:"12" optional:"true"`
+	// FailedStart is set if the attempt has errored before any process of the job ran, and another one may succeed.
+	FailedStart failedstart.Kind `json:"failed_start,omitempty" since:"12" optional:"true"`
 	// MemoryShortage means that the kernel killed a process while the job was below its memory limit. It counts only
 	// with CauseNodeLost.
 	MemoryShortage bool `json:"memory_shortage,omitempty" since:"12" optional:"true"`

@@ -18,7 +18,7 @@ const (
 	ReasonBlocked     ReasonCode = "blocked"  // its dependencies have not passed
 	ReasonHeld        ReasonCode = "held"     // awaiting approval
 	ReasonGroup       ReasonCode = "group"    // its concurrency group is full
-	ReasonBackoff     ReasonCode = "backoff"  // waiting for the retry delay, or for a node that has not failed the job
+	ReasonBackoff     ReasonCode = "backoff"  // waiting for the retry delay, a server, or a node that has not failed the job
 	ReasonPlaced      ReasonCode = "placed"   // already placed
 	ReasonEnded       ReasonCode = "ended"    // already ended
 	ReasonNoNodes     ReasonCode = "no_nodes" // the cluster has no nodes
@@ -27,6 +27,7 @@ const (
 	ReasonMemory      ReasonCode = "memory"
 	ReasonDisk        ReasonCode = "disk"
 	ReasonDrained     ReasonCode = "drained"
+	ReasonPaused      ReasonCode = "paused"       // the host is broken
 	ReasonSilent      ReasonCode = "silent"       // no heartbeat
 	ReasonOutdated    ReasonCode = "outdated"     // the node must be upgraded
 	ReasonBusy        ReasonCode = "busy"         // the node is at its limit of concurrent plan jobs

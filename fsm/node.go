@@ -35,6 +35,10 @@ type Node struct {
 	// Worker is nil for a member of the cluster.
 	Worker *Worker `json:"worker,omitempty" since:"11"`
 
+	// Paused is nil for a healthy host. Apply sets it and FailedStarts; see node_health.go.
+	Paused       *Pause                    `json:"paused,omitempty" since:"12" optional:"true"`
+	FailedStarts map[JobKind]startFailures `json:"failed_starts,omitempty" since:"12" optional:"true"`
+
 	Reserved pipeline.Resources `json:"reserved"` // total requests of the jobs placed on it
 	Placed   int                `json:"placed"`   // number of placed jobs, including plan jobs
 }

@@ -43,6 +43,14 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		// Otherwise it could undo its pool's drain by leaving and joining again.
 		next.Drained, next.DrainedBy = true, ByCluster
 	}
+
+	next.Paused = nil
+	next.FailedStarts = nil
+	if known && old.Incarnation == next.Incarnation {
+		next.Paused = old.Paused
+		next.FailedStarts = old.FailedStarts
+	}
+
 	tx.putRegistration(&next, old)
 	tx.resizeQueued()
 	return nil

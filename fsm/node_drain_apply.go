@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"cmp"
-
-	"github.com/codepr/narwhal/pipeline"
-)
+import "cmp"
 
 // moveAttempt requests the stop of an attempt whose node has reached its drain deadline. The attempt keeps its
 // reservation until the node has stopped it.
@@ -29,11 +25,11 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 }
 
 // endMoved ends an attempt that its node has stopped because of a drain deadline. A drain is neither a failure of
-// the commit nor a node loss, so the job is requeued without counting either. A job with on_node_loss: fail ends
-// instead, and so does a deployment that has started.
+// the commit nor a node loss, so the job is requeued without counting either. A deployment or a job with
+// on_node_loss: fail ends instead, if it has started.
 func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {
 	o.Message = a.Moved
-	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail {
+	if j.Exclusive() && o.FailedStart == "" {
 		o.Status, o.Cause = Errored, CauseNodeLost
 		o.Message = msgNotRerun.format(tx.version, a.Moved)
 		tx.endAttempt(j, a, o)

@@ -50,11 +50,12 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bo
 	}
 }
 
-// hasUntriedNode reports whether the job could run on a Docker node on which it has had no attempt.
-func hasUntriedNode(j *Job, nodes iter.Seq[*Node]) bool {
+// hasUntriedNode reports whether the job could run on a node on which it has had no attempt.
+func hasUntriedNode(j *Job, nodes iter.Seq[*Node], needsDocker bool) bool {
 	for n := range nodes {
 		tried := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Node == n.ID })
-		if !tried && !n.Drained && n.Executor == "docker" && j.Spec != nil && n.Matches(j.Spec.Labels) {
+		matches := j.Spec == nil || n.Matches(j.Spec.Labels)
+		if !tried && !n.Drained && matches && (!needsDocker || n.Executor == "docker" && j.Spec != nil) {
 			return true
 		}
 	}
@@ -137,7 +138,7 @@ func (j *Job) countTries(version uint) int {
 		n--
 	}
 	for _, a := range j.runAttempts() {
-		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled && !j.isFreeShortage(&a)
+		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled && a.FailedStart == "" && !j.isFreeShortage(&a)
 		// Before version 4, every cause counts.
 		if ended && (version < stateversion.AwaitingApproval || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) {
 			n++

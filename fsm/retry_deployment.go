@@ -100,5 +100,5 @@ func (tx *txn) refuseRerun(j *Job, o *Outcome) bool {
 func (o *Outcome) startedNoStep() bool {
 	// A worker of release 211aa235 does not set Unstarted.
 	failedInSetup := (o.Cause == CauseCheckout || o.Cause == CauseImagePull) && len(o.Steps) == 0
-	return o.Unstarted || failedInSetup
+	return o.Unstarted || o.FailedStart != "" || failedInSetup
 }

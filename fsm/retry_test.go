@@ -57,10 +57,10 @@ func TestHasUntriedNode(t *testing.T) {
 		{ID: "c", Executor: "process", Labels: gpu},
 		{ID: "d", Executor: "docker", Labels: gpu, Drained: true},
 	}
-	if hasUntriedNode(j, slices.Values(nodes)) {
+	if hasUntriedNode(j, slices.Values(nodes), true) {
 		t.Error("found a node although none of the others can run the job")
 	}
-	if !hasUntriedNode(j, slices.Values(append(nodes, &Node{ID: "e", Executor: "docker", Labels: gpu}))) {
+	if !hasUntriedNode(j, slices.Values(append(nodes, &Node{ID: "e", Executor: "docker", Labels: gpu})), true) {
 		t.Error("did not find node e")
 	}
 }

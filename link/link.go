@@ -35,6 +35,7 @@ type Hello struct {
 
 	Images   []string `json:"images,omitempty"` // the node's local images, as its container engine names them
 	DiskFull bool     `json:"disk_full,omitempty"`
+	Problem  string   `json:"problem,omitempty"` // as in Load
 
 	// Lost is the node's own loss timeout, which it uses if the leader grants none. FenceGrace is the longest time
 	// between SIGTERM and SIGKILL when its lease expires. Both are 0 if the node is too old to accept Down.Lost.
@@ -63,6 +64,8 @@ type Load struct {
 	Running int     `json:"running"`
 	// DiskFull is true if the node cannot accept jobs until it has freed disk space.
 	DiskFull bool `json:"disk_full,omitempty"`
+	// Problem is the error of the host's probe, if any. DiskFull is then set too, for a leader of an earlier release.
+	Problem string `json:"problem,omitempty"`
 }
 
 // Report is a status update for one attempt. ID orders the reports of one incarnation of a node. A report is resent
@@ -153,6 +156,8 @@ type Work struct {
 	BaseRepair string `json:"base_repair,omitempty"`
 	// Pending is the pipeline.Facts.Pending of a plan job.
 	Pending map[string]pipeline.Changes `json:"pending,omitempty"`
+	// MayWait is true if the job waits when this attempt reports an outage.
+	MayWait bool `json:"may_wait,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.

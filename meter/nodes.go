@@ -10,7 +10,7 @@ var workers = desc("workers", "Workers, by pool or token, and by state: idle, bu
 
 // nodeTotals is the capacity and the load of one node, or of a group of workers.
 type nodeTotals struct {
-	jobs                        int
+	jobs, paused                int
 	cpu, memory                 float64
 	reservedCPU, reservedMemory float64
 	idle, busy, drained         int
@@ -18,6 +18,9 @@ type nodeTotals struct {
 
 func (t *nodeTotals) add(n *fsm.Node) {
 	t.jobs += n.Placed
+	if n.Paused != nil {
+		t.paused++
+	}
 	t.reservedCPU += float64(n.Reserved.CPU) / 1000
 	t.reservedMemory += float64(n.Reserved.Memory)
 	if !n.PlanOnly {
@@ -36,6 +39,7 @@ func (t *nodeTotals) add(n *fsm.Node) {
 
 func (t *nodeTotals) collect(ch chan<- prometheus.Metric, id, name string) {
 	gauge(ch, placedJobs, float64(t.jobs), id, name)
+	gauge(ch, nodePaused, float64(t.paused), id, name)
 	gauge(ch, nodeCPU, t.cpu, id, name)
 	gauge(ch, nodeCPUReserved, t.reservedCPU, id, name)
 	gauge(ch, nodeMem, t.memory, id, name)

@@ -35,6 +35,7 @@ var (
 	queueAge        = desc("queue_oldest_seconds", "Waiting time of the oldest queued job; 0 if the queue is empty.")
 	placedJobs      = desc("placed_jobs", "Jobs assigned to a node, by node.", "node", "name")
 	nodeDrained     = desc("node_drained", "1 if the node is drained and receives no new jobs, otherwise 0.", "node", "name")
+	nodePaused      = desc("node_paused", "1 if the node is broken and gets no jobs; for workers, how many are.", "node", "name")
 	nodeCPU         = desc("node_capacity_cpu_cores", "CPU cores that a node offers to jobs.", "node", "name")
 	nodeCPUReserved = desc("node_reserved_cpu_cores", "CPU cores reserved by jobs on a node.", "node", "name")
 	nodeMem         = desc("node_capacity_memory_bytes", "Memory that a node offers to jobs.", "node", "name")
@@ -47,7 +48,7 @@ var (
 // Describe implements prometheus.Collector.
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		buildsKept, buildsAwaiting, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU,
+		buildsKept, buildsAwaiting, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodePaused, nodeCPU,
 		nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped, workers,
 		backupInterval, backupSuccess, backupSize, backupFailed,
 		poolDemand, poolDesired, poolMachines, poolTime, poolFailed,

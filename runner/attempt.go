@@ -26,15 +26,16 @@ var (
 
 // attempt is an attempt on this node that is not yet closed.
 type attempt struct {
-	ref            fsm.AttemptRef
-	work           link.Work
-	stops          chan stopRequest
-	decisionAdded  chan struct{} // signaled when there may be new decisions
-	done           chan struct{} // closed when the job log is complete
-	mayHaveStarted bool          // an earlier run of narwhal may have started its process
-	rebooted       bool          // the host has restarted since the attempt was accepted
-	ranBeforeBoot  bool          // its supervisor had begun before that restart; used only by runAttempt
-	mayBeRunning   bool          // the executor has not confirmed the end of its processes; used only by runAttempt
+	ref             fsm.AttemptRef
+	work            link.Work
+	stops           chan stopRequest
+	decisionAdded   chan struct{} // signaled when there may be new decisions
+	done            chan struct{} // closed when the job log is complete
+	mayHaveStarted  bool          // an earlier run of narwhal may have started its process
+	rebooted        bool          // the host has restarted since the attempt was accepted
+	ranBeforeBoot   bool          // its supervisor had begun before that restart; used only by runAttempt
+	mayBeRunning    bool          // the executor has not confirmed the end of its processes; used only by runAttempt
+	reachedExecutor bool          // Executor.Start was called; used only by runAttempt
 	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
 	// restarts with another.
 	fenceGrace time.Duration
@@ -130,6 +131,7 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 		return
 	}
 	o.Unstarted = r.isUnstarted(a, &o)
+	o.FailedStart = r.failedStart(a, &o)
 	retained, err := r.finish(a, o, sysLog)
 	close(a.done)
 	if err != nil {
@@ -207,7 +209,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return erroredOutcome(err, fsm.CauseConfig), nil
 	}
 	if err := r.readVaultSecrets(a.prepCtx, &t); err != nil {
-		return erroredOutcome(err, fsm.CauseConfig), nil
+		return serverOutcome(err, fsm.CauseConfig), nil
 	}
 	if names := a.work.Spec.SecretNames(); a.work.FromFork() && len(names) > 0 {
 		sysLog.logf("pull requests from forks get no secrets, so these are not set: %s", strings.Join(names, ", "))
@@ -244,11 +246,17 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	r.createMaskKey(&t)
+
+	a.reachedExecutor = true
 	run, err := r.cfg.Executor.Start(a.prepCtx, t)
 	a.mayBeRunning = !leftNothingRunning(err)
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
+	if wasRefused(run, t) {
+		return r.wait(a, t, run, sysLog)
+	}
+
 	r.mu.Lock()
 	a.started = true
 	if a.state == running {

@@ -92,6 +92,9 @@ type Config struct {
 	// Others reports whether other nodes could run this node's jobs. If it is nil or returns false, the runner keeps
 	// sending heartbeats while its disk hangs.
 	Others func() bool
+	// Probe returns an error if a program that jobs need is broken. If it is nil, the host is never paused, and no attempt
+	// is reported as a failed start.
+	Probe func(context.Context) error
 	// Hangs, if not nil, is called with true when the disk stops responding and with false when it recovers.
 	Hangs func(bool)
 	// OnStop, if not nil, is called when Run begins to stop, also after a fatal error. Run then waits for its calls to

@@ -97,12 +97,15 @@ func (h *hangDetector) await(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// probeDisk writes and syncs one byte. It overwrites in place, so it needs no free space.
-func probeDisk(path string) error {
+// probeDisk writes one byte, and may sync it. It overwrites in place, so it needs no free space.
+func probeDisk(path string, sync bool) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString("\n")
-	return errors.Join(err, f.Sync(), f.Close())
+	if sync {
+		err = errors.Join(err, f.Sync())
+	}
+	return errors.Join(err, f.Close())
 }

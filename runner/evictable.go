@@ -50,7 +50,7 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 		if full := r.disk.Full(); full != wasFull {
 			wasFull = full
 			select {
-			case r.diskFullChanged <- struct{}{}:
+			case r.refusalChanged <- struct{}{}:
 			default:
 			}
 			if r.cfg.Full != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner/internal/planner"
@@ -33,7 +34,17 @@ func (r *Runner) fetchAndPlan(a *attempt, sysLog *systemLog) fsm.Outcome {
 		WithPolicy: r.cfg.WithPolicy, WithAccess: r.cfg.WithAccess, Adjust: r.cfg.Adjust,
 		Actions: r.actionClient(a, sysLog),
 	}, planner.Job{Work: &a.work, Build: a.ref.Job.Build, Logf: sysLog.logf, Attempt: a.ref.N})
-	return p.Run(a.prepCtx, func() error { return r.fetch(a, sysLog) })
+
+	var fetchErr error
+	o := p.Run(a.prepCtx, func() error {
+		fetchErr = r.fetch(a, sysLog)
+		return fetchErr
+	})
+
+	if fetchErr != nil && o.Cause == fsm.CauseCheckout && failedstart.IsOutage(fetchErr.Error()) {
+		o.FailedStart = failedstart.Origin
+	}
+	return o
 }
 
 // CommitTree returns the files of a fetched commit.

@@ -13,13 +13,13 @@ import (
 
 // refusesJobs reports whether the leader must not place jobs on this node.
 func (r *Runner) refusesJobs() bool {
-	return r.disk.Full() || len(r.cfg.Node.ReservedFor) > 0 && !r.reservationConfirmed.Load()
+	return r.disk.Full() || r.health.problem() != "" || len(r.cfg.Node.ReservedFor) > 0 && !r.reservationConfirmed.Load()
 }
 
 // confirmReservation makes the node accept jobs for the rest of the current stream.
 func (r *Runner) confirmReservation() {
 	r.reservationConfirmed.Store(true)
-	signal(r.diskFullChanged)
+	signal(r.refusalChanged)
 }
 
 // admits reports whether the node may start w. The node must allow its capabilities. On a reserved node, the leader

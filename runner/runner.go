@@ -48,14 +48,15 @@ type Runner struct {
 	actions   *actions.Store
 	disk      *diskMonitor
 	hang      *hangDetector
+	health    *healthMonitor
 	images    *imageInventory
 	retained  *retainedJobs
 
-	wakeup          chan struct{} // signaled when the loop should reconcile
-	resync          chan struct{} // signaled when the stream should reconnect
-	attemptEnded    chan struct{} // signaled when an attempt has ended
-	sweepNeeded     chan struct{} // signaled when an attempt may have left an orphan
-	diskFullChanged chan struct{} // signaled when the disk becomes full or stops being full
+	wakeup         chan struct{} // signaled when the loop should reconcile
+	resync         chan struct{} // signaled when the stream should reconnect
+	attemptEnded   chan struct{} // signaled when an attempt has ended
+	sweepNeeded    chan struct{} // signaled when an attempt may have left an orphan
+	refusalChanged chan struct{} // signaled when the result of refusesJobs may have changed
 
 	reservationConfirmed atomic.Bool // by the leader of the current stream
 
@@ -119,7 +120,7 @@ func New(cfg Config) (*Runner, error) {
 			hardLink: cfg.Node.Executor == "docker", // it mounts inputs read-only
 			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads),
 		},
-		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), diskFullChanged: make(chan struct{}, 1),
+		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), refusalChanged: make(chan struct{}, 1),
 		images:    newImageInventory(cfg.Executor, cfg.Log.Warn),
 		retained:  loadRetained(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
 		actions:   actions.NewStore(filepath.Join(cfg.Dir, "actions")),
@@ -134,8 +135,12 @@ func New(cfg Config) (*Runner, error) {
 	r.hang = &hangDetector{
 		timeout: cfg.Lost, log: cfg.Log, notify: cfg.Hangs,
 		enabled: func() bool { return r.Running() > 0 && cfg.Others() },
-		probe:   func() error { return probeDisk(filepath.Join(cfg.Dir, "probe")) },
+		probe:   func() error { return probeDisk(filepath.Join(cfg.Dir, "probe"), true) },
 	}
+	r.health = &healthMonitor{probe: r.probeHost, log: cfg.Log, changed: func() {
+		signal(r.refusalChanged)
+		signal(r.sweepNeeded) // for the containers that a hung engine could not remove
+	}}
 	if s, ok := cfg.Executor.(prewarmer); ok {
 		r.disk.setPrewarm = s.Stock
 	}
@@ -212,6 +217,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	g.Go(func() error { return r.archives.uploadLoop(gctx) })
 	g.Go(func() error { return r.diskLoop(gctx) })
 	g.Go(func() error { return r.hang.run(gctx) })
+	if r.cfg.Probe != nil {
+		g.Go(func() error { return r.health.run(gctx) })
+	}
 	g.Go(func() error {
 		defer r.cfg.OnStop()
 		select {

@@ -60,7 +60,7 @@ func (r *Runner) hello() *link.Hello {
 	r.reservationConfirmed.Store(false)
 	h := &link.Hello{
 		Node: r.cfg.Node, Runs: []fsm.AttemptRef{}, Have: r.cfg.Checkout.Have(), Images: r.images.list(), DiskFull: r.refusesJobs(),
-		Lost: r.cfg.Lost, FenceGrace: r.longestFenceGrace(), StateVersion: fsm.StateVersion,
+		Lost: r.cfg.Lost, FenceGrace: r.longestFenceGrace(), StateVersion: fsm.StateVersion, Problem: r.health.problem(),
 	}
 	h.Runs = append(h.Runs, sortedRefs(r.attempts)...)
 	return h
@@ -93,7 +93,7 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-r.outbox.wake:
-		case <-r.diskFullChanged: // report it now, or jobs keep arriving until the next heartbeat
+		case <-r.refusalChanged: // report it now, or jobs keep arriving until the next heartbeat
 			up.Beat = r.heartbeat()
 		case <-r.leaderBeatChanged:
 			ticker.Reset(r.beatInterval())
@@ -121,6 +121,7 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 func (r *Runner) heartbeat() *link.Beat {
 	load := r.cfg.Load()
 	load.Running, load.DiskFull = r.Running(), r.refusesJobs()
+	load.Problem = r.health.problem()
 	return &link.Beat{Seq: r.lease.recordHeartbeat(time.Now()), Load: load}
 }
 

@@ -241,7 +241,7 @@ type Observations struct {
 // that has any:
 //   - lost attempts and departed nodes;
 //   - moves off drained nodes, timeouts and due schedules;
-//   - job placements.
+//   - job placements, and changes of health.
 //
 // due is the next time at which a retry or a schedule becomes due.
 func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (commands []fsm.Command, due time.Time) {
@@ -269,7 +269,9 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 	for i := range place {
 		commands = append(commands, fsm.Command{AssignJob: &place[i]})
 	}
-	return commands, earliest(due, nextFire)
+
+	health, nextResume := healthChanges(s, obs.Fleet, now)
+	return append(commands, health...), earliest(due, nextFire, nextResume)
 }
 
 // removeNode returns the commands that remove a departed node: first they declare its attempts lost, then they

@@ -1,17 +1,19 @@
 package sched
 
-// This file keeps a retry off the nodes that have failed its job. A broken node ends each attempt at once, so in a busy
-// cluster it is the only one with room. It would otherwise use up the attempts of every queued job.
-
 import (
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 )
 
-// avoidFor limits how long a job waits for another node. The cause may have been elsewhere, such as a forge's outage.
+// This file keeps a job's last try off the hosts that have failed it. A host that is broken but not yet paused ends each
+// attempt at once, so in a busy cluster it is the only one with room.
+
+// avoidFor limits how long a job avoids a host on which it had started, or which is of an earlier release. The host's
+// health says nothing about such a failure.
 const avoidFor = 10 * time.Minute
 
 // nodeSpecific reports whether an attempt that ended with this cause may succeed on another node: the node was lost,
@@ -20,14 +22,14 @@ func nodeSpecific(c fsm.Cause) bool {
 	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
 }
 
-// recentFailures returns the job's attempts that a node has failed within avoidFor, unless the node has restarted since.
-// The latest comes first.
+// recentFailures returns the job's attempts whose hosts it avoids, unless they have restarted since. The latest comes first.
 func (r *round) recentFailures(j *fsm.Job) (failures []*fsm.Attempt) {
 	for i := range slices.Backward(j.Attempts) {
 		a := &j.Attempts[i]
-		if age := r.now.Sub(a.EndedAt); !nodeSpecific(a.Cause) || age >= avoidFor || age <= -maxClockSkew {
+		if !r.avoidsHostOf(j, a) {
 			continue
 		}
+
 		if n, ok := r.sel.state.Node(a.Node); ok && n.Incarnation == a.Incarnation {
 			failures = append(failures, a)
 		}
@@ -35,9 +37,24 @@ func (r *round) recentFailures(j *fsm.Job) (failures []*fsm.Attempt) {
 	return failures
 }
 
+func (r *round) avoidsHostOf(j *fsm.Job, a *fsm.Attempt) bool {
+	switch {
+	case a.FailedStart == failedstart.Host:
+		return false
+	case a.FailedStart == failedstart.Unknown:
+		return slices.ContainsFunc(j.Attempts, func(o fsm.Attempt) bool { return o.N != a.N && o.FailedStart == a.FailedStart })
+	case a.FailedStart.Waits():
+		return r.waiting[j.ID] || !j.WaitsUntil.IsZero() && !j.WaitsUntil.After(r.now)
+	}
+
+	age := r.now.Sub(a.EndedAt)
+	return nodeSpecific(a.Cause) && age < avoidFor && age > -maxClockSkew
+}
+
 type retryKey struct {
 	class   *jobClass
 	avoided string // the IDs of the nodes
+	waiting bool
 }
 
 // classOf returns the class of a job in this round. It excludes the nodes of the job's recent failures, if another
@@ -50,12 +67,14 @@ func (r *round) classOf(j *fsm.Job) *jobClass {
 	}
 	narrowed := *class // shares the verdicts
 	for _, a := range failures {
-		narrowed.avoided = append(narrowed.avoided, a.Node)
+		if !slices.Contains(narrowed.avoided, a.Node) {
+			narrowed.avoided = append(narrowed.avoided, a.Node)
+		}
 	}
-	key := retryKey{class, fmt.Sprint(narrowed.avoided)}
+	key := retryKey{class, fmt.Sprint(narrowed.avoided), r.waiting[j.ID]}
 	if r.retries[key] == nil {
 		r.retries[key] = class
-		if r.fitsIdleNode(&narrowed) || class.fitsNewMachine() {
+		if key.waiting || r.fitsIdleNode(&narrowed) || class.fitsNewMachine() {
 			r.retries[key] = &narrowed
 		}
 	}
@@ -65,7 +84,9 @@ func (r *round) classOf(j *fsm.Job) *jobClass {
 // avoidanceEnd returns the time at which the first of the job's recent failures expires, or zero if it has none.
 func (r *round) avoidanceEnd(j *fsm.Job) (end time.Time) {
 	for _, a := range r.recentFailures(j) {
-		end = earliest(end, a.EndedAt.Add(avoidFor))
+		if a.FailedStart == "" {
+			end = earliest(end, a.EndedAt.Add(avoidFor))
+		}
 	}
 	return end
 }
@@ -73,7 +94,11 @@ func (r *round) avoidanceEnd(j *fsm.Job) (end time.Time) {
 // avoidanceMessage returns the reason why a job avoids a node, or "".
 func (r *round) avoidanceMessage(j *fsm.Job, n *fsm.Node) string {
 	for _, a := range r.recentFailures(j) {
-		if a.Node == n.ID && r.classOf(j).avoids(n) {
+		switch {
+		case a.Node != n.ID || !r.classOf(j).avoids(n):
+		case a.FailedStart != "":
+			return fmt.Sprintf("the job did not start here (%s), so it waits for another %s", a.Cause, kindOf(n))
+		default:
 			return fmt.Sprintf("an attempt ended here with %s, so the job waits up to %s for another %s",
 				a.Cause, a.EndedAt.Add(avoidFor).Sub(r.now).Round(time.Second), kindOf(n))
 		}

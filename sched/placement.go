@@ -17,6 +17,8 @@ type Presence struct {
 	Full         bool            // the node's disk is full, so it accepts no jobs
 	Reserved     bool            // the node's hello has a ReservedFor
 	StateVersion uint            // the newest state version that the node supports; 0 if it is not to be checked
+
+	problem string // see link.Load.Problem
 }
 
 // outdated reports whether the node is too old for the state, so that it would ignore settings of its jobs. That
@@ -35,7 +37,7 @@ func (p Presence) outdated(s *fsm.State, n *fsm.Node) bool {
 // available reports whether the node is connected and accepts jobs.
 func (p Presence) available(s *fsm.State, n *fsm.Node) bool {
 	live := p.Connected && p.Incarnation == n.Incarnation
-	return live && !n.Drained && !p.Full && !p.outdated(s, n) && !p.awaitsReservation(n)
+	return live && !n.Drained && n.Paused == nil && !p.Full && !p.outdated(s, n) && !p.awaitsReservation(n)
 }
 
 // Fleet holds the presence of each node. It exists only in the leader's memory.
@@ -85,6 +87,7 @@ type round struct {
 
 	noRoom, noReservation map[*jobClass]bool
 	retries               map[retryKey]*jobClass
+	waiting               map[fsm.JobID]bool // see holdForOutages
 }
 
 func newRound(sel *selector, fleet Fleet, now time.Time) *round {
@@ -93,6 +96,8 @@ func newRound(sel *selector, fleet Fleet, now time.Time) *round {
 		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool),
 	}
 	r.queue, r.due = readQueue(sel, now)
+	r.holdForOutages()
+
 	for _, c := range r.nodes {
 		if r.queue.hasPlans && c.node.Worker == nil {
 			c.plans = freePlanSlots(sel.state, c.node)

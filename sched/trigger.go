@@ -38,5 +38,5 @@ func triggerReason(s *fsm.State, j *fsm.Job) fsm.Reason {
 		}
 		return fsm.Reason{Code: fsm.ReasonDownstream, Message: message}
 	}
-	return fsm.Reason{Code: fsm.ReasonDownstream, Message: "starting a build of " + repo + ": reading its remote"}
+	return fsm.Reason{Code: fsm.ReasonDownstream, Message: "starting a build of " + repo + ": waiting for its git server"}
 }

@@ -89,6 +89,8 @@ func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 			"requires a developer's approval: narwhal approve %d", fsm.BuildForksSetting, j.ID.Build)}, true
 	case j.Status == fsm.Held:
 		return fsm.Reason{Code: fsm.ReasonHeld, Message: heldMessage(s, j)}, true
+	case waitsForServer(j, now):
+		return fsm.Reason{Code: fsm.ReasonBackoff, Message: outageMessage(j, now)}, true
 	case inBackoff(j, now):
 		return fsm.Reason{Code: fsm.ReasonBackoff, Message: fmt.Sprintf("retrying in %s",
 			j.NotBefore.Sub(now).Round(time.Second))}, true
@@ -154,6 +156,8 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 			n.Version, s.Version(), kindOf(n))}
 	case p.awaitsReservation(n):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: "has --reserve-for, so it runs no jobs until all nodes are upgraded"}
+	case p.pauseReason(n) != "":
+		return fsm.Reason{Code: fsm.ReasonPaused, Message: "paused: " + p.pauseReason(n)}
 	case p.Full:
 		return fsm.Reason{Code: fsm.ReasonDisk, Message: "its disk is full"}
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:

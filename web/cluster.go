@@ -115,6 +115,8 @@ func nodeStatus(n *api.Node) statusLabel {
 		return statusLabel{fsm.Canceled, "disconnected"}
 	case !n.Alive:
 		return statusLabel{fsm.Failed, "lost"}
+	case n.Paused != nil:
+		return statusLabel{fsm.Errored, "paused"}
 	case n.DiskFull:
 		return statusLabel{fsm.Errored, "disk full: not accepting jobs"}
 	case n.Drained && n.Jobs > 0:

@@ -49,6 +49,14 @@ groups:
           summary: Jobs lost their node {{ $value | humanize }} times in half an hour.
           action: A node keeps failing or losing its network. `narwhal nodes` shows which nodes are down, and `narwhal build timeline BUILD` shows where a job ran.
 
+      - alert: NarwhalHostPaused
+        expr: max by (name) (max_over_time(narwhal_node_paused[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.name }} is broken, so it gets no jobs."
+          action: Run narwhal status for the reason. The host returns by itself when it is repaired.
+
       - alert: NarwhalDiskFull
         expr: narwhal_disk_full == 1
         for: 5m

@@ -84,7 +84,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 		checkQuorum(status), files, checkUniformity(status, reports, s), checkClocks(reports),
 		forges, checkBrokers(reports), checkBucket(status), checkRestoreAndBackups(status),
 		checkSilentAddresses(d.cfg.Members(), reports), checkPlanners(status, s), checkWorkerTokens(s),
-		checkRenamedEntries(s),
+		checkRenamedEntries(s), checkPaused(status),
 	)
 	for _, r := range reports {
 		for _, f := range nodeFindings(r) {

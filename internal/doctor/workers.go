@@ -15,7 +15,7 @@ const maxListedTokens = 10
 // checkPlanners reports a cluster in which no build can start. Each build begins with a plan job, and workers run none.
 func checkPlanners(status api.Status, s *fsm.State) []api.Finding {
 	for _, m := range status.Members {
-		if n, ok := s.Node(m.ID); ok && m.Alive && !m.Full && !m.Hangs && !n.Drained {
+		if n, ok := s.Node(m.ID); ok && m.Alive && !m.Full && !m.Hangs && !n.Drained && n.Paused == nil {
 			return nil
 		}
 	}
@@ -52,4 +52,12 @@ func checkWorkerTokens(s *fsm.State) []api.Finding {
 
 func givesRoot(p pipeline.Permission) bool {
 	return p.Capability == pipeline.CapDocker || p.Capability == pipeline.CapPrivileged
+}
+
+// checkPaused reports the nodes and workers that are broken.
+func checkPaused(status api.Status) (findings []api.Finding) {
+	for _, host := range status.Paused {
+		findings = append(findings, failure("node", "repair the host; it then gets jobs again by itself", "paused %s", host))
+	}
+	return findings
 }

@@ -37,6 +37,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	}
 	loops := stage.New(ctx, "leader")
 	loops.Start("dispatcher", n.dispatcher.Lead)
+	loops.Start("handover", n.handOverWhenUnfit)
 	loops.Start("vanished workers", n.gateway.Lead)
 	loops.Start("mender", n.storage.RepairCluster)
 	loops.Start("archived blobs", n.storage.RepairArchived)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -15,22 +16,44 @@ import (
 // refsCall lists the branches and tags of a remote, on a node that has git.
 var refsCall = peer.Call[api.HeadsRequest, api.RemoteRefs]{Path: "/node/v1/heads"}
 
+// peerListingTimeout limits the wait for other nodes after this one has failed to list a remote.
+const peerListingTimeout = 10 * time.Second
+
 func (n *node) serveRefs(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
 	if n.worker == nil {
 		return nil, peer.Errorf(http.StatusNotFound, "git is unavailable because this node runs no jobs")
 	}
-	refs, err := n.listRemote(ctx, request)
+	refs, err := n.listRemoteHere(ctx, request)
 	if err != nil {
 		return nil, peer.Errorf(http.StatusBadGateway, "%s", err)
 	}
 	return refs, nil
 }
 
-// listRemote is the node's api.RefLister. A witness has no git, so it asks another node.
+// listRemote is the node's api.RefLister. A witness has no git, so it asks another node. So does a node whose own
+// git or network may be at fault.
 func (n *node) listRemote(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
 	if n.worker == nil {
-		return n.listRemoteOnPeer(ctx, request)
+		return n.listRemoteOnPeer(ctx, request, n.peers.Ranked(request.CloneURL))
 	}
+
+	refs, err := n.listRemoteHere(ctx, request)
+	var refusal interface{ Permanent() bool }
+	if err == nil || errors.As(err, &refusal) || ctx.Err() != nil {
+		return refs, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, peerListingTimeout)
+	defer cancel()
+
+	others := n.peers.Ranked(request.CloneURL)
+	if refs, peerErr := n.listRemoteOnPeer(ctx, request, others[:min(len(others), 2)]); peerErr == nil {
+		return refs, nil
+	}
+	return refs, err
+}
+
+func (n *node) listRemoteHere(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
 	ctx, err := n.withGitPolicy(ctx, request.Repo)
 	if err != nil {
 		return nil, err
@@ -49,9 +72,9 @@ func (n *node) listRemote(ctx context.Context, request api.HeadsRequest) (api.Re
 }
 
 // listRemoteOnPeer tries the other nodes until one succeeds.
-func (n *node) listRemoteOnPeer(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
+func (n *node) listRemoteOnPeer(ctx context.Context, request api.HeadsRequest, nodes []fsm.NodeID) (api.RemoteRefs, error) {
 	errs := []error{errors.New("no node that runs jobs could list the remote's refs")}
-	for _, id := range n.peers.Ranked(request.CloneURL) {
+	for _, id := range nodes {
 		refs, err := refsCall.On(ctx, n.peers, id, request)
 		if err == nil {
 			return refs, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
@@ -207,6 +208,11 @@ func jobSettings() []Definition {
 			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: strconv.Itoa(fsm.DefaultQueueLimit), Restricted: true,
 			Label: "Queue limit", Section: limitSection, Units: countOf("builds"),
 			Summary: "Maximum number of unfinished builds of a repository",
+		},
+		{
+			Name: failedstart.WaitSetting, Kind: KindDuration, Scope: Anywhere, Default: failedstart.DefaultWait,
+			Label: "Wait during an outage", Section: limitSection, Units: durationUnits, check: checkOutageWait,
+			Summary: "How long a job waits for a git server, forge, registry or Vault that is down",
 		},
 		{
 			Name: KeepBuilds, Kind: KindNumber, Scope: Anywhere, Default: "100000", Restricted: true,

@@ -93,3 +93,23 @@ func newExecutor(
 		Peers: deps.ImagePeers, PackageExpiry: e.PackageExpiry, NewNamespaces: e.NewNamespaces,
 	}, log)
 }
+
+// probe returns the value of runner.Config.Probe. A local run has none, because its user expects an error at once.
+func (w *Worker) probe(cfg Config) func(context.Context) error {
+	if cfg.Executor.Standalone {
+		return nil
+	}
+
+	return func(ctx context.Context) error {
+		if docker, ok := w.Docker(); ok && !cfg.PlanOnly {
+			if err := docker.Probe(ctx); err != nil {
+				return err
+			}
+		}
+
+		if _, err := gitversion.Find(); err != nil {
+			return fmt.Errorf("git does not work: %w", err)
+		}
+		return nil
+	}
+}

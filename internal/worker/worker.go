@@ -145,7 +145,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity, w.sources},
 		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
-		WithScope: withScope, OnStop: w.beginShutdown,
+		WithScope: withScope, OnStop: w.beginShutdown, Probe: w.probe(cfg),
 
 		// The leader's timeouts replace Beat and Lease, unless it is of an earlier release.
 		Beat: min(link.DefaultBeat, node.SuspectAfter/3), Lease: node.LostAfter * 4 / 5, FenceGrace: node.LostAfter / 10,

@@ -43,6 +43,8 @@ func selectTestNodes(nodes []api.Node) (targets []api.Node, findings []api.Findi
 		case len(n.ReservedFor) > 0 && !slices.ContainsFunc(n.ReservedFor, admitsTests):
 			skip(api.CheckWarning, "the node is reserved for "+strings.Join(n.ReservedFor, ", "),
 				"to test it, also start it with --reserve-for "+fsm.DoctorRepo)
+		case n.Paused != nil:
+			skip(api.CheckFailure, "the node is paused: "+n.Paused.Reason, "repair the host")
 		case n.DiskFull:
 			skip(api.CheckFailure, "the node's disk is full", "free disk space, or raise --disk-high")
 		case slices.ContainsFunc(nodes, hasSameName):

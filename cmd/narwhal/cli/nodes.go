@@ -74,7 +74,7 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 
 // stateCell returns the node's state as a table cell, highlighted unless the node is healthy.
 func stateCell(n api.Node) any {
-	if !n.Alive || n.Drained || n.DiskFull {
+	if !n.Alive || n.Drained || n.DiskFull || n.Paused != nil {
 		return terminal.Warning(nodeState(n))
 	}
 	return nodeState(n)
@@ -88,6 +88,8 @@ func nodeState(n api.Node) string {
 		return "unreachable"
 	case n.Drained:
 		return "drained"
+	case n.Paused != nil:
+		return "paused"
 	case n.DiskFull:
 		return "disk full"
 	case n.Worker != nil:

@@ -82,6 +82,9 @@ narwhal status --addr https://ci.example.com --token-file token`,
 				terminal.Row(w, "disk not responding",
 					fmt.Sprintf("on %s: no jobs run there until the disk recovers", strings.Join(hanging, ", ")))
 			}
+			for _, host := range s.Paused {
+				terminal.Row(w, "paused", host)
+			}
 			printEngineWarnings(w, s.Members)
 			printComparison(w, s.Comparison)
 			if s.Disagreement != "" {

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"time"
 )
 
 // The oldest supported version, which is that of Debian 11.
 const oldestMajor, oldestMinor = 2, 30
+
+const timeout = 30 * time.Second
 
 // ErrTooOld is returned when git is older than 2.30.
 var ErrTooOld = errors.New("git is too old")
@@ -31,11 +34,19 @@ func Find() (Git, error) {
 	if err != nil {
 		return Git{}, fmt.Errorf("%w; install git %d.%d or newer", err, oldestMajor, oldestMinor)
 	}
-	out, err := exec.Command(path, "version").Output()
+
+	var out strings.Builder
+	cmd := exec.Command(path, "version")
+	cmd.Stdout = &out
+	cmd.WaitDelay = timeout
+	if err = cmd.Start(); err == nil {
+		defer time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() }).Stop()
+		err = cmd.Wait()
+	}
 	if err != nil {
 		return Git{}, fmt.Errorf("run %s version: %w", path, err)
 	}
-	return parse(path, strings.TrimSpace(string(out)))
+	return parse(path, strings.TrimSpace(out.String()))
 }
 
 func parse(path, output string) (Git, error) {

@@ -20,6 +20,8 @@ const (
 	reconnectGrace = 30 * time.Second
 	// replaceAfter is how long an unavailable worker keeps its machine.
 	replaceAfter = 2 * time.Minute
+	// replacePausedAfter is how long a broken worker keeps its machine, which lets its engine restart.
+	replacePausedAfter = 15 * time.Second
 	// exitGrace is the time for a spent or drained worker to finish its uploads and exit.
 	exitGrace = 30 * time.Second
 	// listLag is how long after the end of its create command a machine may be missing from the list.
@@ -48,7 +50,7 @@ func (r *round) takesJobs(n *fsm.Node) bool {
 	if n.Worker != nil && r.obs.starting[n.Name] {
 		grace = replaceAfter
 	}
-	return !n.Drained && !n.Spent() && r.obs.unavailableFor(n.ID, r.now) < grace
+	return !n.Drained && !n.Spent() && n.Paused == nil && r.obs.unavailableFor(n.ID, r.now) < grace
 }
 
 func (p *poolRound) surveyMachine(m machine) {
@@ -102,6 +104,8 @@ func (p *poolRound) hasWorked(m machine) bool {
 func (p *poolRound) failure(m machine) string {
 	switch create := p.creates[m.Name]; {
 	case m.token.HadJob:
+	case p.staysBroken(m):
+		return fmt.Sprintf("machine %s is broken: %s", m.Name, m.worker.Paused.Reason)
 	case p.neverAccepts(m):
 		return fmt.Sprintf("the worker of machine %s joined, but never accepted jobs; "+
 			"check its log, its free disk space and its version", m.Name)
@@ -118,6 +122,10 @@ func (p *poolRound) failure(m machine) string {
 		return fmt.Sprintf("machine %s did not join within %s", m.Name, p.JoinTimeout)
 	}
 	return ""
+}
+
+func (p *poolRound) staysBroken(m machine) bool {
+	return m.worker != nil && m.worker.Paused != nil && p.obs.unavailableFor(m.worker.ID, p.now) >= replacePausedAfter
 }
 
 // neverAccepts reports whether a machine's worker has joined, but has not become available in time.
@@ -168,6 +176,8 @@ func (p *poolRound) endOfUse(m machine) string {
 		if m.idleFor(p.now) >= exitGrace {
 			return "its worker is spent or drained"
 		}
+	case p.staysBroken(m):
+		return "it is broken: " + m.worker.Paused.Reason
 	case unavailable >= replaceAfter:
 		return "its worker is unavailable"
 	case unavailable >= reconnectGrace && p.isMissing(m):

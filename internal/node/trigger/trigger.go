@@ -13,9 +13,12 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/settings"
 )
 
 const (
@@ -45,18 +48,27 @@ type Starter struct {
 func (s *Starter) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	active := make(map[fsm.JobID]bool)
-	done := make(chan fsm.JobID, maxConcurrent)
+	done := make(chan fsm.JobID)
+	slots := semaphore.NewWeighted(maxConcurrent)
+
 	for {
 		state, changed := s.Watch()
 		began := time.Now()
 		ready := s.Ready(state)
 		took := time.Since(began)
 		for _, j := range ready {
-			if !active[j.ID] && len(active) < maxConcurrent {
+			if !active[j.ID] {
 				active[j.ID] = true
 				group.Go(func() error {
-					defer func() { done <- j.ID }()
-					return s.start(ctx, j.ID)
+					if err := s.start(ctx, j.ID, slots); err != nil {
+						return err
+					}
+
+					select {
+					case done <- j.ID:
+					case <-ctx.Done():
+					}
+					return nil
 				})
 			}
 		}
@@ -73,25 +85,36 @@ func (s *Starter) Run(ctx context.Context) error {
 	}
 }
 
-// start proposes the command for one job. If the remote cannot be read, it retries with increasing delays.
-func (s *Starter) start(ctx context.Context, id fsm.JobID) error {
-	for try := 1; ; try++ {
+// start proposes the command for one job. It waits during an outage of the remote, and retries its other failures with
+// increasing delays.
+func (s *Starter) start(ctx context.Context, id fsm.JobID, slots *semaphore.Weighted) error {
+	began := time.Now()
+
+	for try := 1; slots.Acquire(ctx, 1) == nil; {
 		state, _ := s.Watch()
 		j, ok := state.Job(id)
 		if !ok || j.Status != fsm.Queued {
+			slots.Release(1)
 			return nil
 		}
+
 		c := s.Resolve(ctx, state, j)
-		if ctx.Err() != nil {
+		slots.Release(1)
+
+		limit, _ := settings.For(state, j.Repo).Duration(failedstart.WaitSetting)
+		switch failed := c.Cause == fsm.CauseCheckout; {
+		case ctx.Err() != nil:
 			return nil // the next leader starts the build
-		}
-		if c.Cause != fsm.CauseCheckout || try == maxTries {
+		case failed && failedstart.IsOutage(c.Message) && time.Since(began) < limit:
+			backoff.Sleep(ctx, failedstart.RetryInterval)
+		case failed && try < maxTries:
+			backoff.Sleep(ctx, firstDelay<<(try-1))
+			try++
+		default:
 			return s.propose(ctx, &c)
 		}
-		if !backoff.Sleep(ctx, firstDelay<<(try-1)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 func (s *Starter) propose(ctx context.Context, c *fsm.TriggerBuild) error {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
@@ -16,6 +17,7 @@ type leader struct {
 	mu      sync.Mutex
 	state   *fsm.State
 	changed chan struct{}
+	failure string // the error of a remote that does not respond
 }
 
 func newLeader(t *testing.T) *leader {
@@ -71,7 +73,7 @@ func (l *leader) lead(t *testing.T, remote func(context.Context, *fsm.Job) bool,
 		},
 		Resolve: func(ctx context.Context, _ *fsm.State, j *fsm.Job) fsm.TriggerBuild {
 			if !remote(ctx, j) {
-				return fsm.TriggerBuild{Job: j.ID, Cause: fsm.CauseCheckout}
+				return fsm.TriggerBuild{Job: j.ID, Cause: fsm.CauseCheckout, Message: l.failure}
 			}
 			return fsm.TriggerBuild{Job: j.ID, Commit: fsm.Commit{Repo: "acme/deploy", SHA: "d"}}
 		},
@@ -116,6 +118,22 @@ func TestNextLeaderStartsTheRemainingBuilds(t *testing.T) {
 		l.lead(t, func(context.Context, *fsm.Job) bool { return true }, func() bool { return l.job(1).Status.Terminal() })
 		if state, _ := l.watch(); state.BuildCount() != 3 || l.job(1).Downstream != 3 || l.job(2).Downstream != 2 {
 			t.Errorf("%d builds; the jobs started %d and %d", state.BuildCount(), l.job(1).Downstream, l.job(2).Downstream)
+		}
+	})
+}
+
+func TestTriggerWaitsDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeader(t)
+		l.failure = "errno=Connection refused"
+		back := time.Now().Add(25 * time.Minute)
+
+		l.lead(t, func(_ context.Context, j *fsm.Job) bool {
+			return j.ID.Seq == 1 && time.Now().After(back)
+		}, func() bool { return l.job(2).Status.Terminal() })
+
+		if a, b := l.job(1), l.job(2); a.Status != fsm.Passed || b.Cause != fsm.CauseCheckout {
+			t.Errorf("the jobs are %s and %s (%s)", a.Status, b.Status, b.Cause)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -26,7 +27,7 @@ func (w Worker) Hello(claimed *link.Hello) *link.Hello {
 	}
 	return &link.Hello{
 		Node: w.Token.Registration(node), Runs: claimed.Runs, Have: names(claimed.Have), Images: names(claimed.Images),
-		DiskFull: claimed.DiskFull, StateVersion: claimed.StateVersion,
+		DiskFull: claimed.DiskFull, Problem: display.Line(claimed.Problem, maxNameLength), StateVersion: claimed.StateVersion,
 		Lost: link.DefaultLost, FenceGrace: min(max(claimed.FenceGrace, time.Second), maxFenceGrace),
 	}
 }
@@ -45,6 +46,7 @@ func Beat(claimed *link.Beat) *link.Beat {
 		beat.Load.CPU = 0
 	}
 	beat.Load.Memory, beat.Load.Disk = clamp(beat.Load.Memory), clamp(beat.Load.Disk)
+	beat.Load.Problem = display.Line(beat.Load.Problem, maxNameLength)
 	return &beat
 }
 
@@ -175,7 +177,7 @@ func (w Worker) outcome(j *fsm.Job, ref fsm.AttemptRef, claimed fsm.Outcome, upl
 		Status: c.Status, Cause: c.Cause, ExitCode: c.ExitCode, Message: c.Message, Permanent: c.Permanent, Steps: c.Steps,
 		LogBytes: c.LogBytes, LogOneCopy: c.LogOneCopy, LogUnwritten: c.LogUnwritten, Warnings: c.Warnings,
 		PeakMemory: c.PeakMemory, CPUTime: c.CPUTime, Throttled: c.Throttled, BuildCache: c.BuildCache,
-		Unstarted: c.Unstarted, MemoryShortage: c.MemoryShortage,
+		Unstarted: c.Unstarted, FailedStart: c.FailedStart, MemoryShortage: c.MemoryShortage,
 		Tests: c.Tests, TestList: c.TestList, Durations: c.Durations, Coverage: c.Coverage,
 		Outputs: c.Outputs, LiteralOutputs: c.LiteralOutputs, Summary: c.Summary, EnvironmentURL: c.EnvironmentURL,
 		Generated: c.Generated, DeletedArtifacts: c.DeletedArtifacts, Checkpoints: w.checkpoints(ref, c.Checkpoints, uploaded),

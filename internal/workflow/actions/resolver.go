@@ -15,6 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -30,6 +31,8 @@ type Resolver struct {
 	CheckIdentity func(ctx context.Context, repo, ref, sha string) error
 	// LastAttempt is true if the plan job would not be retried. A transient failure is then treated like any other.
 	LastAttempt bool
+	// MayWait is true if the plan job would wait for the end of an outage, even after its last attempt.
+	MayWait bool
 
 	mu        sync.Mutex
 	versions  map[string]func() (version, error)         // by name and ref
@@ -114,6 +117,7 @@ func (r *Resolver) resolve(ctx context.Context, ref reference, server string) (v
 	switch {
 	case err == nil || isPermanent(err):
 		return v, err
+	case r.MayWait && failedstart.IsOutage(err.Error()):
 	case r.LastAttempt && ctx.Err() == nil:
 		return v, fmt.Errorf("%w; when the host responds again, retry the whole build", err)
 	}

@@ -15,6 +15,7 @@ const lastAttempt = 3
 func (p *Planner) resolver() *actions.Resolver {
 	if p.actions == nil {
 		p.actions = &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity, LastAttempt: p.attempt >= lastAttempt}
+		p.actions.MayWait = p.work.MayWait
 		p.actions.Work = new(p.verifiedWork())
 	}
 	return p.actions

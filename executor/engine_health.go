@@ -1,0 +1,113 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/supervise"
+)
+
+// This file keeps an engine that is down or hangs from holding jobs.
+
+const (
+	engineProbeTimeout = 15 * time.Second
+	// engineGrace is how long jobs wait for an engine that fails its probes, which lets it restart.
+	engineGrace = 30 * time.Second
+)
+
+var errEngineDown = errors.New("the container engine is not responding")
+
+// engineHealth holds the results of the engine's probes.
+type engineHealth struct {
+	mu           sync.Mutex
+	failingSince time.Time
+	up           context.Context // ends when jobs stop waiting; nil until it is needed
+	markDown     context.CancelFunc
+}
+
+// Probe returns an error if the engine does not respond. After it has failed for a while, attempts stop waiting for the
+// engine. Their steps keep running.
+func (d *Docker) Probe(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, engineProbeTimeout)
+	defer cancel()
+
+	began := time.Now()
+	_, err := d.api.ContainerList(limited, container.ListOptions{Limit: 1, Filters: d.scope.Filter()})
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+
+	d.health.record(ctx, began, err)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errEngineDown, err)
+	}
+	return nil
+}
+
+func (h *engineHealth) record(ctx context.Context, began time.Time, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if h.up == nil || err == nil && h.up.Err() != nil {
+		h.up, h.markDown = context.WithCancel(context.WithoutCancel(ctx))
+	}
+
+	if err == nil {
+		h.failingSince = time.Time{}
+		return
+	}
+
+	if h.failingSince.IsZero() {
+		h.failingSince = began
+	}
+	if time.Since(h.failingSince) >= engineGrace {
+		h.markDown()
+	}
+}
+
+// whenDown calls f once jobs should stop waiting for the engine, unless stop is called first.
+func (h *engineHealth) whenDown(ctx context.Context, f func()) (stop func() bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if h.up == nil {
+		h.up, h.markDown = context.WithCancel(context.WithoutCancel(ctx))
+	}
+	return context.AfterFunc(h.up, f)
+}
+
+// whileUp returns a context that also ends when jobs should stop waiting for the engine.
+func (h *engineHealth) whileUp(ctx context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := h.whenDown(ctx, func() { cancel(errEngineDown) })
+
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
+// outcomeWithoutEngine returns the outcome of a job whose processes have ended. It trusts only a pass, because the
+// engine's failure may have stopped a service or the network. A later Sweep removes the containers.
+func (r *dockerRun) outcomeWithoutEngine() (fsm.Outcome, error) {
+	records, err := supervise.ReadJournal(r.t.journal())
+	if err != nil {
+		return fsm.Outcome{}, err
+	}
+
+	r.init.close()
+	r.unreleased = false
+	r.d.warm.JobFinished(r.t.Ref)
+
+	o := r.d.outcome(r.t, records, nil)
+	if o.Status != fsm.Passed {
+		o = nodeLost(o, errEngineDown.Error()+", and may have caused the job's end")
+	}
+	return o, nil
+}

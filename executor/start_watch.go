@@ -1,0 +1,103 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// This file abandons the start of an attempt if the engine hangs. The start and its cleanup continue in the background,
+// but can no longer begin the job.
+
+// containerTimeout limits the creation or the start of containers in a job's first attempt. Each further attempt adds
+// as much, because some storage drivers copy the whole image.
+const containerTimeout = 45 * time.Second
+
+// startWatch follows one call of Start. Its methods accept nil, for an attempt that is being adopted.
+type startWatch struct {
+	timeout   time.Duration // 0 means none
+	abandoned chan error    // receives the first reason
+
+	mu       sync.Mutex
+	reason   error
+	mayBegin bool // a request that begins the job was sent
+}
+
+// watchStart calls start, and returns early if the engine is down or exceeds a limit of the watch.
+func (d *Docker) watchStart(ctx context.Context, t Task, start func(context.Context, Task) (Run, error)) (Run, error) {
+	w := &startWatch{abandoned: make(chan error, 1)}
+	if !d.cfg.Standalone { // otherwise the job has no other host
+		w.timeout = containerTimeout * time.Duration(t.Ref.N)
+	}
+	t.watch = w
+	defer d.health.whenDown(ctx, func() { w.abandon(errEngineDown) })()
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	var run Run
+	var err error
+	done := make(chan struct{})
+	d.starts.Go(func() {
+		defer close(done)
+		run, err = start(ctx, t)
+	})
+
+	select {
+	case <-done:
+		if err != nil && !isConflict(err) && !w.mayHaveBegun() {
+			return nil, setupError{err} // even if the engine could not remove the containers
+		}
+		return run, err
+	case reason := <-w.abandoned:
+		if w.mayHaveBegun() {
+			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, reason)
+		}
+		return finishedRun{fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseEngine, Message: reason.Error()}}, nil
+	}
+}
+
+// limit abandons the start unless stop is called in time.
+func (w *startWatch) limit() (stop func()) {
+	if w == nil || w.timeout == 0 {
+		return func() {}
+	}
+
+	timer := time.AfterFunc(w.timeout, func() {
+		w.abandon(errors.New("the container engine did not create or start a container within " + w.timeout.String()))
+	})
+	return func() { timer.Stop() }
+}
+
+func (w *startWatch) abandon(reason error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if w.reason == nil {
+		w.reason = reason
+		w.abandoned <- reason
+	}
+}
+
+// allowBegin must precede each request that begins the job. It fails if the start was abandoned.
+func (w *startWatch) allowBegin() error {
+	if w == nil {
+		return nil
+	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.mayBegin = w.mayBegin || w.reason == nil
+	return w.reason
+}
+
+func (w *startWatch) mayHaveBegun() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mayBegin
+}

@@ -1,0 +1,26 @@
+package failedstart
+
+import "testing"
+
+func TestIsOutage(t *testing.T) {
+	for text, want := range map[string]bool{
+		"fatal: unable to connect to 127.0.0.1: 127.0.0.1[0: 127.0.0.1]: errno=Connection refused": true,
+		"fatal: unable to access 'https://git.test/a/b/': The requested URL returned error: 502":   true,
+		"fatal: unable to access 'https://git.test/a/b/': The requested URL returned error: 429":   true,
+		"fatal: unable to access 'https://git.test/a/b/': Could not resolve host: git.test":        true,
+		"ssh: connect to host git.test port 22: Connection timed out":                              true,
+		"Error response from daemon: toomanyrequests: retry later":                                 true,
+		"Error response from daemon: received unexpected HTTP status: 503 Service Unavailable":     true,
+		"503 Service Unavailable: Vault is sealed":                                                 true,
+
+		"fatal: unable to access 'https://git.test/a/timeout/': The requested URL returned error: 403": false,
+		"git@git.test: Permission denied (publickey). fatal: Could not read from remote repository.":   false,
+		"fatal: write error: No space left on device; fatal: early EOF":                                false,
+		`Get "https://typo.test/v2/": dial tcp: lookup typo.test: no such host`:                        false,
+		"no matching manifest for linux/arm64 in the manifest list entries":                            false,
+	} {
+		if got := IsOutage(text); got != want {
+			t.Errorf("IsOutage(%q) = %t", text, got)
+		}
+	}
+}

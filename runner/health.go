@@ -1,0 +1,106 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/display"
+)
+
+// A broken host is paused within probeInterval plus probeTimeout.
+const (
+	probeInterval       = 10 * time.Second
+	brokenProbeInterval = 2 * time.Second
+	probeTimeout        = 18 * time.Second
+	maxProblem          = 300 // bytes
+)
+
+// healthMonitor probes the host. The probe depends on no pipeline and on no other host.
+type healthMonitor struct {
+	probe   func(context.Context) error
+	changed func()
+	log     *slog.Logger
+
+	running singleflight.Group // a probe can block in the kernel, so they must not pile up
+	failure atomic.Pointer[string]
+}
+
+// problem returns the error of the last probe, or "".
+func (h *healthMonitor) problem() string {
+	if text := h.failure.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+// run probes the host until ctx is done.
+func (h *healthMonitor) run(ctx context.Context) error {
+	for last := time.Now(); backoff.Sleep(ctx, brokenProbeInterval); {
+		if h.problem() != "" || time.Since(last) >= probeInterval {
+			h.check(ctx)
+			last = time.Now()
+		}
+	}
+	return nil
+}
+
+// check probes the host now.
+func (h *healthMonitor) check(ctx context.Context) {
+	result := h.running.DoChan("", func() (any, error) { return nil, h.probe(ctx) })
+
+	var err error
+	select {
+	case r := <-result:
+		err = r.Err
+	case <-time.After(probeTimeout):
+		err = fmt.Errorf("its disk or git did not respond within %s", probeTimeout)
+	case <-ctx.Done():
+	}
+
+	if ctx.Err() == nil && !errors.Is(err, context.Canceled) {
+		h.record(err)
+	}
+}
+
+func (h *healthMonitor) record(err error) {
+	if err == nil {
+		if h.failure.Swap(nil) != nil {
+			h.changed()
+			h.log.Info("the host works again; accepting jobs")
+		}
+		return
+	}
+
+	if h.failure.Swap(new(display.Line(err.Error(), maxProblem))) == nil {
+		h.changed()
+		h.log.Error("the host is broken; not accepting jobs until it works again", "error", err)
+	}
+}
+
+// probeHost checks the data directory, and then calls Config.Probe. It does not sync, because the writes of a job can
+// delay that for long. A full disk is left to diskMonitor.
+func (r *Runner) probeHost(ctx context.Context) error {
+	attempts := filepath.Join(r.cfg.Dir, "attempts")
+	err := os.MkdirAll(attempts, 0o700)
+	if err == nil {
+		err = unix.Access(attempts, unix.W_OK)
+	}
+	if err == nil {
+		err = probeDisk(filepath.Join(r.cfg.Dir, "probe"), false)
+	}
+
+	if err != nil && !errors.Is(err, unix.ENOSPC) {
+		return fmt.Errorf("cannot write to its data directory: %w", err)
+	}
+	return r.cfg.Probe(ctx)
+}

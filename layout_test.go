@@ -65,9 +65,9 @@ var mayImport = map[string]string{
 		internal/settings link pipeline runner secret supervise`,
 	"internal/worker/gateway": `checkout cluster fsm internal/forge internal/worker/permit internal/worker/tunnel
 		internal/job/checkpoint internal/job/credential internal/lib/backoff internal/peer internal/settings
-		internal/storage internal/storage/cacheindex internal/worker link secret`,
+		internal/storage internal/storage/cacheindex internal/worker link secret internal/lib/gatewayseed`,
 	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
-	"internal/worker/tunnel": `fsm internal/peer link pipeline`,
+	"internal/worker/tunnel": `fsm internal/lib/gatewayseed internal/peer link pipeline`,
 	"internal/worker/remote": `api blob checkout cluster fsm internal/worker/tunnel internal/lib/atomicfile
 		internal/lib/backoff internal/lib/errmark internal/lib/tlstrust internal/peer
 		internal/storage internal/storage/cacheindex internal/worker joblog link pipeline runner secret`,
@@ -79,7 +79,7 @@ var mayImport = map[string]string{
 		internal/lib/diskusage internal/lib/gitversion internal/peer internal/settings internal/storage/replication pipeline runner`,
 
 	// Cluster and state
-	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/hostaddr internal/lib/ratelimit",
+	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/gatewayseed internal/lib/hostaddr internal/lib/ratelimit",
 	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
 		internal/job/buildcache fsm/internal/radix`,
 	"fsm/internal/radix": "",
@@ -316,6 +316,7 @@ var mayImport = map[string]string{
 	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/stateversion":                  "",
+	"internal/lib/gatewayseed":                   "",
 	"internal/lib/textfile":                      "",
 	"internal/lib/yamldoc":                       "",
 	"internal/lib/tlstrust":                      "internal/lib/textfile",

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/gatewayseed"
 )
 
 const (
@@ -49,6 +50,8 @@ type Identity struct {
 	// RetiredSecrets are earlier values of APISecret, newest first. They are not accepted for authentication. They
 	// only decrypt values that were sealed before a rotation, such as the secrets of a job that is still running.
 	RetiredSecrets [][]byte `json:"retired_secrets,omitempty"`
+	// GatewaySeeds has one entry for each earlier APISecret, sorted. They only identify the cluster to workers.
+	GatewaySeeds []gatewayseed.Seed `json:"gateway_seeds,omitempty"`
 
 	// The last generations that Recover and Restore started on this node.
 	RecoveredGeneration uint64 `json:"recovered_generation,omitempty"`
@@ -136,6 +139,8 @@ func loadIdentity(dir string) (*Identity, error) {
 	if id.Logged && !hasLog {
 		return nil, fmt.Errorf("%w: node %s had a Raft log but its store %s is missing; move the directory away and join again", ErrDamaged, id.NodeID, filepath.Join(dir, raftDir))
 	}
+
+	id.addGatewaySeeds() // earlier releases store only RetiredSecrets
 	return id, nil
 }
 

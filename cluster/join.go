@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/gatewayseed"
 )
 
 // joinRequest is sent by a joining node after it has verified the cluster's CA.
@@ -55,6 +56,8 @@ type joinResponse struct {
 	// ConfiguredAddr is the host's advertised address, if its operator chose it. Releases up to b1312b20 do not send it.
 	ConfiguredAddr string `cbor:"21,keyasint,omitempty"`
 	versionInfo
+
+	GatewaySeeds []gatewayseed.Seed `cbor:"30,keyasint,omitempty"`
 }
 
 const (
@@ -227,6 +230,7 @@ func (j *joiner) handleResponse(resp joinResponse) error {
 	j.id.CACert, j.id.CAKey, j.id.Cert = resp.CACert, resp.CAKey, resp.Cert
 	j.id.GossipKey, j.id.APISecret, j.id.JoinSecret = resp.GossipKey, resp.APISecret, j.token.secret
 	j.id.RetiredCAs = resp.RetiredCAs
+	j.id.addGatewaySeeds(resp.GatewaySeeds...)
 	return nil
 }
 

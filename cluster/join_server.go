@@ -77,7 +77,7 @@ func (c *Cluster) handleJoin(conn net.Conn) (joinResponse, error) {
 	response := joinResponse{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey, Cert: cert,
 		GossipKey: id.GossipKey, APISecret: id.APISecret, Peers: peers[:min(len(peers), maxPeers)],
-		RetiredCAs: id.RetiredCAs, versionInfo: versionInfoOf(c.cfg.Offer),
+		RetiredCAs: id.RetiredCAs, GatewaySeeds: id.GatewaySeeds, versionInfo: versionInfoOf(c.cfg.Offer),
 	}
 	if c.addressConfigured() {
 		response.ConfiguredAddr = c.addr

@@ -143,6 +143,7 @@ func (c *Cluster) rejoin(ctx context.Context, id Identity) error {
 		return err
 	}
 	id.RetiredCAs, id.KeyFence = j.id.RetiredCAs, KeyFence{}
+	id.addGatewaySeeds(j.id.GatewaySeeds...)
 	c.log.Info("rejoined the cluster with its new keys", "cluster", id.ClusterID, "node", id.NodeID)
 	return c.setIdentity(&id)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/codepr/narwhal/internal/lib/gatewayseed"
 )
 
 // KeyStep is one step of a key rotation on one node. Every step is idempotent, and durable once it has returned.
@@ -24,7 +26,7 @@ const (
 )
 
 // KeyRequest asks a node to perform a step of a key rotation. The leader sends it; there is no request that returns
-// keys.
+// keys that the cluster accepts.
 type KeyRequest struct {
 	Step        KeyStep  `cbor:"1,keyasint"`
 	Fence       KeyFence `cbor:"2,keyasint"`
@@ -32,8 +34,17 @@ type KeyRequest struct {
 	Keys        KeySet   `cbor:"4,keyasint"` // only for StoreKeys
 }
 
+// exchangeSeeds is not part of a rotation; see shareGatewaySeeds.
+const exchangeSeeds KeyStep = "exchange-seeds"
+
+type keyMessage struct {
+	KeyRequest
+	GatewaySeeds []gatewayseed.Seed `cbor:"5,keyasint,omitempty"` // only for exchangeSeeds
+}
+
 type keyResponse struct {
-	Error string `cbor:"1,keyasint,omitempty"`
+	Error        string             `cbor:"1,keyasint,omitempty"`
+	GatewaySeeds []gatewayseed.Seed `cbor:"2,keyasint,omitempty"` // only for exchangeSeeds
 }
 
 // SendKeyRequest makes a node, which may be this one, perform a step of a key rotation. New keys are sent only to
@@ -45,35 +56,48 @@ func (c *Cluster) SendKeyRequest(ctx context.Context, nodeID, addr string, reque
 	if latest, ok := c.members.address(nodeID); ok && request.Step != StoreKeys {
 		addr = latest
 	}
+
+	_, err := c.sendKeyMessage(ctx, nodeID, addr, keyMessage{KeyRequest: request})
+	return err
+}
+
+func (c *Cluster) sendKeyMessage(ctx context.Context, nodeID, addr string, request keyMessage) (keyResponse, error) {
 	conn, err := c.mux.dial(ctx, addr, alpnKeys, nodeID)
 	if err != nil {
-		return err
+		return keyResponse{}, err
 	}
 	defer func() { _ = conn.Close() }()
 	stop := context.AfterFunc(ctx, func() { _ = conn.NetConn().Close() })
 	defer stop()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
+
 	var response keyResponse
 	if err := writeMessage(conn, request); err != nil {
-		return err
+		return keyResponse{}, err
 	}
 	if err := readMessage(conn, &response); err != nil {
-		return err
+		return keyResponse{}, err
 	}
 	if response.Error != "" {
-		return fmt.Errorf("%w: %s", ErrKeyStep, response.Error)
+		return keyResponse{}, fmt.Errorf("%w: %s", ErrKeyStep, response.Error)
 	}
-	return nil
+	return response, nil
 }
 
 func (c *Cluster) serveKeyRequests(ctx context.Context) error {
 	return serve(ctx, c.keyListener, func(conn net.Conn) {
-		var request KeyRequest
+		var request keyMessage
 		var response keyResponse
-		err := readBounded(conn, &request, maxRequest)
-		if err == nil {
-			err = c.applyKeyRequest(request)
+		err := readMessage(conn, &request)
+		switch {
+		case err != nil:
+		case request.Step == exchangeSeeds:
+			response.GatewaySeeds = c.Identity().GatewaySeeds
+			err = c.mergeGatewaySeeds(request.GatewaySeeds)
+		default:
+			err = c.applyKeyRequest(request.KeyRequest)
 		}
+
 		if err != nil {
 			response.Error = err.Error()
 		}

@@ -123,6 +123,9 @@ func (id *Identity) keepForDecryption(secrets ...[]byte) {
 			kept = append(kept, secret)
 		}
 	}
+
+	id.RetiredSecrets = kept
+	id.addGatewaySeeds() // before the oldest are dropped
 	id.RetiredSecrets = kept[:min(len(kept), maxRetiredSecrets)]
 }
 
@@ -183,6 +186,7 @@ func (id *Identity) adoptBackupKeys(keys Keys) error {
 		id.RetiredCAs = keys.RetiredCAs
 	}
 	id.keepForDecryption(append([][]byte{keys.APISecret}, keys.OtherSecrets...)...)
+	id.addGatewaySeeds(keys.GatewaySeeds...)
 	id.NextKeys, id.PreviousKeys = nil, nil
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/gatewayseed"
 )
 
 // Keys are the secrets shared by all nodes of a cluster. Anyone who has them can impersonate any node.
@@ -29,6 +30,8 @@ type Keys struct {
 
 	RetiredCAs   [][]byte `json:"retired_cas,omitempty"`   // as in Identity
 	OtherSecrets [][]byte `json:"other_secrets,omitempty"` // from Identity.DecryptionSecrets
+
+	GatewaySeeds []gatewayseed.Seed `json:"gateway_seeds,omitempty"` // as in Identity
 }
 
 // ReadKeys reads the cluster's keys from a node's data directory, which may be in use. If there are no keys, it
@@ -46,7 +49,7 @@ func ReadKeys(dir string) (Keys, error) {
 	return Keys{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey,
 		GossipKey: id.GossipKey, JoinSecret: id.JoinSecret, APISecret: id.APISecret,
-		RetiredCAs: id.RetiredCAs, OtherSecrets: id.DecryptionSecrets(),
+		RetiredCAs: id.RetiredCAs, OtherSecrets: id.DecryptionSecrets(), GatewaySeeds: id.GatewaySeeds,
 	}, nil
 }
 

@@ -80,7 +80,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 	for _, loop := range []func(context.Context) error{
 		c.watchLeadership, c.observe, c.fastFailover, c.followGeneration, c.serveJoins, c.serveStats, c.watchAddress,
 		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop, c.serveKeyRequests, c.watchKeys, c.watchRemoval,
-		c.surveyGenerations, c.announceViews, c.members.wakeLoop,
+		c.surveyGenerations, c.announceViews, c.members.wakeLoop, c.shareGatewaySeeds,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}

@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
@@ -23,7 +22,7 @@ func (c Config) hasWorkers() bool { return c.Services == nil }
 // fleet is the workers of a run. Only the loop of workerFaults uses it after the start.
 type fleet struct {
 	cluster *testcluster.Cluster
-	url     string // of all nodes, separated by commas
+	urls    []string // of all nodes
 	token   string
 	current [workerCount]*testcluster.Worker
 }
@@ -43,16 +42,18 @@ func startFleet(ctx context.Context, cluster *testcluster.Cluster) (*fleet, erro
 	for _, n := range cluster.Nodes {
 		urls = append(urls, n.API)
 	}
-	f := &fleet{cluster: cluster, url: strings.Join(urls, ","), token: token.Secret}
+	f := &fleet{cluster: cluster, urls: urls, token: token.Secret}
 	for slot := range f.current {
 		err = errors.Join(err, f.replace(ctx, slot))
 	}
 	return f, err
 }
 
-// replace starts a new worker in a slot. It does not wait for the cluster, which may be down.
+// replace starts a new worker in a slot. It does not wait for the cluster, which may be down. Each worker gets the
+// URL of one node, in turn, so every node must accept the first token and name the others.
 func (f *fleet) replace(ctx context.Context, slot int) (err error) {
-	if f.current[slot], err = f.cluster.NewWorker(f.url, f.token); err != nil {
+	url := f.urls[len(f.cluster.Workers())%len(f.urls)]
+	if f.current[slot], err = f.cluster.NewWorker(url, f.token); err != nil {
 		return err
 	}
 	return f.current[slot].Start(ctx)

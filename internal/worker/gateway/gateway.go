@@ -13,7 +13,6 @@ package gateway
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
@@ -69,12 +68,15 @@ type Gateway struct {
 	workers              atomic.Int64 // on the leader, their approximate number
 
 	mu        sync.Mutex
-	keys      map[string]tunnel.Key    // by API secret
+	keys      map[string]tunnel.Key    // by seed
 	leader    fsm.NodeID               // empty until one is known
 	term      context.Context          // canceled when another node becomes the leader
 	streams   map[fsm.NodeID]*stream   // on the leader, the newest of each worker
 	restarts  map[fsm.NodeID]bool      // on the leader, the workers that have announced a restart
 	callbacks map[string]chan net.Conn // by callbackKey
+
+	urls        []string      // see NodeURLs
+	urlsChanged chan struct{} // closed and replaced when urls changes
 }
 
 // New returns a gateway. It starts no goroutines.
@@ -82,33 +84,12 @@ func New(deps Deps) *Gateway {
 	g := &Gateway{
 		Deps: deps, tunnels: tunnel.NewListener(), routes: http.NewServeMux(), keys: make(map[string]tunnel.Key),
 		streams: make(map[fsm.NodeID]*stream), restarts: make(map[fsm.NodeID]bool), callbacks: make(map[string]chan net.Conn),
-		handshakes: newHandshakeSlots(), openings: make(slots, maxOpenings),
+		handshakes: newHandshakeSlots(), openings: make(slots, maxOpenings), urlsChanged: make(chan struct{}),
 	}
-	g.tls = tunnel.ServerTLS(func() []tunnel.Key {
-		id := g.Cluster.Identity()
-		keys := []tunnel.Key{g.key(id.APISecret)}
-		for _, earlier := range id.DecryptionSecrets() {
-			keys = append(keys, g.key(earlier))
-		}
-		return keys
-	})
+	g.tls = tunnel.ServerTLS(g.allKeys)
 	g.addRoutes()
 	return g
 }
-
-// key is tunnel.NewKey with a cache.
-func (g *Gateway) key(apiSecret []byte) tunnel.Key {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	key, ok := g.keys[string(apiSecret)]
-	if !ok {
-		key = tunnel.NewKey(apiSecret)
-		g.keys[string(apiSecret)] = key
-	}
-	return key
-}
-
-func (g *Gateway) currentKey() tunnel.Key { return g.key(g.Cluster.Identity().APISecret) }
 
 // ServeHTTP opens a tunnel. It is the handler of tunnel.ConnectPath on the API port.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -157,6 +138,8 @@ func (g *Gateway) followTerm(ctx context.Context) {
 	var leader fsm.NodeID
 	for ctx.Err() == nil {
 		snap, changed := g.Cluster.Watch()
+		g.setURLs(NodeURLs(snap.Members))
+
 		if id := fsm.NodeID(snap.Leader.ID); snap.HasLeader && id != leader {
 			if leader != "" {
 				return
@@ -196,18 +179,6 @@ type callerKey struct{}
 func callerOf(ctx context.Context) tunnel.Caller {
 	caller, _ := ctx.Value(callerKey{}).(tunnel.Caller)
 	return caller
-}
-
-// authenticate returns the sender of a request in a tunnel. ok is false if the cluster has not issued its certificate.
-func (g *Gateway) authenticate(r *http.Request) (_ tunnel.Caller, ok bool) {
-	cert, id := r.TLS.PeerCertificates[0], g.Cluster.Identity()
-	for _, keys := range id.AcceptedKeys() {
-		if caller, ok := g.key(keys.APISecret).Verify(cert); ok {
-			return caller, true
-		}
-	}
-	key, _ := cert.PublicKey.(ed25519.PublicKey)
-	return tunnel.Caller{Key: key}, false
 }
 
 // serveTunnel passes a worker's request to the node that its host names.

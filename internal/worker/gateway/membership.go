@@ -1,6 +1,6 @@
 package gateway
 
-// This file has the leader's side of a worker's life: its certificates, and its removal from the state.
+// This file has the leader's side of a worker's life: its join, and its removal from the state.
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/worker/permit"
@@ -27,7 +26,12 @@ func (g *Gateway) join(ctx context.Context, request tunnel.JoinRequest) (tunnel.
 	case !g.Leading():
 		return tunnel.Welcome{}, errNotLeader
 	}
+
 	token, err := permit.Join(g.State(), caller.ID(), caller.Token, presented.Digest(), time.Now())
+	if sender := callerOf(ctx); sender.Token == caller.Token || sender.FormerToken == caller.Token {
+		token, err = permit.Rejoin(g.State(), caller.ID(), caller.Token, presented.Digest())
+	}
+
 	if err == nil && token.SingleUse && token.UsedBy == "" {
 		use := &fsm.ChangeWorkerToken{Use: caller.Token, Worker: caller.ID()}
 		if _, err = g.Propose(ctx, fsm.Command{ChangeWorkerToken: use}); errors.Is(err, fsm.ErrInvalid) {
@@ -38,29 +42,6 @@ func (g *Gateway) join(ctx context.Context, request tunnel.JoinRequest) (tunnel.
 		return tunnel.Welcome{}, g.refusal(ctx, err)
 	}
 	return g.welcome(caller, token)
-}
-
-// maxFallbackNodes limits Welcome.Nodes. A worker behind NAT may reach none of them.
-const maxFallbackNodes = 5
-
-// welcome issues a certificate.
-func (g *Gateway) welcome(caller tunnel.Caller, token *fsm.WorkerToken) (w tunnel.Welcome, err error) {
-	key := g.currentKey()
-	w = tunnel.Welcome{
-		Pin: key.Pin(), Cluster: g.Cluster.Identity().ClusterID, URL: g.URL,
-		Name: token.Registration(fsm.Node{ID: caller.ID()}).Name, Allow: token.Allow,
-	}
-	for _, m := range g.Cluster.Members() {
-		if m.InLog && m.State == cluster.Alive && m.Offer.APIAddr != "" && len(w.Nodes) < maxFallbackNodes {
-			scheme := "http://"
-			if m.Offer.TLS {
-				scheme = "https://"
-			}
-			w.Nodes = append(w.Nodes, scheme+m.Offer.APIAddr)
-		}
-	}
-	w.Cert, err = key.Issue(caller, time.Now())
-	return w, err
 }
 
 func (g *Gateway) leave(ctx context.Context, _ peer.None) (peer.None, error) {

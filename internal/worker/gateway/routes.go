@@ -60,6 +60,9 @@ func (g *Gateway) admit(ctx context.Context, caller tunnel.Caller) (permit.Worke
 		return permit.Worker{}, errCertificate
 	}
 	w, err := permit.Check(g.State(), caller.ID(), caller.Token)
+	if errors.Is(err, permit.ErrNotJoined) {
+		return w, errCertificate
+	}
 	return w, g.refusal(ctx, err)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,9 +16,6 @@ import (
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/secret"
 )
-
-// renewAfter is the age at which the leader replaces a worker's certificate.
-const renewAfter = tunnel.CertLifetime / 3
 
 // stream is the leader's end of a worker's stream. It implements link.Stream, so the dispatcher treats the worker like a
 // node. Each message passes through package permit, which also ends the stream within a heartbeat of a revocation.
@@ -32,14 +30,21 @@ type stream struct {
 	leaving atomic.Bool                // it has asked to be drained
 	process atomic.Pointer[string]     // from its hello, if that was accepted
 
+	renewing sync.Mutex // guards the next two fields
+	caller   tunnel.Caller
+	urls     []string // of the last welcome on this stream
+
 	// Only Recv uses the remaining fields.
-	caller tunnel.Caller
-	mode   tunnel.StopMode
-	rival  *string // the process of the stream that this one has replaced
+	mode  tunnel.StopMode
+	rival *string // the process of the stream that this one has replaced
 }
 
 func (g *Gateway) serveStream(w http.ResponseWriter, r *http.Request) {
-	ctx := r.Context()
+	var announcer sync.WaitGroup
+	defer announcer.Wait()
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+
 	caller := callerOf(ctx)
 	if _, err := g.admit(ctx, caller); err != nil {
 		peer.WriteError(w, err)
@@ -55,6 +60,8 @@ func (g *Gateway) serveStream(w http.ResponseWriter, r *http.Request) {
 	}
 	defer s.wire.Close()
 	defer g.addStream(s)()
+
+	announcer.Go(func() { s.announceNodes(ctx) })
 	err = link.ServeChecked(ctx, g.Dispatcher, s.id, s)
 	g.Log.Debug("worker's stream ended", "worker", s.id, "reason", err)
 }
@@ -150,20 +157,6 @@ func (s *stream) stop(mode tunnel.StopMode) error {
 	}
 	s.leaving.Store(true)
 	return s.send(&tunnel.Down{})
-}
-
-// renew replaces a certificate that is getting old, or that a rotated key has signed.
-func (s *stream) renew(w permit.Worker) error {
-	if time.Until(s.caller.Expires) > tunnel.CertLifetime-renewAfter && s.caller.Issuer == s.g.currentKey().Pin() {
-		return nil
-	}
-	welcome, err := s.g.welcome(s.caller, w.Token)
-	if err != nil {
-		return err
-	}
-	// Like the certificate, it has no monotonic time, so that a jump of the clock causes a renewal.
-	s.caller.Issuer, s.caller.Expires = welcome.Pin, time.Now().Add(tunnel.CertLifetime).Round(0)
-	return s.wire.Send(&tunnel.Down{Welcome: &welcome})
 }
 
 // reports returns the reports that the dispatcher may propose, and rejects the others as stale.

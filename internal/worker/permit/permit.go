@@ -19,6 +19,8 @@ import (
 var (
 	// ErrRevoked is returned when the cluster does not admit a worker, and will not later.
 	ErrRevoked = errors.New("the worker is not admitted")
+	// ErrNotJoined is returned when a restore or recovery has lost the use of a single-use token. The worker can join again.
+	ErrNotJoined = errors.New("the worker has not joined")
 	// ErrDenied is returned when none of a worker's current attempts has the right to a request.
 	ErrDenied = errors.New("no running job of this worker has access")
 )
@@ -33,7 +35,11 @@ type Worker struct {
 // Check returns the worker with a certificate for the given ID and token.
 func Check(s *fsm.State, id fsm.NodeID, tokenID string) (Worker, error) {
 	token, err := findToken(s, id, tokenID)
-	if err == nil && token.SingleUse && token.UsedBy != id {
+	switch {
+	case err != nil || !token.SingleUse:
+	case token.UsedBy == "":
+		err = ErrNotJoined
+	case token.UsedBy != id:
 		err = fmt.Errorf("%w: its single-use token belongs to another worker", ErrRevoked)
 	}
 	return Worker{ID: id, Token: token, state: s}, err
@@ -42,6 +48,9 @@ func Check(s *fsm.State, id fsm.NodeID, tokenID string) (Worker, error) {
 func findToken(s *fsm.State, id fsm.NodeID, tokenID string) (*fsm.WorkerToken, error) {
 	token, ok := s.WorkerToken(tokenID)
 	switch {
+	case !ok && s.UnconfirmedRestore() != "":
+		return nil, fmt.Errorf("%w: its token was revoked, or lost in a restore or recovery; create one with "+
+			"`narwhal workers token add`, and delete the worker's data directory", ErrRevoked)
 	case !ok:
 		return nil, fmt.Errorf("%w: its token was revoked, or is not from this cluster; see `narwhal workers token ls`", ErrRevoked)
 	case s.NodeRemoved(id):
@@ -53,19 +62,29 @@ func findToken(s *fsm.State, id fsm.NodeID, tokenID string) (*fsm.WorkerToken, e
 // Join returns the token with which a worker may get a certificate. digest is that of the secret that the worker has
 // sent. The caller must then record the use of a single-use token.
 func Join(s *fsm.State, id fsm.NodeID, tokenID string, digest []byte, now time.Time) (*fsm.WorkerToken, error) {
-	token, err := findToken(s, id, tokenID)
+	token, err := Rejoin(s, id, tokenID, digest)
 	if err != nil {
 		return nil, err
 	}
+
 	_, registered := s.Node(id)
 	returning := registered || token.UsedBy == id
+	if !returning && !token.Expires.IsZero() && !now.Before(token.Expires) {
+		return nil, fmt.Errorf("%w: the token %s has expired; create a new one", ErrRevoked, token.Name)
+	}
+	return token, nil
+}
+
+// Rejoin is Join for a worker that has shown an earlier certificate for the token. The token may have expired since.
+func Rejoin(s *fsm.State, id fsm.NodeID, tokenID string, digest []byte) (*fsm.WorkerToken, error) {
+	token, err := findToken(s, id, tokenID)
 	switch {
+	case err != nil:
+		return nil, err
 	case subtle.ConstantTimeCompare(digest, token.Digest) != 1:
 		return nil, fmt.Errorf("%w: its token is not valid", ErrRevoked)
 	case token.UsedBy != "" && token.UsedBy != id:
 		return nil, fmt.Errorf("%w: another worker has used the single-use token %s; create a new one", ErrRevoked, token.Name)
-	case !returning && !token.Expires.IsZero() && !now.Before(token.Expires):
-		return nil, fmt.Errorf("%w: the token %s has expired; create a new one", ErrRevoked, token.Name)
 	}
 	return token, nil
 }

@@ -48,6 +48,7 @@ type Client struct {
 	mu        sync.Mutex
 	identity  identity
 	cert      []byte
+	pin       string // of the gateway key that new tunnels require; see nextPin
 	preferred string // the URL that worked last
 	mode      tunnel.StopMode
 	stream    *stream // the last one that has sent its hello
@@ -68,6 +69,7 @@ func NewClient(cfg ClientConfig) (_ *Client, err error) {
 		return nil, err
 	}
 	c.id, c.cert, c.peers = c.identity.caller().ID(), c.identity.Welcome.Cert, peer.New(gateways{c})
+	c.pin = c.identity.Welcome.Pin
 	if c.cert == nil {
 		if c.cert, err = tunnel.SelfSigned(c.identity.Key); err != nil {
 			return nil, err
@@ -175,7 +177,15 @@ func (c *Client) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.update(func(id *identity) { id.Welcome, c.cert = welcome, welcome.Cert })
+	return c.setWelcome(welcome)
+}
+
+func (c *Client) setWelcome(w tunnel.Welcome) error {
+	return c.update(func(id *identity) {
+		id.Welcome = w
+		c.cert = w.Cert
+		c.pin = w.Pin
+	})
 }
 
 // update changes and saves the identity.

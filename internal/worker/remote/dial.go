@@ -64,7 +64,8 @@ func (c *Client) preferNext() {
 	c.peers.Close()
 }
 
-// dial opens a tunnel to the first node that responds. Its error is that of the first URL.
+// dial opens a tunnel to the first node that responds. It returns tunnel.ErrWrongCluster only if all URLs do,
+// because another cluster may have taken over the address of a removed node.
 func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -73,6 +74,11 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 		conn  net.Conn
 		err   error
 	}
+
+	c.mu.Lock()
+	pin := c.pin
+	c.mu.Unlock()
+
 	urls := c.urls()
 	results, errs := make(chan result), make([]error, len(urls))
 	var winner net.Conn
@@ -83,7 +89,7 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 		if winner == nil && started < len(urls) {
 			i := started
 			dials.Go(func() {
-				conn, err := c.dialURL(ctx, urls[i])
+				conn, err := c.dialURL(ctx, urls[i], pin)
 				results <- result{i, conn, err}
 			})
 			started, pending, next = started+1, pending+1, time.After(nextURLAfter)
@@ -105,19 +111,44 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 			}
 		}
 	}
-	if winner == nil {
-		return nil, errs[0]
+	if winner != nil {
+		return winner, nil
 	}
-	return winner, nil
+
+	wrong := slices.IndexFunc(errs, isWrongCluster)
+	other := slices.IndexFunc(errs, func(err error) bool { return !isWrongCluster(err) })
+	if !errors.Is(ctx.Err(), context.Canceled) { // otherwise a URL with the key may have been about to respond
+		c.nextPin(pin, wrong >= 0)
+	}
+
+	if wrong >= 0 && other >= 0 {
+		return nil, fmt.Errorf("%w; %s", errs[other], errs[wrong].Error())
+	}
+	return nil, errs[0]
 }
 
-func (c *Client) dialURL(ctx context.Context, url string) (net.Conn, error) {
+func isWrongCluster(err error) bool { return errors.Is(err, tunnel.ErrWrongCluster) }
+
+// nextPin selects the gateway key for the next tunnel, after no URL has shown the failed one. If a server has another key,
+// the cluster may have been restored from a backup that is older than a key rotation. The worker then tries its token's
+// key, as a new worker would.
+func (c *Client) nextPin(failed string, sawOtherKey bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	c.pin = c.identity.Welcome.Pin
+	if sawOtherKey && failed == c.pin && c.token != nil {
+		c.pin = c.token.Pin
+	}
+}
+
+func (c *Client) dialURL(ctx context.Context, url, pin string) (net.Conn, error) {
 	raw, err := c.upgrade(ctx, url)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", url, err)
 	}
 	c.mu.Lock()
-	conn := tls.Client(raw, tunnel.ClientTLS(c.identity.Welcome.Pin, c.identity.Key, c.cert))
+	conn := tls.Client(raw, tunnel.ClientTLS(pin, c.identity.Key, c.cert))
 	c.mu.Unlock()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()

@@ -2,6 +2,8 @@ package remote
 
 import (
 	"bytes"
+	"crypto/tls"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -46,4 +48,50 @@ func TestPreferNext(t *testing.T) {
 		}
 		c.preferNext()
 	}
+}
+
+// serveKey starts a server that completes the handshakes of tunnels with the gateway key of an API secret.
+func serveKey(t *testing.T, apiSecret string) *httptest.Server {
+	config := tunnel.ServerTLS(func() []tunnel.Key { return []tunnel.Key{tunnel.NewKey([]byte(apiSecret))} })
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if conn, err := tunnel.Accept(w, r); err == nil {
+			_ = tls.Server(conn, config).HandshakeContext(t.Context())
+			_ = conn.Close()
+		}
+	}))
+	t.Cleanup(server.Close)
+	return server
+}
+
+func TestDialUsesTheTokensKeyOnlyIfNoURLHasTheCurrentOne(t *testing.T) {
+	token, _ := tunnel.NewToken([]byte("first"))
+	restored := serveKey(t, "first")
+	current := serveKey(t, "rotated")
+	c, err := NewClient(ClientConfig{URLs: []string{serveKey(t, "foreign").URL, restored.URL, current.URL}, Token: token})
+	if err == nil {
+		err = c.setWelcome(tunnel.Welcome{Pin: tunnel.NewKey([]byte("rotated")).Pin(), Cert: c.cert})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	wantDials := func(urls ...string) { // "" is a failure
+		t.Helper()
+		for _, want := range urls {
+			c.preferred = ""
+			conn, err := c.dial(t.Context())
+			if err == nil {
+				_ = conn.Close()
+			}
+			if c.preferred != want || errors.Is(err, tunnel.ErrWrongCluster) { // that error would end a join
+				t.Fatalf("connected to %q, want %q: %v", c.preferred, want, err)
+			}
+		}
+	}
+
+	wantDials(current.URL, current.URL)
+	current.Close()
+	wantDials("", restored.URL)
+	restored.Close()
+	wantDials("", "")
 }

@@ -75,7 +75,7 @@ func (s *stream) handle(down *tunnel.Down) {
 	}
 	var err error
 	if w := down.Welcome; w != nil {
-		err = c.update(func(id *identity) { id.Welcome, c.cert = *w, w.Cert })
+		err = c.setWelcome(*w)
 	}
 	if down.Spent && (down.Done || !c.currentIdentity().HadJob) {
 		err = c.update(func(id *identity) { id.HadJob, id.Spent = true, down.Done })

@@ -2,7 +2,6 @@ package tunnel
 
 import (
 	"crypto/ed25519"
-	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/gatewayseed"
 )
 
 // CertLifetime is how long a worker's certificate is valid. A worker that has not renewed it by then needs its token
@@ -34,10 +34,11 @@ type Key struct {
 }
 
 // NewKey derives the gateway key from a cluster's API secret. A key rotation therefore replaces it too.
-func NewKey(apiSecret []byte) Key {
-	seed := hmac.New(sha256.New, apiSecret)
-	seed.Write([]byte("narwhal gateway key v1"))
-	private := ed25519.NewKeyFromSeed(seed.Sum(nil))
+func NewKey(apiSecret []byte) Key { return KeyFromSeed(gatewayseed.Derive(apiSecret)) }
+
+// KeyFromSeed returns the gateway key with the given seed.
+func KeyFromSeed(seed gatewayseed.Seed) Key {
+	private := ed25519.NewKeyFromSeed(seed)
 	return Key{private, sync.OnceValues(func() ([]byte, error) { return SelfSigned(private) })}
 }
 
@@ -65,6 +66,9 @@ type Caller struct {
 
 	Issuer  string    `json:"issuer,omitempty"` // the pin of the key that signed its certificate
 	Expires time.Time `json:"expires,omitzero"`
+
+	// FormerToken replaces Token if a retired key has signed the certificate. It only shows that the worker is not new.
+	FormerToken string `json:"former_token,omitempty"`
 }
 
 // ID returns the worker's ID.

@@ -32,6 +32,8 @@ type PoolSpec struct {
 	Max      int                `json:"max"`
 	// External is true if another system creates the machines. They join with the WorkerToken that has the pool's name.
 	External bool `json:"external,omitempty"`
+	// BillingPeriod is the unit to which the provider rounds up a machine's lifetime, or 0.
+	BillingPeriod time.Duration `json:"billing_period,omitempty" since:"12"`
 }
 
 // PoolStatus is the leader's latest report on a pool.
@@ -106,7 +108,7 @@ func (p *Pool) token(name string, digest []byte) *WorkerToken {
 
 // Equal reports whether two specifications are the same.
 func (p *PoolSpec) Equal(o *PoolSpec) bool {
-	return p.Name == o.Name && p.Min == o.Min && p.Max == o.Max && p.sameMachines(o)
+	return p.Name == o.Name && p.Min == o.Min && p.Max == o.Max && p.BillingPeriod == o.BillingPeriod && p.sameMachines(o)
 }
 
 func (p *PoolSpec) sameMachines(o *PoolSpec) bool {
@@ -132,11 +134,19 @@ func (p *Pool) Node() *Node {
 	return &n
 }
 
-// MachineTime returns the total lifetime of all machines that the pool has had.
+// billedTime rounds a machine's lifetime up to whole billing periods.
+func (p *PoolSpec) billedTime(lifetime time.Duration) time.Duration {
+	if p.BillingPeriod <= 0 {
+		return lifetime
+	}
+	return (max(lifetime, 1) - 1).Truncate(p.BillingPeriod) + p.BillingPeriod
+}
+
+// MachineTime returns the total lifetime of all machines that the pool has had, each in whole billing periods.
 func (p *Pool) MachineTime(now time.Time) time.Duration {
 	total := p.PastTime
 	for _, m := range p.Machines {
-		total += max(0, now.Sub(m.RequestedAt))
+		total += p.Spec.billedTime(max(0, now.Sub(m.RequestedAt)))
 	}
 	return total
 }

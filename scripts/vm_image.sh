@@ -11,7 +11,7 @@ set -eu
 dir=$1
 root=$dir/root
 packages=(linux-image-cloud-amd64 systemd systemd-sysv dbus udev kmod apparmor docker.io docker-cli docker-registry
-  git nftables iptables iproute2 procps ca-certificates openssh-server busybox-static buildah netavark)
+  git git-lfs nftables iptables iproute2 procps ca-certificates openssh-server busybox-static buildah netavark)
 
 install_packages() {
   local mirror proxy=""

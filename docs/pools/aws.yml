@@ -11,11 +11,14 @@ pools:
     max: 20
     idle: 10m
     url: https://ci.example.com
+    # The nodes' package brings Docker, git, git-lfs and the AppArmor profile. The mask keeps it from starting a node.
     setup: |
+      export DEBIAN_FRONTEND=noninteractive
+      systemctl mask narwhal
       apt-get update
-      apt-get install -y curl docker.io git nftables
-      curl -fsSL -o /usr/local/bin/narwhal https://downloads.example.com/narwhal
-      chmod 755 /usr/local/bin/narwhal
+      apt-get install -y curl
+      curl -fsSL -o /var/cache/narwhal.deb https://downloads.example.com/narwhal.deb
+      apt-get install -y --install-recommends /var/cache/narwhal.deb
     # The client token makes the CLI's own retries start only one instance.
     create: |
       aws ec2 run-instances --count 1 --instance-type m6i.xlarge --image-id ami-0123456789abcdef0 \

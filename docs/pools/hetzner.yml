@@ -7,13 +7,16 @@ pools:
     trust: [protected, repository]
     size: {cpu: 4, memory: 14Gi}
     max: 10
-    idle: 10m
+    billing_period: 1h # Hetzner bills each started hour
     url: https://ci.example.com
+    # The nodes' package brings Docker, git, git-lfs and the AppArmor profile. The mask keeps it from starting a node.
     setup: |
+      export DEBIAN_FRONTEND=noninteractive
+      systemctl mask narwhal
       apt-get update
-      apt-get install -y curl docker.io git nftables
-      curl -fsSL -o /usr/local/bin/narwhal https://downloads.example.com/narwhal
-      chmod 755 /usr/local/bin/narwhal
+      apt-get install -y curl
+      curl -fsSL -o /var/cache/narwhal.deb https://downloads.example.com/narwhal.deb
+      apt-get install -y --install-recommends /var/cache/narwhal.deb
     create: |
       hcloud server create --name "$NARWHAL_MACHINE" --type ccx23 --image debian-12 --location fsn1 --ssh-key admin \
         --label "narwhal-pool=$NARWHAL_POOL" --user-data-from-file "$NARWHAL_CLOUD_INIT_FILE"

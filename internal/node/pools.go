@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/doctor"
 	"github.com/codepr/narwhal/internal/node/autoscale"
+	"github.com/codepr/narwhal/internal/worker/gateway"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
@@ -17,6 +18,7 @@ func (n *node) scalePools(ctx context.Context) error {
 		Pools: n.cfg.Pools, ClusterID: n.cluster.Identity().ClusterID, URL: n.cfg.API.URL,
 		Dir: filepath.Join(n.cfg.DataDir, "new-machines"), Watch: n.replica.Watch, Propose: n.proposer.ProposeAll,
 		Available: n.dispatcher.Available, Log: n.log.With("part", "pools"),
+		NodeURLs: func() []string { return gateway.NodeURLs(n.cluster.Members()) },
 		NewToken: func() (string, []byte) { return tunnel.NewToken(n.cluster.Identity().APISecret) },
 	})
 }

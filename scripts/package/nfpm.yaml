@@ -14,9 +14,9 @@ description: |
 depends: [git, ca-certificates]
 overrides:
   deb:
-    recommends: [docker.io | docker-ce | moby-engine, nftables, openssh-client]
+    recommends: [docker.io | docker-ce | moby-engine, git-lfs, nftables, openssh-client]
   rpm:
-    recommends: [(moby-engine or docker-ce or docker), nftables, openssh-clients]
+    recommends: [(moby-engine or docker-ce or docker), git-lfs, nftables, openssh-clients]
 rpm:
   buildhost: localhost
 scripts:

@@ -41,9 +41,16 @@ WantedBy=multi-user.target
 
 // workerCommand returns the shell command that starts the worker of a machine. It offers exactly the pool's size, because
 // the demand is computed with that.
-func workerCommand(p *Pool, defaultURL string) string {
+func workerCommand(p *Pool, defaultURL string, nodeURLs []string) string {
+	join := []string{cmp.Or(p.URL, defaultURL)}
+	for _, url := range nodeURLs {
+		if url != join[0] {
+			join = append(join, url)
+		}
+	}
+
 	words := []string{
-		"narwhal", "worker", "--join", cmp.Or(p.URL, defaultURL), "--token-file", tokenPath, "--executor", p.Executor,
+		"narwhal", "worker", "--join", strings.Join(join, ","), "--token-file", tokenPath, "--executor", p.Executor,
 		"--cpu", strconv.FormatInt(p.Size.CPU, 10) + "m", "--memory", strconv.FormatInt(p.Size.Memory, 10),
 	}
 	if p.Size.Disk > 0 {
@@ -73,6 +80,10 @@ type cloudFile struct {
 	Content     string `yaml:"content"`
 }
 
+// retryScript runs its argument until that succeeds. At the first boot, automatic updates can hold the locks of apt, and
+// the network may not be ready. The pool destroys the machine after its join timeout.
+const retryScript = `until sh -ec "$1"; do echo "narwhal: setup failed; retrying in 10 s" >&2; sleep 10; done`
+
 // cloudInit returns the user data that runs the pool's setup script, and then starts the worker as a systemd service.
 func cloudInit(p *Pool, command, token string) ([]byte, error) {
 	script := p.Setup + "\nsystemctl daemon-reload\nsystemctl enable --now --no-block " + unitName + "\n"
@@ -82,7 +93,7 @@ func cloudInit(p *Pool, command, token string) ([]byte, error) {
 			{commandPath, "0600", "exec " + command + "\n"},
 			{"/etc/systemd/system/" + unitName, "0644", workerUnit},
 		},
-		RunCmd: [][]string{{"sh", "-ec", strings.TrimLeft(script, "\n")}},
+		RunCmd: [][]string{{"sh", "-c", retryScript, "setup", strings.TrimLeft(script, "\n")}},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the cloud-init file: %w", err)

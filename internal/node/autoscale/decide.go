@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // plan is the outcome of one round.
@@ -73,6 +74,10 @@ func (r *round) specs() []fsm.PoolSpec {
 	specs := make([]fsm.PoolSpec, len(r.obs.pools))
 	for i, p := range r.obs.pools {
 		specs[i] = p.PoolSpec
+		if r.state.Version() < stateversion.SafeDefaults { // the command would wait for the end of a rolling upgrade
+			specs[i].BillingPeriod = 0
+		}
+
 		if t, spec := r.externalToken(p.Pool), &specs[i]; t != nil {
 			spec.Labels, spec.Repos, spec.Trust = t.Labels, t.Repos, t.Trust
 			spec.Allow, spec.Ephemeral = t.Allow, t.Ephemeral
@@ -233,7 +238,7 @@ func (p *poolRound) shrink() {
 		case unneeded && m.worker != nil && displace > 0:
 			p.retire(m, "the waiting jobs need another machine")
 			displace--
-		case unneeded && m.worker != nil && count > p.Min && m.idleFor(p.now) >= p.Idle:
+		case unneeded && m.worker != nil && count > p.Min && p.idleTooLong(m):
 			p.retire(m, "it is idle")
 		default:
 			kept = append(kept, m)
@@ -247,6 +252,21 @@ func (p *poolRound) shrink() {
 		}
 		p.drain(m, "the pool is above its maximum")
 	}
+}
+
+// billingMargin is the time for destroying a machine before its next billing period begins.
+const billingMargin = 5 * time.Minute
+
+// idleTooLong reports whether a machine has had no job for the pool's idle time, and its paid time is nearly over.
+func (p *poolRound) idleTooLong(m machine) bool {
+	if period := p.BillingPeriod; period > 0 {
+		paid := period - p.now.Sub(m.RequestedAt).Abs()%period
+		if paid > min(billingMargin, period/4) {
+			return false
+		}
+	}
+
+	return m.idleFor(p.now) >= p.Idle
 }
 
 // endStarvation drains the machine with the fewest jobs, unless another is already ending. Otherwise, later jobs of the

@@ -1,6 +1,7 @@
 package autoscale
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -54,8 +55,8 @@ func ReadFile(path string) ([]Pool, error) {
 
 func readPool(name string, n *yaml.Node) (Pool, error) {
 	p := Pool{
-		PoolSpec: fsm.PoolSpec{Name: name, Executor: "docker", Max: -1},
-		Idle:     10 * time.Minute, JoinTimeout: 10 * time.Minute, CommandTimeout: 2 * time.Minute, Parallel: 8,
+		PoolSpec:    fsm.PoolSpec{Name: name, Executor: "docker", Max: -1},
+		JoinTimeout: 10 * time.Minute, CommandTimeout: 2 * time.Minute, Parallel: 8,
 	}
 	known := p.sizeKeys()
 	withCommands := p.commandKeys()
@@ -63,6 +64,12 @@ func readPool(name string, n *yaml.Node) (Pool, error) {
 	if err := readKeys(n, known); err != nil {
 		return p, err
 	}
+
+	if p.BillingPeriod > 0 { // a longer wait could start another period
+		p.Idle = cmp.Or(p.Idle, exitGrace)
+	}
+	p.Idle = cmp.Or(p.Idle, 10*time.Minute)
+
 	p.External = p.Create == "" && p.List == "" && p.Destroy == ""
 	if !p.External {
 		return p, p.check()
@@ -112,6 +119,7 @@ func (p *Pool) commandKeys() keys {
 			return err
 		},
 		"idle": scalar(&p.Idle, poolDuration), "join_timeout": scalar(&p.JoinTimeout, poolDuration),
+		"billing_period":  scalar(&p.BillingPeriod, billingPeriod),
 		"command_timeout": scalar(&p.CommandTimeout, poolDuration),
 		"parallel":        scalar(&p.Parallel, numberBetween(1, maxParallel)),
 		"url":             scalar(&p.URL, parseURL), "worker_flags": list(&p.WorkerFlags),
@@ -161,6 +169,15 @@ func poolDuration(text string) (time.Duration, error) {
 	d, err := duration.Parse(text)
 	if err != nil || d < time.Second || d > 1000*time.Hour {
 		return 0, errors.New("want a duration from 1s to 1000h, such as 90s or 10m")
+	}
+	return d, nil
+}
+
+// billingPeriod rejects a period whose end could pass between two rounds.
+func billingPeriod(text string) (time.Duration, error) {
+	d, err := poolDuration(text)
+	if err != nil || d < time.Minute {
+		return 0, errors.New("want a duration from 1m to 1000h, such as 1h; omit the key if the provider bills by the second")
 	}
 	return d, nil
 }

@@ -69,6 +69,7 @@ func TestErrorsInTheFile(t *testing.T) {
 		{"max: 10", "max: 1\n    min: 2", ":2: pools: ci: min is 2"},
 		{"max: 10", "max: 1\n    max: 2", ":6: pools: ci: max: this key occurs twice"},
 		{"max: 10", "max: 1\n    idle: 10", ":6: pools: ci: idle: want a duration"},
+		{"max: 10", "max: 1\n    billing_period: 1s", ":6: pools: ci: billing_period: want a duration from 1m"},
 		{"max: 10", "max: 1\n    url: ci.example.com", ":6: pools: ci: url: want a URL"},
 		{"max: 10", "max: 1\n    labels: [gpu]", `:6: pools: ci: labels: want entries of the form "key: value"`},
 		{"max: 10", "max: 1\n    allow: [root]", ":6: pools: ci: allow: "},

@@ -162,6 +162,7 @@ func (c *cluster) config(pools ...Pool) Config {
 			return c.apply(commands...), nil
 		},
 		Available: func() (map[fsm.NodeID]bool, error) { return c.allNodes(), nil },
+		NodeURLs:  nodeURLs,
 		NewToken: func() (string, []byte) {
 			text := "token-" + c.unique()
 			return text, digestOf(text)
@@ -170,3 +171,5 @@ func (c *cluster) config(pools ...Pool) Config {
 }
 
 func (c *cluster) newName(prefix string) string { return prefix + c.unique() }
+
+func nodeURLs() []string { return []string{"http://n2:9797", "http://n1:9797"} }

@@ -24,6 +24,7 @@ type Config struct {
 	Watch     func() (*fsm.State, <-chan struct{})
 	Propose   func(context.Context, []fsm.Command) ([]fsm.Result, error)
 	Available func() (map[fsm.NodeID]bool, error) // the nodes that can be given jobs
+	NodeURLs  func() []string                     // which a machine tries after its pool's URL
 	NewToken  func() (text string, digest []byte)
 	Log       *slog.Logger
 }
@@ -33,7 +34,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if !awaitVersion(ctx, cfg.Watch) {
 		return nil
 	}
-	commands := shell{clusterID: cfg.ClusterID, url: cfg.URL, dir: cfg.Dir, log: cfg.Log}
+	commands := shell{clusterID: cfg.ClusterID, url: cfg.URL, nodeURLs: cfg.NodeURLs, dir: cfg.Dir, log: cfg.Log}
 	commands.removeFiles() // a crash may have left some
 	defer commands.removeFiles()
 	var running sync.WaitGroup

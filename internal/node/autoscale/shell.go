@@ -25,6 +25,7 @@ const (
 // shell runs the commands of pools.
 type shell struct {
 	clusterID, url, dir string
+	nodeURLs            func() []string
 	log                 *slog.Logger
 }
 
@@ -63,7 +64,7 @@ func (s shell) run(ctx context.Context, t task) (string, error) {
 
 // writeFiles stores the token and the cloud-init file of a machine, and returns the variables of its create command.
 func (s shell) writeFiles(dir string, t task) ([]string, error) {
-	command := workerCommand(t.pool, s.url)
+	command := workerCommand(t.pool, s.url, s.nodeURLs())
 	config, err := cloudInit(t.pool, command, t.token)
 	if err != nil {
 		return nil, err

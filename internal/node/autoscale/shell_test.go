@@ -24,6 +24,7 @@ func runCreate(t *testing.T, p Pool, script string) (log string, err error) {
 	t.Helper()
 	var buffer bytes.Buffer
 	s := shell{clusterID: clusterID, url: "http://n1:9797", dir: t.TempDir(), log: slog.New(slog.NewTextHandler(&buffer, nil))}
+	s.nodeURLs = nodeURLs
 	p.Create = script
 	_, err = s.run(t.Context(), task{op: opCreate, pool: &p, machine: "m1", token: secretToken})
 	if left, _ := os.ReadDir(s.dir); len(left) > 0 {
@@ -58,12 +59,12 @@ func TestCreateGetsTheTokenOnlyInFiles(t *testing.T) {
 	if text := read("cloud-init.yml"); yaml.Unmarshal([]byte(text), &config) != nil || !strings.HasPrefix(text, "#cloud-config\n") {
 		t.Fatalf("invalid cloud-init file:\n%s", text)
 	}
-	if config.WriteFiles[0] != (cloudFile{tokenPath, "0600", secretToken + "\n"}) || !strings.HasPrefix(config.RunCmd[0][2], p.Setup+"\n") {
+	if config.WriteFiles[0] != (cloudFile{tokenPath, "0600", secretToken + "\n"}) || !strings.HasPrefix(config.RunCmd[0][4], p.Setup+"\n") {
 		t.Errorf("got %+v", config)
 	}
 	printArguments := strings.Replace(config.WriteFiles[1].Content, "exec narwhal", "printf '%s|'", 1)
 	got, err := exec.CommandContext(t.Context(), "sh", "-c", printArguments).Output()
-	want := "worker|--join|http://n1:9797|--token-file|/etc/narwhal-worker-token|--executor|docker|--cpu|2000m|" +
+	want := "worker|--join|http://n1:9797,http://n2:9797|--token-file|/etc/narwhal-worker-token|--executor|docker|--cpu|2000m|" +
 		"--memory|4294967296|--ephemeral|--allow|volumes=/my data|"
 	if string(got) != want {
 		t.Errorf("the worker's arguments are %s (%v), want %s", got, err, want)

@@ -251,7 +251,7 @@ var mayImport = map[string]string{
 	"internal/job/script":     "",
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",
-	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile
+	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/diskusage
 		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/gitversion",
 
@@ -274,7 +274,7 @@ var mayImport = map[string]string{
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
 		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer internal/storage/logindex
-		internal/storage/replication joblog runner`,
+		internal/lib/stateversion internal/storage/replication joblog runner`,
 	"internal/storage/replication": "blob fsm",
 	"blob":                         "fsm internal/lib/atomicfile",
 	"bucket":                       "fsm internal/backup/destination internal/lib/backoff",

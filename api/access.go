@@ -152,6 +152,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET /debug/status":                        clusterAdmin,
 	"GET /debug/pprof/":                        clusterAdmin, // heap profiles contain secrets
 	"GET " + prefix + "/audit":                 clusterAdmin,
+	"POST " + prefix + "/history/forget-lost":  clusterAdmin,
 	"POST " + prefix + "/snapshot/confirm":     clusterAdmin,
 	"GET " + prefix + "/snapshot":              clusterAdmin,
 	"POST " + prefix + "/nodes/{id}/drain":     clusterAdmin,

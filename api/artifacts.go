@@ -10,6 +10,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -40,6 +41,7 @@ type Artifact struct {
 type artifactHandler struct {
 	*responder
 	blobs Blobs
+	now   func() time.Time
 }
 
 func (h *artifactHandler) register(reg *registrar) {
@@ -83,7 +85,7 @@ func registerDownload(reg *registrar, id, path, summary string, handle http.Hand
 
 // artifactsOf returns the artifacts of attempt n of a job. If n is 0, it uses the latest attempt that has artifacts.
 // If name is not empty, they must include that artifact.
-func artifactsOf(s *fsm.State, id string, n int, name string) (*ArtifactList, error) {
+func (h *artifactHandler) artifactsOf(s *fsm.State, id string, n int, name string) (*ArtifactList, error) {
 	j, err := findJob(s, id)
 	if err != nil {
 		return nil, err
@@ -98,7 +100,7 @@ func artifactsOf(s *fsm.State, id string, n int, name string) (*ArtifactList, er
 		return nil, problem(http.StatusNotFound, CodeNotFound,
 			"job %s (%s) has no artifacts: declare them in narwhal.yml, or upload them in the workflow", j.ID, j.Name)
 	}
-	if s.Expired(j.ID, &found.Artifacts, s.Now()) {
+	if s.Expired(j.ID, &found.Artifacts, h.now()) { // the state's time does not advance in an idle cluster
 		return nil, problem(http.StatusGone, CodeGone,
 			"the artifacts of job %s expired at %s", j.ID, found.Artifacts.ExpireAt.Format("2006-01-02 15:04:05 MST"))
 	}
@@ -131,7 +133,7 @@ func (l *ArtifactList) subsets() []string {
 }
 
 func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput) (*struct{ Body ArtifactList }, error) {
-	list, err := artifactsOf(stateOf(ctx), in.ID, in.Attempt, in.Name)
+	list, err := h.artifactsOf(stateOf(ctx), in.ID, in.Attempt, in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +206,7 @@ func (h *artifactHandler) openRequested(w http.ResponseWriter, r *http.Request) 
 			return nil, nil, false
 		}
 	}
-	if list, err = artifactsOf(stateOf(r.Context()), r.PathValue("id"), n, r.URL.Query().Get("name")); err == nil {
+	if list, err = h.artifactsOf(stateOf(r.Context()), r.PathValue("id"), n, r.URL.Query().Get("name")); err == nil {
 		f, err = h.fetchArchive(r.Context(), list)
 	}
 	if err != nil {

@@ -27,6 +27,8 @@ type Comparison struct {
 	Flags      []FlagDifference `json:"flag_differences,omitempty" doc:"Policy flags that differ between live nodes, except those that a cluster setting overrides"`
 	Uncompared []string         `json:"uncompared_nodes,omitempty" doc:"Live nodes whose flags and brokers are unknown, because they run an earlier release or did not respond"`
 	Brokers    []BrokerHealth   `json:"brokers,omitempty" doc:"RabbitMQ brokers. A broker appears once for each state that nodes report for it"`
+
+	EvictedArtifacts string `json:"evicted_artifacts,omitempty" doc:"A warning if nodes evicted unexpired artifacts in the last day"`
 }
 
 // FlagDifference describes a flag of `narwhal node` that differs between nodes.

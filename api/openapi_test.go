@@ -54,7 +54,7 @@ var operations = []string{
 	"POST /api/v1/jobs/{id}/cancel", "POST /api/v1/jobs/{id}/reject", "POST /api/v1/jobs/{id}/retry",
 	"POST /api/v1/jobs/{id}/shell", "POST /api/v1/keys/rotate", "POST /api/v1/leave", "POST /api/v1/nodes/{id}/crash",
 	"POST /api/v1/nodes/{id}/drain", "POST /api/v1/nodes/{id}/resume", "POST /api/v1/push", "POST /api/v1/repos",
-	"POST /api/v1/repos/{repo}/clear", "POST /api/v1/snapshot/confirm",
+	"POST /api/v1/repos/{repo}/clear", "POST /api/v1/snapshot/confirm", "POST /api/v1/history/forget-lost",
 	"POST /api/v1/repos/{repo}/rename", "POST /api/v1/schedules/{id}/run", "POST /api/v1/tokens",
 	"POST /api/v1/webhooks/{name}/test", "POST /commit", "POST /hooks/gitea", "POST /hooks/github",
 	"PATCH /api/v1/forges/{address}", "POST /hooks/github-app",

@@ -103,7 +103,7 @@ func (s *Server) addOutputRoutes() {
 		pingInterval: config.StreamPing, logTimeout: config.HoldForLog,
 	}
 	streams.register(s.reg)
-	artifacts := &artifactHandler{responder: s.responder, blobs: deps.Blobs}
+	artifacts := &artifactHandler{responder: s.responder, blobs: deps.Blobs, now: s.config.Now}
 	artifacts.register(s.reg)
 	shells := &shellHandler{
 		responder: s.responder, state: deps.State, cluster: deps.Cluster, peers: s.peers, shells: deps.Rooms,
@@ -177,6 +177,7 @@ func (s *Server) addClusterRoutes() {
 	cluster.register(s.reg)
 	cluster.registerSnapshot(s.reg)
 	registerConfirmRestore(s.reg, s.proposals)
+	s.registerForgetLost()
 	cluster.registerDoctor(s.reg)
 }
 

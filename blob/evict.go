@@ -106,22 +106,59 @@ func (s *Store) removeOldest(list []Info, bytes int64, keep string) (freed int64
 	}
 	ranks := s.ranks(list)
 	slices.SortStableFunc(list, func(a, b Info) int { return ranks[a.Digest] - ranks[b.Digest] })
+
+	var deferred int64 // the size of the blobs that can be rebuilt, but not evicted yet
 	for _, b := range list {
-		if freed >= bytes {
+		rank := ranks[b.Digest]
+		if freed >= bytes || rank >= 0 && freed+deferred >= bytes {
 			break
 		}
-		_, waiting := s.waiting[b.Digest]
-		recent := time.Since(b.UsedAt) < s.cfg.Floor+s.touchInterval()
-		if waiting || recent || b.Digest == keep || s.pinned[b.Digest] > 0 {
+
+		if b.Digest == keep || s.inUse(b) {
+			if rank < 0 {
+				deferred += DiskUsage(b.Size)
+			}
 			continue
 		}
+
 		if rmErr := os.Remove(s.path(b.Digest)); rmErr != nil {
 			err = errors.Join(err, rmErr)
 			continue
 		}
 		freed += b.Size
+		if s.cfg.Evicted != nil {
+			s.cfg.Evicted(b.Digest, rank)
+		}
 	}
 	return freed, err
+}
+
+// inUse reports whether a blob is pinned, waits for upload or was used within Config.Floor. The caller must hold s.mu.
+func (s *Store) inUse(b Info) bool {
+	_, waiting := s.waiting[b.Digest]
+	recent := time.Since(b.UsedAt).Abs() < s.cfg.Floor+s.touchInterval()
+	return waiting || recent || s.pinned[b.Digest] > 0
+}
+
+// RemoveUnused deletes a blob that List has returned, unless it is in use, or was used or stored again since.
+func (s *Store) RemoveUnused(b Info) (removed bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if !s.Has(b.Digest) || s.inUse(b) {
+		return false, nil
+	}
+
+	info, err := os.Lstat(s.path(b.Digest))
+	if err != nil || !info.ModTime().Equal(b.UsedAt) {
+		return false, err
+	}
+
+	if err := os.Remove(s.path(b.Digest)); err != nil {
+		return false, fmt.Errorf("remove blob: %w", err)
+	}
+	s.bytes -= DiskUsage(b.Size)
+	return true, nil
 }
 
 // ranks returns the ranks from Config.Rank or Config.Needed.

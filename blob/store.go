@@ -58,7 +58,12 @@ type Config struct {
 	Needed func() map[string]bool
 	// Rank is like Needed, which it replaces, with more than two classes. It gets blobs in LRU order, and returns their
 	// ranks by digest. Lower ranks are evicted first. It may be nil.
+	//
+	// A negative rank marks a blob that can be rebuilt. While such a blob is in use, the store exceeds its budget
+	// instead of evicting one that cannot.
 	Rank func(stored []fsm.Blob, budget int64) map[string]int
+	// Evicted is called with the rank of each evicted blob. Like Rank, it runs while the store is locked. It may be nil.
+	Evicted func(digest string, rank int)
 	// Limit is the size limit of a fetched blob in bytes. Default: 1 GiB.
 	Limit int64
 	// Fetch reads a blob from a holder. It must return ErrNotFound if that node does not have the blob. If Fetch is
@@ -144,7 +149,9 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 	case expected != "" && digest != expected:
 		err = fmt.Errorf("%w (%d bytes)", ErrCorrupt, size)
 	default:
+		s.mu.Lock() // a deletion of the previous file with this digest must not remove the new one
 		err = os.Rename(f.Name(), s.path(digest))
+		s.mu.Unlock()
 	}
 	if err != nil {
 		return "", 0, errors.Join(err, os.Remove(f.Name()))

@@ -8,8 +8,8 @@
 //
 //   - Input from a forge, webhook or repository (URLs, refs, SHAs, paths, file names, attributes, submodules) never
 //     becomes a git option, a command, a hook, or a path outside its intended directory.
-//   - Objects are never deleted from a mirror, because workspaces share them through git alternates. A whole mirror
-//     is evicted only if no active workspace uses it (evict.go).
+//   - Workspaces share a mirror's objects through git alternates. Its unreachable objects (prune.go) or the whole mirror
+//     (evict.go) are therefore deleted only if no active workspace uses it.
 //   - Packs are installed atomically, so a commit that is present has its complete tree. It also has its complete
 //     history, unless it is in a shallow store (shallow.go).
 //   - Objects may come from other nodes (peer_client.go), but branches and tags come only from the remote.

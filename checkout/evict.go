@@ -116,6 +116,7 @@ func (s *Mirrors) detach(m *mirror, inUse []string) (trash string, err error) {
 		return "", fmt.Errorf("remove mirror of %s: %w", m.Repo, err)
 	}
 	m.initialized, m.usedOnDisk = false, time.Time{}
+	m.usedCommits = nil
 	m.invalidateRefs()
 	m.stopReaders() // it would keep serving objects from the deleted files
 	return trash, nil

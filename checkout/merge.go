@@ -99,7 +99,7 @@ func (m *mirror) merge(ctx context.Context, c fsm.Commit, want fsm.Merge, bounda
 			return want.SHA, err
 		}
 	}
-	scratch, err := m.newScratch(boundary)
+	scratch, err := m.newScratch("merge", boundary)
 	if err != nil {
 		return "", fmt.Errorf("clone.merge: %w", err)
 	}

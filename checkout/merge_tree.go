@@ -17,9 +17,9 @@ type scratchRepo struct {
 	dir string
 }
 
-// newScratch creates the mirror's scratch repository. The caller holds the write lock, and removes the directory.
-func (m *mirror) newScratch(boundary []string) (scratchRepo, error) {
-	dir := filepath.Join(filepath.Dir(m.dir), ".new-merge-"+filepath.Base(m.dir)) // Open deletes it after a crash
+// newScratch creates the mirror's only scratch repository for a purpose. The caller removes the directory.
+func (m *mirror) newScratch(purpose string, boundary []string) (scratchRepo, error) {
+	dir := filepath.Join(filepath.Dir(m.dir), ".new-"+purpose+"-"+filepath.Base(m.dir)) // Open deletes it after a crash
 	if err := (&mirror{label: m.label, dir: dir, git: m.git, pool: m.pool, log: m.log}).create(); err != nil {
 		return scratchRepo{}, err
 	}

@@ -66,6 +66,8 @@ type mirror struct {
 	imports imports   // tags and shallow commits of pushed bundles
 
 	used, usedOnDisk time.Time // last use, and its persisted value; guarded by Mirrors.mu
+
+	usedCommits map[string]bool // since the last prune; true if in usedFile; guarded by Mirrors.mu
 }
 
 // label identifies a mirror. It is stored as narwhal.json before the directory is renamed into place, so a directory
@@ -129,6 +131,7 @@ func (s *Mirrors) findMirror(c fsm.Commit, repo fsm.RepoID, anonymous bool, prot
 		m.remote, m.shallow.remote = r, r
 	}
 	m.recordUse()
+	m.recordCommit(c.SHA)
 	return m, nil
 }
 

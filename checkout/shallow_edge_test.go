@@ -57,7 +57,7 @@ func TestOpenClearsShallowLeftovers(t *testing.T) { // not parallel: a starting 
 	}
 	startPlan(t, s, c, 1)
 	store := mirrorOf(t, s, c).shallow
-	scratch, err := store.newScratch(nil)
+	scratch, err := store.newScratch("merge", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -273,6 +273,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.setACMEFile(c.SetACMEFile)
 	case c.LockACME != nil:
 		return tx.lockACME(c.LockACME)
+	case c.ForgetLostBuilds != nil:
+		return tx.forgetLostBuilds(c.ForgetLostBuilds)
 	case c.ChangeHistory != nil:
 		return tx.changeHistory(c.ChangeHistory)
 	case c.SealLog != nil:

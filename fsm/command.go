@@ -86,6 +86,8 @@ type Command struct {
 
 	ClearRepo *ClearRepo `cbor:"275,keyasint,omitempty" since:"11"`
 
+	ForgetLostBuilds *ForgetLostBuilds `cbor:"430,keyasint,omitempty" since:"12"`
+
 	SetBackups *Backups `cbor:"290,keyasint,omitempty" since:"11"`
 
 	ConfirmRestore *ConfirmRestore `cbor:"295,keyasint,omitempty" since:"12"`

@@ -47,7 +47,9 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditSnapshotDownloaded: "downloaded a snapshot of the",
 	fsm.AuditLeaveStarted:       "asked a node to leave:", fsm.AuditNodeLeft: "made a node leave:",
 	fsm.AuditRestoreConfirmed: "confirmed the restore or recovery",
-	fsm.AuditClusterRestored:  "restored a backup on node", fsm.AuditClusterRecovered: "recovered the cluster on node",
+
+	fsm.AuditLostBuildsForgotten: "deleted lost builds:",
+	fsm.AuditClusterRestored:     "restored a backup on node", fsm.AuditClusterRecovered: "recovered the cluster on node",
 }
 
 // describeAction returns the phrase for an audit action, or the action's code if it has none.

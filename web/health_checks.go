@@ -57,6 +57,9 @@ func comparisonSummary(c api.Comparison) (out []statusLabel) {
 	for _, diff := range c.Flags {
 		out = append(out, statusLabel{fsm.Errored, diff.Message + ". Fix: " + diff.Fix + "."})
 	}
+	if c.EvictedArtifacts != "" {
+		out = append(out, statusLabel{fsm.Errored, c.EvictedArtifacts + "."})
+	}
 	if len(c.Uncompared) > 0 {
 		out = append(out, statusLabel{statusEnded, "Flags not compared on " + strings.Join(c.Uncompared, ", ") + "."})
 	}

@@ -57,6 +57,14 @@ func (c *Client) ConfirmRestore(ctx context.Context) error {
 	return c.call(ctx, &request{method: http.MethodPost, path: prefix + "/snapshot/confirm", key: NewKey()}, nil)
 }
 
+// ForgetLostBuilds deletes the archived builds that no node has. It fails if there are more than accepted.
+func (c *Client) ForgetLostBuilds(ctx context.Context, accepted int) error {
+	return c.call(ctx, &request{
+		method: http.MethodPost, path: prefix + "/history/forget-lost", key: NewKey(),
+		query: url.Values{"accept_lost_builds": {strconv.Itoa(accepted)}},
+	}, nil)
+}
+
 func (c *Client) snapshot(ctx context.Context, q url.Values) (index uint64, state io.ReadCloser, err error) {
 	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + "/snapshot", query: q}, 0)
 	if err != nil {

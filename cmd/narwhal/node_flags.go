@@ -189,7 +189,7 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 	durationflag.Var(f, &c.Storage.Logs.Retention, "keep-logs-for", 30*24*time.Hour,
 		"how long to keep a finished job's log after it was last read")
 	f.StringVar(&c.sizes.keepFiles, "keep-files", "20Gi",
-		"total `size` of caches and artifacts on this node; the least recently used are evicted first")
+		"total `size` of caches and artifacts on this node; the least recently used caches are evicted first")
 	f.StringVar(&c.sizes.diskHigh, "disk-high", "85%",
 		"`threshold` at which eviction of images, mirrors, caches and old logs starts: a percentage in use, or a "+
 			"size that must stay free; if eviction cannot get below it, the node accepts no jobs")
@@ -208,7 +208,7 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 	f.StringVar(&c.sizes.bucketCaches, "bucket-caches", "100Gi",
 		"total `size` of caches in the bucket; the least recently used are evicted first")
 	durationflag.Var(f, &c.Storage.Bucket.SweepInterval, "sweep-every", time.Hour,
-		"how often the leader deletes unreferenced objects from the bucket")
+		"how often to delete expired and unreferenced files from the bucket and, at least every 10 minutes, from this node")
 	f.StringVar(&c.BackupDir, "backup-dir", "",
 		"existing `directory` for the backups that the setting backup-every schedules; use the same value on all "+
 			"nodes (default: the bucket)")

@@ -47,6 +47,8 @@ type Config struct {
 	Dial    func(ctx context.Context, id string) (net.Conn, error)
 	Ping    func(cluster.Member) error
 	Brokers func() []agent.BrokerStatus
+	// ArtifactsEvictedAt returns when this node last evicted unexpired artifacts. It may be nil.
+	ArtifactsEvictedAt func() time.Time
 	// CheckToken asks a forge whether it accepts its token.
 	CheckToken func(context.Context, *fsm.NotificationTarget) fsm.DeliveryResult
 	// TokenExpiry returns the expiry of a forge's token. It is zero if the forge reports none.
@@ -83,6 +85,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 	findings := slices.Concat(
 		checkQuorum(status), files, checkUniformity(status, reports, s), checkClocks(reports),
 		forges, checkBrokers(reports), checkBucket(status), checkRestoreAndBackups(status),
+		checkEvictions(reports, d.cfg.Now()),
 		checkSilentAddresses(d.cfg.Members(), reports), checkPlanners(status, s), checkWorkerTokens(s),
 		checkRenamedEntries(s), checkPaused(status),
 	)

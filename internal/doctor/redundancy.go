@@ -52,7 +52,8 @@ func (d *Doctor) checkFiles(ctx context.Context, s *fsm.State) (findings []api.F
 		findings = d.censusFindings(recent, "files of recent builds")
 	}
 	if lost := s.Manifest().LostBuilds(); lost > 0 {
-		findings = append(findings, failure("redundancy", "start the offline voters, or restore a backup",
+		findings = append(findings, failure("redundancy",
+			"start the offline voters; if no copy exists, run `narwhal build forget-lost`",
 			"%d archived builds are on no live node, and are hidden", lost))
 	}
 	if len(s.Manifest().Segments) > 0 {

@@ -38,6 +38,8 @@ type report struct {
 	// Received and Sent are the times of the request and the response, on the responding node's clock.
 	Received time.Time `json:"received"`
 	Sent     time.Time `json:"sent"`
+
+	ArtifactsEvictedAt time.Time `json:"artifacts_evicted_at,omitzero"`
 }
 
 // nodeReport is the result of a request to one node.
@@ -60,6 +62,9 @@ func (d *Doctor) report(ctx context.Context, in request) (report, error) {
 	}
 	for _, f := range d.cfg.Flags {
 		out.Flags = append(out.Flags, f.value(in.Key))
+	}
+	if d.cfg.ArtifactsEvictedAt != nil {
+		out.ArtifactsEvictedAt = d.cfg.ArtifactsEvictedAt()
 	}
 	if in.Checks {
 		out.Findings = d.checkSelf(ctx)
@@ -112,6 +117,10 @@ func (d *Doctor) Compare(ctx context.Context, s *fsm.State) api.Comparison {
 		return d.fetch(ctx, m, false)
 	})
 	c := api.Comparison{Flags: flagDifferences(reports, s), Brokers: brokerHealth(reports)}
+	for _, f := range checkEvictions(reports, d.cfg.Now()) {
+		c.EvictedArtifacts = f.Message + ". Fix: " + f.Fix
+	}
+
 	current := make(map[string]nodeReport, len(reports))
 	for _, r := range reports {
 		current[r.member.ID] = r

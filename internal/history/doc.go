@@ -24,5 +24,6 @@
 //	retention.go  which builds expire
 //	recall.go     returning builds to the state for commands that depend on them
 //	sync.go       every node's loop: fetching, verifying and deleting files
+//	lost.go       the check before an admin deletes lost segments
 //	backup.go     segments in backups
 package history

@@ -131,6 +131,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 			_, err := n.proposer.ProposeAll(ctx, commands)
 			return err
 		},
+		OnArtifactsEvicted: n.reviseReport,
 	}, n.log)
 	if err != nil {
 		return err

@@ -61,6 +61,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 		loops.Start("returning nodes", func(ctx context.Context) error { return n.watchReturningNodes(ctx, catchUp) })
 		loops.Start("heads", n.newCatchUp(catchUp).Run)
 	}
+	loops.Start("caches of deleted branches", n.storage.DropBranchCaches)
 	if n.bucket != nil {
 		loops.Start("bucket's sweeper", n.storage.SweepBucket)
 	}

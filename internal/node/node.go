@@ -185,7 +185,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 		s.Start("gc tuning", n.tuneGC)
 	}
 	s.Start("old logs", n.storage.ExpireLogs)
-	s.Start("old checkpoints", n.storage.ExpireCheckpoints)
+	s.Start("unneeded files", n.storage.SweepArchives)
 	s.Start("webhooks", n.runWebhooks)
 	s.Start("ballast", n.storage.KeepBallast)
 	repairer := n.storage.NewLocalRepairer()

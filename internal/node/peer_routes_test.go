@@ -54,6 +54,7 @@ POST /seals
 GET /segments/{digest}
 PUT /segments/{digest}
 POST /shells/{job}/{attempt}
+POST /unneeded
 POST /usage
 POST /visits
 GET /webhook-target

@@ -7,12 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
@@ -136,23 +134,15 @@ func (b bucketBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// archivedReferences returns a function that reports whether an archived build of a state needs a bucket object. It
-// compares hashes, so it may keep an object too many, but needs only 8 bytes for each blob.
+// archivedReferences returns a function that reports whether an archived build of a state needs a bucket object.
 func (s *Storage) archivedReferences(ctx context.Context, state *fsm.State) (func(bucket.Object) bool, error) {
 	if state.Manifest().LostBuilds() > 0 { // their references are unknown, and the builds may return
 		return func(bucket.Object) bool { return true }, nil
 	}
-	var hashes []uint64
-	seed := maphash.MakeSeed()
+
 	view := s.History.View(ctx, state)
-	for _, b := range archivedBlobs(view, history.BlobFilter{}, s.cfg.Logs.Retention) {
-		hashes = append(hashes, maphash.String(seed, b.Digest))
-	}
-	slices.Sort(hashes)
-	return func(o bucket.Object) bool {
-		_, found := slices.BinarySearch(hashes, maphash.String(seed, o.Digest))
-		return found
-	}, view.Err()
+	digests := newDigestSet(archivedBlobs(view, history.BlobFilter{}, s.cfg.Logs.Retention))
+	return func(o bucket.Object) bool { return digests.mayHave(o.Digest) }, view.Err()
 }
 
 // SweepBucket periodically deletes expired and unreferenced blobs from the bucket, until ctx is done. It runs only on the

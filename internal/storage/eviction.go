@@ -31,6 +31,11 @@ func expendable(blobs []blob.Info, store *blob.Store, state *fsm.State) []blob.I
 		if isNeeded, isArtifact := needed[b.Digest]; isArtifact {
 			return isNeeded || b.UsedAt.After(state.Now()) // a lagging state may lack a newer job with the same files
 		}
-		return !caches[b.Digest] && !store.HasPrefix(b.Digest, archive.CacheMarker) && !store.HasPrefix(b.Digest, checkpoint.Magic)
+		return !caches[b.Digest] && !hasCacheMarker(store, b.Digest)
 	})
+}
+
+// hasCacheMarker reports whether a file starts like a cache or a checkpoint.
+func hasCacheMarker(store *blob.Store, digest string) bool {
+	return store.HasPrefix(digest, archive.CacheMarker) || store.HasPrefix(digest, checkpoint.Magic)
 }

@@ -175,10 +175,10 @@ func (r *LocalRepairer) refetchEach(ctx context.Context, state *fsm.State, blobs
 
 // expired reports whether a blob is past its retention. The state can still refer to such a blob.
 func expired(state *fsm.State, ref fsm.BlobRef, logRetention time.Duration, now time.Time) bool {
-	if ref.Kind == fsm.BlobCheckpoint {
-		return checkpointExpired(state, ref, now)
-	}
 	j, ok := state.Job(ref.Job)
+	if ref.Kind == fsm.BlobCheckpoint {
+		return !ok || len(j.KeptCheckpoints(now)) == 0
+	}
 	if !ok || ref.N < 1 || ref.N > len(j.Attempts) {
 		return false
 	}

@@ -82,6 +82,10 @@ func (s *search) recent(ctx context.Context) iter.Seq[replication.File] {
 		now := time.Now()
 		var orphans []replication.File
 		for f := range replication.StateFiles(s.state) {
+			if f.Ref.Kind == fsm.BlobArchive && expired(s.state, f.Ref, 0, now) { // the sweep deletes it
+				continue
+			}
+
 			if s.lacksSource(f) && s.irreplaceable(f.Ref, now) {
 				orphans = append(orphans, f)
 			} else if !yield(f) {

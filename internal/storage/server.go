@@ -64,6 +64,7 @@ func (s *Storage) Register(mux *http.ServeMux) {
 	heldCall.Handle(mux, s.held)
 	replicasCall.Handle(mux, s.listReplicas)
 	manifestCall.Handle(mux, s.manifest)
+	unneededCall.Handle(mux, s.serveUnneeded)
 	inventoryCall.Handle(mux, s.inventory)
 	movedCall.Handle(mux, s.recordMoved)
 }

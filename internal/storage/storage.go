@@ -19,8 +19,10 @@
 //	logs.go          replication and expiry of job logs
 //	unsealed_logs.go counting the finished logs that are not sealed and lack a copy
 //	workers.go       the files and logs of workers
-//	checkpoints.go   expiry of checkpoints
-//	eviction.go      the files that a full disk may evict
+//	sweep.go         deleting the artifacts, caches and checkpoints that nothing needs
+//	references.go    the leader's side of that sweep
+//	branch_caches.go dropping the caches of deleted branches
+//	eviction.go      the files that a full disk may evict; eviction_order.go ranks them
 //	bucket.go        access to the bucket
 //	upload.go        uploads to the bucket, and those that are pending
 //	backup.go        writing logs, artifacts and bundles to a backup
@@ -100,6 +102,8 @@ type Deps struct {
 	Peers   *peer.Client
 	Bucket  *Bucket // nil if there is none
 
+	OnArtifactsEvicted func() // called when the result of ArtifactsEvictedAt changes
+
 	State      func() *fsm.State
 	Propose    func(context.Context, []fsm.Command) error // used only on the leader
 	UpdateLoad func(update func(*cluster.Load))           // changes the status that this node gossips
@@ -124,6 +128,9 @@ type Storage struct {
 	census  censusCache
 	log     *slog.Logger
 
+	artifacts artifactCache
+	evictedAt atomic.Pointer[time.Time]
+
 	leaving   atomic.Bool // the node is leaving, so other leaving nodes must not count on it
 	closed    atomic.Bool // its handoff has started, so it accepts no files
 	recording sync.Mutex  // serializes the leader's updates of holders for leaving nodes
@@ -143,7 +150,7 @@ func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error)
 }
 
 func (s *Storage) openArchives() (err error) {
-	s.Archives, err = s.openStore(fsm.BlobArchive, blob.Config{
+	cfg := blob.Config{
 		Dir: filepath.Join(s.dir, archiveDir), Budget: s.cfg.ArchiveBudget, Limit: MaxArchiveSize,
 		Rank: func(stored []fsm.Blob, budget int64) map[string]int {
 			return s.deps.State().EvictionRanks(stored, budget)
@@ -151,7 +158,17 @@ func (s *Storage) openArchives() (err error) {
 		Spared: sparedFor, Unspared: func(recent []blob.Info) []blob.Info {
 			return expendable(recent, s.Archives.Store, s.deps.State())
 		},
-	})
+	}
+
+	if s.deps.Bucket == nil { // with a bucket, an eviction loses no artifact
+		var order evictionOrder
+		cfg.Evicted = s.recordEviction
+		cfg.Rank = func(stored []fsm.Blob, budget int64) map[string]int {
+			return order.ranks(s.Archives.Store, s.deps.State(), stored, budget)
+		}
+	}
+
+	s.Archives, err = s.openStore(fsm.BlobArchive, cfg)
 	return err
 }
 

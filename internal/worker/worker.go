@@ -12,10 +12,12 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -53,6 +55,7 @@ type Deps struct {
 	LogReplicator runner.LogReplicator
 	Results       runner.Results
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
+	LocalCopies   *blob.Store          // a store whose files can all be downloaded again
 
 	// Credentials issues the short-lived credentials of attempts.
 	Credentials func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error)
@@ -87,6 +90,7 @@ type Worker struct {
 	forges         *forge.Pool
 	forgeLogin     func(ctx context.Context, cloneURL string) (string, error) // nil on a node
 	sources        *source.Reader
+	localCopies    *blob.Store // nil on a node
 	cleanupTimeout time.Duration
 	reserved       bool // the node has --reserve-for or --plan-only
 	log            *slog.Logger
@@ -100,6 +104,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	}
 	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open, reserved: len(cfg.ReservedFor) > 0 || cfg.PlanOnly}
 	w.forgeLogin = deps.ForgeLogin
+	w.localCopies = deps.LocalCopies
 	open := func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) }
 	w.forges, w.sources = forge.NewPool(open), source.NewReader(forge.NewPool(open), log)
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps, log); err != nil {
@@ -182,6 +187,12 @@ func (w *Worker) Docker() (*executor.Docker, bool) {
 // Run runs jobs until ctx is done, and then cleans up the Docker engine. Jobs that are left running for the next
 // process to adopt keep their containers and networks.
 func (w *Worker) Run(ctx context.Context) error {
+	var cleaner sync.WaitGroup
+	cleaning, stopCleaning := context.WithCancel(ctx)
+	defer cleaner.Wait()
+	defer stopCleaning()
+	cleaner.Go(func() { w.cleanDisk(cleaning) })
+
 	docker, ok := w.Docker()
 	if !ok {
 		return w.Runner.Run(ctx)

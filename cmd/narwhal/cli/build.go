@@ -41,7 +41,8 @@ narwhal build 42 --template '{{.status}}'`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().BoolVarP(&wait, "wait", "w", false, "wait for the build to finish, and exit with 1 unless it passed")
-	cmd.AddCommand(testsCommand(), coverageCommand(), timelineCommand(), criticalPathCommand(), pipelineFileCommand())
+	cmd.AddCommand(testsCommand(), coverageCommand(), timelineCommand(), criticalPathCommand(), pipelineFileCommand(),
+		forgetLostCommand())
 	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		b, err := r.client.Build(ctx, id)
 		if err == nil && wait && !b.Status.Terminal() {

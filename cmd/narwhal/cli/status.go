@@ -126,6 +126,9 @@ func printComparison(w io.Writer, c api.Comparison) {
 	for _, diff := range c.Flags {
 		terminal.Row(w, "WARNING", diff.Message+". Fix: "+diff.Fix)
 	}
+	if c.EvictedArtifacts != "" {
+		terminal.Row(w, "WARNING", c.EvictedArtifacts)
+	}
 	if len(c.Uncompared) > 0 {
 		terminal.Row(w, "flags not compared",
 			fmt.Sprintf("on %s: an earlier release, or no response", strings.Join(c.Uncompared, ", ")))

@@ -139,7 +139,7 @@ func (p *process) openWorker(leader watchedLeader) error {
 		Leader: leader, Secrets: secrets, Credentials: worker.LeaderCredentials(c.peers), CleanupTimeout: cleanup,
 		Blobs: archives, Bundles: bundles{pushes}, Caches: caches{index, index, archives}, Results: index,
 		LogReplicator: p.logs, GitRelay: c.relayGit, ForgeLogin: c.forgeLogin, OthersRunJobs: func() bool { return true },
-		Evictable: map[string]worker.FileStore{"archives": archives, "bundles": pushes},
+		Evictable: map[string]worker.FileStore{"archives": archives, "bundles": pushes}, LocalCopies: archives.Store,
 	}, cfg.Log)
 	return err
 }

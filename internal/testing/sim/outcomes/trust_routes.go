@@ -100,6 +100,7 @@ var personRoutes = splitRoutes("POST ~/sessions, POST /account, POST /account/cl
 // clusterRoutes need a role on the whole cluster, or a person's session. Narwhal must refuse them for every token.
 var clusterRoutes = splitRoutes(`POST ~/repos/{repo}/rename, POST ~/sessions, POST ~/snapshot/confirm,
 POST ~/nodes/{id}/drain, POST ~/nodes/{id}/resume, POST ~/nodes/{id}/crash, DELETE ~/nodes/{id}, POST ~/leave,
+POST ~/history/forget-lost,
 POST ~/keys/rotate, POST ~/oidc/rotate, POST ~/worker-tokens, DELETE ~/worker-tokens/{name},
 POST ~/forges, PUT ~/forges/{address}, PATCH ~/forges/{address}, DELETE ~/forges/{address},
 PUT ~/webhooks/{name}, DELETE ~/webhooks/{name}, POST ~/webhooks/{name}/test, POST ~/tokens, DELETE ~/tokens/{name},

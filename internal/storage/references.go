@@ -1,0 +1,140 @@
+package storage
+
+import (
+	"context"
+	"hash/maphash"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/lib/errmark"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/peer"
+)
+
+// unneededCall asks the leader which of some files in a store of archives can be deleted.
+var unneededCall = peer.Call[[]string, unneededFiles]{Path: "/node/v1/unneeded", Timeout: time.Minute}
+
+// unneededFiles is the response of unneededCall.
+type unneededFiles struct {
+	Digests []string `json:"digests"`
+	// Epoch and Index identify the state that does not need the files.
+	Epoch uint64 `json:"epoch"`
+	Index uint64 `json:"index"`
+	// OldestAttempt is a log index. All attempts that were placed before it have ended.
+	OldestAttempt uint64 `json:"oldest_attempt"`
+}
+
+func (s *Storage) serveUnneeded(ctx context.Context, digests []string) (unneededFiles, error) {
+	if err := s.deps.Cluster.VerifyLeader(ctx); err != nil {
+		return unneededFiles{}, errmark.With(err, peer.ErrUnavailable)
+	}
+
+	unneeded, err := s.unneeded(ctx, s.deps.State(), digests, time.Now())
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot find the unneeded files; will retry", "error", err)
+	}
+	return unneeded, err
+}
+
+// unneeded selects the digests to which neither the state nor an archived build has an unexpired reference.
+func (s *Storage) unneeded(
+	ctx context.Context, state *fsm.State, digests []string, now time.Time,
+) (unneededFiles, error) {
+	if !mayDelete(state, now) || state.Manifest().LostBuilds() > 0 { // a lost build can refer to any file, and may return
+		return unneededFiles{}, nil
+	}
+
+	archived, err := s.archivedArtifacts(ctx, state, now)
+	if err != nil {
+		return unneededFiles{}, err
+	}
+
+	needed := state.Needed()
+	for ref, b := range state.Blobs() {
+		if ref.Kind.Store() == fsm.BlobArchive && !expired(state, ref, 0, now) {
+			needed[b.Digest] = true
+		}
+	}
+
+	return unneededFiles{
+		Digests: slices.DeleteFunc(digests, func(digest string) bool { return needed[digest] || archived.mayHave(digest) }),
+		Epoch:   state.Epoch(), Index: state.Index(), OldestAttempt: oldestAttempt(state),
+	}, nil
+}
+
+// mayDelete reports whether a state is a reliable basis for deletions. An earlier version does not record an
+// unconfirmed restore. A state whose time is ahead hides checkpoints and results that have not expired.
+func mayDelete(state *fsm.State, now time.Time) bool {
+	const maxSkew = 5 * time.Minute
+
+	isConfirmed := state.Version() >= stateversion.SafeDefaults && state.UnconfirmedRestore() == ""
+	return isConfirmed && state.Now().Sub(now) < maxSkew
+}
+
+// oldestAttempt returns unneededFiles.OldestAttempt.
+func oldestAttempt(state *fsm.State) uint64 {
+	oldest := state.Index() + 1
+	for j := range state.AllPlaced() {
+		a, _ := j.Current()
+		if a.Token.Epoch != state.Epoch() { // its index is of another log
+			return 0
+		}
+		oldest = min(oldest, a.Token.Index)
+	}
+	return oldest
+}
+
+// artifactCache is the last result of archivedArtifacts, so that the requests of all nodes share a read of the history.
+type artifactCache struct {
+	sync.Mutex
+	manifest *fsm.Manifest
+	at       time.Time
+	digests  digestSet
+}
+
+// archivedArtifacts returns at least the unexpired artifacts of archived builds.
+func (s *Storage) archivedArtifacts(ctx context.Context, state *fsm.State, now time.Time) (digestSet, error) {
+	c := &s.artifacts
+	c.Lock()
+	defer c.Unlock()
+
+	if age := now.Sub(c.at); c.manifest == state.Manifest() && age >= 0 && age < s.sweepInterval()/2 {
+		return c.digests, nil
+	}
+
+	view := s.History.View(ctx, state)
+	digests := newDigestSet(view.Blobs(history.BlobFilter{Now: now, LogsSince: now}))
+	if view.Err() != nil {
+		return digestSet{}, view.Err()
+	}
+
+	c.manifest = state.Manifest()
+	c.at = now.Round(0) // compare wall times, so that a corrected clock discards the result
+	c.digests = digests
+	return digests, nil
+}
+
+// digestSet stores hashes of digests. It may have a digest too many, but needs only 8 bytes for each.
+type digestSet struct {
+	seed   maphash.Seed
+	hashes []uint64 // sorted
+}
+
+func newDigestSet(blobs iter.Seq2[fsm.BlobRef, fsm.Blob]) digestSet {
+	set := digestSet{seed: maphash.MakeSeed()}
+	for _, b := range blobs {
+		set.hashes = append(set.hashes, maphash.String(set.seed, b.Digest))
+	}
+
+	slices.Sort(set.hashes)
+	return set
+}
+
+func (set digestSet) mayHave(digest string) bool {
+	_, found := slices.BinarySearch(set.hashes, maphash.String(set.seed, digest))
+	return found
+}

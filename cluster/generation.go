@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -86,8 +87,9 @@ func generationTime(generation uint64) time.Time { return time.Unix(int64(genera
 // up when starting the given generation, or "" if there is none.
 func (c *Cluster) generationConflict(generation uint64) (string, error) {
 	created, r := generationTime(generation), c.raft.Load()
-	servers := r.GetConfiguration().Configuration().Servers
-	if c.Identity().Generation > 1 && len(servers) == 1 && string(servers[0].ID) == c.nodeID {
+	isNonvoter := func(s raft.Server) bool { return s.Suffrage != raft.Voter }
+	voters := slices.DeleteFunc(slices.Clone(r.GetConfiguration().Configuration().Servers), isNonvoter)
+	if c.Identity().Generation > 1 && len(voters) == 1 && string(voters[0].ID) == c.nodeID {
 		return "is its only voter, so the cluster may have been recovered twice", nil
 	}
 	if c.members.raftView().Leader != "" && c.startedAt.Before(created.Add(-time.Second)) {

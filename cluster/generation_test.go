@@ -158,7 +158,7 @@ func TestVirtualFormerVotersWaitForSlowRestoredNode(t *testing.T) {
 			leader.mustApply("saved")
 			time.Sleep(time.Minute)
 			saved := saveState(t, leader)
-			runner := nodes[slices.IndexFunc(nodes, func(n *node) bool { return !n.HasLog() })]
+			runner := nodes[slices.IndexFunc(nodes, func(n *node) bool { return !slices.Contains(leader.voters(), n.nodeID) })]
 			for _, n := range nodes {
 				if err := n.stop(); err != nil {
 					t.Fatal(err)

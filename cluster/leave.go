@@ -116,7 +116,8 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 		return Identity{}, err
 	}
 	if id == nil || id.Left || !id.Logged {
-		return Identity{}, fmt.Errorf("recover cluster: %s has no Raft log to recover from; use a node that was a voter", filepath.Join(cfg.DataDir, raftDir))
+		return Identity{}, fmt.Errorf("recover cluster: %s has no Raft log to recover from; use a node that was a voter "+
+			"or the standby, or restore a backup", filepath.Join(cfg.DataDir, raftDir))
 	}
 	store, err := openLogStore(filepath.Join(cfg.DataDir, raftDir), log)
 	if err != nil {

@@ -226,6 +226,8 @@ func (r *voterReconciler) configure(kind changeKind, id raft.ServerID, addr raft
 		future = node.AddNonvoter(id, addr, 0, changeTimeout)
 	case changePromote:
 		future = node.AddVoter(id, addr, 0, changeTimeout)
+	case changeDemote:
+		future = node.DemoteVoter(id, 0, changeTimeout)
 	case changeRemove:
 		future = node.RemoveServer(id, 0, changeTimeout)
 	default:

@@ -52,3 +52,39 @@ func TestVirtualRecoveredTwice(t *testing.T) {
 		}
 	})
 }
+
+// TestVirtualRecoverStandby loses the voter of a cluster that has grown or shrunk to two nodes.
+func TestVirtualRecoverStandby(t *testing.T) {
+	for name, size := range map[string]int{"grown": 2, "shrunk": 3} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := virtualNodes(t, newTestNetwork(t), size)
+				for _, n := range nodes[2:] {
+					if err := errors.Join(n.Leave(t.Context()), n.stop()); err != nil {
+						t.Fatal(err)
+					}
+				}
+
+				voter := waitForLeader(t, time.Minute, nodes[:2]...)
+				standby := without(nodes, voter)[0]
+				voter.waitForVoters(1, time.Minute)
+				voter.mustApply("before")
+				standby.waitFor("the entry", 5*time.Second, func(Snapshot) bool {
+					return standby.HasLog() && len(standby.journal.all()) == 1
+				})
+				if err := errors.Join(voter.stop(), standby.stop()); err != nil {
+					t.Fatal(err)
+				}
+
+				if _, err := Recover(standby.cfg, &journal{}, testLog(t)); err != nil {
+					t.Fatal(err)
+				}
+				recovered := start(t, standby.cfg)
+				waitForLeader(t, time.Minute, recovered).mustApply("after")
+				if got := recovered.journal.all(); !slices.Equal(got, []string{"before", "after"}) {
+					t.Errorf("the recovered node has the entries %q", got)
+				}
+			})
+		})
+	}
+}

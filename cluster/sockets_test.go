@@ -63,9 +63,7 @@ func TestBootstrapAndJoin(t *testing.T) {
 	a.mustApply("one")
 	b := start(t, loopbackConfig(t, "b", a))
 	b.waitFor("the leader by gossip", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
-	if b.HasLog() {
-		t.Error("the second of two nodes stores the Raft log")
-	}
+	b.waitFor("the Raft log", waitTimeout, func(Snapshot) bool { return b.HasLog() })
 	if got := a.voters(); len(got) != 1 {
 		t.Errorf("two nodes have voters %v, want one", got)
 	}

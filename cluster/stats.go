@@ -55,6 +55,7 @@ func (c *Cluster) Stats() Stats {
 	s.State = map[raft.RaftState]string{raft.Leader: "leader", raft.Follower: "follower", raft.Candidate: "candidate",
 		raft.Shutdown: "none"}[state]
 	voters, alive := 0, 0
+	standby := ""
 	for _, server := range r.GetConfiguration().Configuration().Servers {
 		entry := ServerStats{ID: string(server.ID), Addr: recordedAddress(server), Voter: server.Suffrage == raft.Voter, State: Dead}
 		if m, ok := c.members.member(entry.ID); ok {
@@ -65,21 +66,28 @@ func (c *Cluster) Stats() Stats {
 			if entry.State == Alive {
 				alive++
 			}
+		} else if m, _ := c.members.member(entry.ID); m.State == Alive && m.InLog {
+			standby = entry.Name
 		}
 		s.Servers = append(s.Servers, entry)
 	}
-	s.Tolerance = tolerance(voters, alive)
+	s.Tolerance = tolerance(voters, alive, standby)
 	return s
 }
 
-// tolerance describes how many more voter failures the cluster tolerates.
-func tolerance(voters, alive int) string {
+// tolerance describes how many more voter failures the cluster tolerates. standby is the name of a live non-voter
+// that has the log, or empty.
+func tolerance(voters, alive int, standby string) string {
 	quorum := voters/2 + 1
 	switch spare := alive - quorum; {
 	case alive < quorum:
 		return fmt.Sprintf("no majority: %d of %d voters are alive and %d are needed; no jobs are scheduled until a majority is back", alive, voters, quorum)
+	case voters == 1 && standby != "":
+		return "not fault tolerant: one voter; no jobs are scheduled while it is down, but " + standby +
+			" has a copy of the state. Three nodes tolerate one failure"
 	case voters == 1:
-		return "not fault tolerant: one voter; no jobs are scheduled while it is down. Three nodes tolerate one failure"
+		return "not fault tolerant: one voter; no jobs are scheduled while it is down, and no other live node has the " +
+			"state. Three nodes tolerate one failure"
 	case spare == 0:
 		return fmt.Sprintf("not fault tolerant now: %d of %d voters are alive and all of them are needed", alive, voters)
 	case spare == 1:

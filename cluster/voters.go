@@ -51,6 +51,7 @@ const (
 	changeNone     changeKind = "none"
 	changeAdd      changeKind = "add"      // as a non-voter: an unreachable voter could cost the quorum
 	changePromote  changeKind = "promote"  // non-voter to voter
+	changeDemote   changeKind = "demote"   // voter to standby
 	changeRemove   changeKind = "remove"   // from the configuration
 	changeTransfer changeKind = "transfer" // move leadership away from this node
 )
@@ -133,7 +134,7 @@ func groupVoters(input voterInput) *voterGroups {
 
 // decide is the leader's complete policy for the voter set. In order of priority, it removes leaving nodes, replaces
 // dead voters once a replacement is ready, grows the set to its target in pairs, shrinks an even set that cannot
-// grow, and removes unneeded non-voters.
+// grow, and removes unneeded non-voters. A single voter gets a standby; see wantedNonvoters.
 func decide(input voterInput) change {
 	g := groupVoters(input)
 	for _, step := range []func(*voterGroups) change{removeUnwanted, replaceDead, promote, add, shrink, cleanUp} {
@@ -193,9 +194,9 @@ func promote(g *voterGroups) change {
 	return noChange
 }
 
-// add adds one non-voter for each missing voter.
+// add adds one non-voter for each missing voter, or as the standby.
 func add(g *voterGroups) change {
-	if g.target-g.kept <= g.pendingVoters() {
+	if g.wantedNonvoters() <= g.pendingVoters() {
 		return noChange
 	}
 	var eligible []candidate
@@ -208,7 +209,7 @@ func add(g *voterGroups) change {
 		return noChange
 	}
 	g.rank(eligible)
-	return change{changeAdd, eligible[0].ID, "too few voters"}
+	return change{changeAdd, eligible[0].ID, "too few nodes store the Raft log"}
 }
 
 // shrink removes a voter from an even number of healthy voters that cannot grow. Two voters, for example, lose their
@@ -219,13 +220,18 @@ func shrink(g *voterGroups) change {
 	}
 	others := slices.DeleteFunc(slices.Clone(g.voters), func(m candidate) bool { return m.ID == g.Self })
 	g.rank(others)
-	return change{changeRemove, others[len(others)-1].ID, "an even number of voters adds no fault tolerance"}
+
+	kind := changeRemove
+	if len(others) == 1 {
+		kind = changeDemote
+	}
+	return change{kind, others[len(others)-1].ID, "an even number of voters adds no fault tolerance"}
 }
 
 // cleanUp removes unneeded non-voters once they have caught up, so that they learn of their removal. It also re-adds
 // a node that missed its own removal, so that the removal can be repeated.
 func cleanUp(g *voterGroups) change {
-	spare := g.pendingVoters() - max(0, g.target-g.kept)
+	spare := g.pendingVoters() - g.wantedNonvoters()
 	for _, m := range g.nonvoters {
 		if !m.alive() && m.GoneFor >= g.DeadVoterAfter || spare > 0 && m.CaughtUp {
 			return change{changeRemove, m.ID, "non-voter is not needed"}
@@ -239,7 +245,17 @@ func cleanUp(g *voterGroups) change {
 	return noChange
 }
 
-// pendingVoters counts the non-voters that are expected to become voters. add and cleanUp must use the same count,
+// wantedNonvoters returns the number of non-voters that should replicate the log: one for each missing voter. A single
+// voter needs at least one, the standby, so that the state survives the loss of its disk.
+func (g *voterGroups) wantedNonvoters() int {
+	missing := max(0, g.target-g.kept)
+	if len(g.voters) == 1 {
+		return max(1, missing)
+	}
+	return missing
+}
+
+// pendingVoters counts the non-voters that are able to become voters. add and cleanUp must use the same count,
 // or each would undo the other's changes.
 func (g *voterGroups) pendingVoters() int {
 	n := 0

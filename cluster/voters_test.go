@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,28 +64,31 @@ func parseVoterInput(text string) voterInput {
 func TestDecide(t *testing.T) {
 	for _, tc := range []struct{ name, in, want string }{
 		{"alone", "a:v+", "none"},
-		{"two nodes keep one voter", "a:v+ b:.+", "none"},
+		{"second node: add a standby", "a:v+ b:.+", "add b"},
+		{"two nodes keep one voter", "a:v+ b:nr", "none"},
+		{"no-voter is not a standby", "a:v+ b:.x", "none"},
+		{"a stopped standby is replaced", "a:v+ b:ns c:.+", "add c"},
 		{"third node: add a non-voter", "a:v+ b:.+ c:.+", "add b"},
 		{"third node: add a second non-voter", "a:v+ b:n+ c:.+", "add c"},
 		{"no promotion until both are ready", "a:v+ b:nr c:n+", "none"},
 		{"both are ready", "a:v+ b:nr c:nr", "promote b"},
-		{"an outdated node does not count", "a:v+ b:.+ c:.o", "none"},
+		{"an outdated node does not count", "a:v+ b:nr c:.o", "none"},
 		{"an outdated node is not added", "a:v+ b:.o c:.+ d:.+", "add c"},
 		{"an outdated non-voter is not promoted", "a:v+ b:v+ c:nro d:.+", "add d"},
 		{"an outdated voter is replaced", "a:v+ b:v+ c:vo d:nr", "remove c"},
 		{"two voters grow to three", "a:v+ b:v+ c:nr", "promote c"},
-		{"third node dies before promotion", "a:v+ b:v+ c:nd", "remove b"},
-		{"third node is unreachable", "a:v+ b:v+ c:.a", "remove b"},
+		{"third node dies before promotion", "a:v+ b:v+ c:nd", "demote b"},
+		{"third node is unreachable", "a:v+ b:v+ c:.a", "demote b"},
 		{"six nodes keep three voters", "a:v+ b:v+ c:v+ d:.+ e:.+ f:.+", "none"},
 		{"seventh node: add a non-voter", "a:v+ b:v+ c:v+ d:.+ e:.+ f:.+ g:.+", "add d"},
 		{"three to five waits for a pair", "a:v+ b:v+ c:v+ d:nr e:n+ f:.+ g:.+", "none"},
 		{"four to five", "a:v+ b:v+ c:v+ d:v+ e:nr f:.+ g:.+", "promote e"},
 		{"five voters stay when another node dies", "a:v+ b:v+ c:v+ d:v+ e:v+ f:.d g:.+", "none"},
-		{"an unreachable node is never added", "a:v+ b:.d c:.a d:.+", "none"},
+		{"an unreachable node is never added", "a:v+ b:.d c:.a d:nr", "none"},
 		{"witness is preferred", "a:v+ b:.+ c:.w", "add c"},
 		{"same zone as a voter", "a:vz b:.z c:.", "add b"},
 		{"zones", "a:v b:. c:.z", "add c"},
-		{"no-voter does not count", "a:v+ b:.x c:.+", "none"},
+		{"no-voter does not count", "a:v+ b:.x c:nr", "none"},
 		{"no-voter is skipped", "a:v+ b:.x c:.+ d:.+", "add c"},
 		{"voter becomes no-voter", "a:v+ b:v+ c:vx", "remove c"},
 		{"voter just stopped", "a:v+ b:v+ c:vs d:.+", "none"},
@@ -99,7 +103,7 @@ func TestDecide(t *testing.T) {
 		{"second dead voter is removed", "a:v+ b:v+ c:v+ e:vd", "remove e"},
 		{"two of five dead, one spare", "a:v+ b:v+ c:v+ d:vd e:vd f:nr", "remove d"},
 		{"a voter leaves", "a:v+ b:v+ c:vl", "remove c"},
-		{"two of three voters remain", "a:v+ b:v+", "remove b"},
+		{"two of three voters remain", "a:v+ b:v+", "demote b"},
 		{"leaving leader transfers leadership", "a:vl b:v+ c:v+", "transfer a"},
 		{"only voter leaves: successor is added", "a:vl b:.+", "add b"},
 		{"only voter leaves: successor is promoted", "a:vl b:nr", "promote b"},
@@ -161,6 +165,9 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 			}
 		}
 		alive, voters := countVoters(in)
+		if len(in.Servers) == 1 && slices.ContainsFunc(in.Members[1:], candidate.eligible) {
+			t.Fatalf("converged to one copy of the log: %+v", in)
+		}
 		if groups := groupVoters(in); alive == voters && voters%2 == 0 {
 			t.Fatalf("converged to an even number of voters, %d, with target %d: %+v", voters, groups.target, in)
 		}
@@ -202,6 +209,8 @@ func applyStep(t *rapid.T, in voterInput) voterInput {
 			continue
 		case c.Kind == changePromote:
 			s.Voter = true
+		case c.Kind == changeDemote:
+			s.Voter = false
 		}
 		next.Servers = append(next.Servers, s)
 	}

@@ -27,8 +27,9 @@ func recoverCommand() *cobra.Command {
 after a majority of the voters is permanently lost.
 
 Stop all nodes, then run the command on the surviving voter with the highest
-applied index. Changes not replicated to this node are lost. Then start all
-nodes. The others set aside their Raft logs and rejoin with their files.
+log entry in "narwhal status", or on the survivor of two nodes. Changes not
+replicated to this node are lost. Then start all nodes. The others set aside
+their Raft logs and rejoin with their files.
 
 Pools, scheduled backups and deletions in the bucket are paused until you run
 "narwhal snapshot confirm".

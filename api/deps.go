@@ -107,6 +107,8 @@ type Health struct {
 	Voters      int    `json:"voters"`
 	AliveVoters int    `json:"alive_voters"`
 	Tolerance   string `json:"tolerance" doc:"How many node failures the cluster tolerates, as text"`
+	// Advice is empty if the node knows a leader.
+	Advice string `json:"advice,omitempty" doc:"Why the responding node knows no leader, and what to do; one statement a line"`
 	// SingleCopyFiles is counted only if the voters tolerate a failure.
 	SingleCopyFiles int `json:"single_copy_files,omitempty" doc:"Number of logs, artifacts, uploads and history segments that are on only one live node, if the voters tolerate a failure"`
 	// Bucket is nil if the node has no bucket.

@@ -28,6 +28,7 @@ type routePolicy int
 const (
 	onThisNode    routePolicy = iota // the node that received it
 	onReplica                        // a node with the Raft log, after the read barrier; others forward it
+	preferReplica                    // like onReplica, but this node if it knows no leader and reaches no voter
 	proxyToLeader                    // the leader; others forward it
 	leaderWrite                      // the leader; others redirect with 307 if they can, or forward it
 )
@@ -60,7 +61,7 @@ func (rt *router) route(policy routePolicy, w http.ResponseWriter, r *http.Reque
 	if policy == onThisNode { // the response does not depend on a fresh state
 		return rt.attachState(w, r, 0)
 	}
-	if policy == onReplica && !opts.Consistent {
+	if (policy == onReplica || policy == preferReplica) && !opts.Consistent {
 		if opts.Stale && rt.cluster.HasLog() {
 			return rt.attachState(w, r, opts.Index)
 		}
@@ -71,6 +72,9 @@ func (rt *router) route(policy routePolicy, w http.ResponseWriter, r *http.Reque
 			if voter, ok := rt.barrier.reachableVoter(r.Context()); ok {
 				rt.proxy(w, r, voter, "voter ")
 				return nil, false
+			}
+			if leader, _ := rt.cluster.Leader(); policy == preferReplica && leader.ID == "" {
+				return rt.attachState(w, r, opts.Index)
 			}
 		}
 	}

@@ -271,3 +271,20 @@ func TestNewLeaderCatchesUpBeforeReads(t *testing.T) {
 		t.Errorf("VerifyLeader was called %d times, want 1", a.VerifyCalls-before)
 	}
 }
+
+func TestStatusWithoutLeaderOrState(t *testing.T) {
+	w := newWorld(t, func(c *api.Config) { c.HoldWithoutLeader = time.Millisecond }, "a", "b")
+	survivor := w.Nodes["b"]
+	survivor.StopReplicating()
+	w.Nodes["a"].Disconnect()
+	w.Elect("")
+
+	var status api.Status
+	survivor.Call("GET", "/api/v1/status", "").Want(200).Decode(&status)
+	if !status.NoState || status.Node != "b" || len(status.Members) != 2 {
+		t.Errorf("status = %+v, want the members and no state", status)
+	}
+
+	survivor.Call("GET", "/api/v1/builds", "").WantProblem(503, api.CodeNoLeader)
+	survivor.CallWithoutToken("GET", "/api/v1/status", "").Want(401)
+}

@@ -38,7 +38,7 @@ func (h *clusterHandler) register(reg *registrar) {
 	}, h.showLeader)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-status", Method: http.MethodGet, Path: prefix + "/status", Tags: []string{"cluster"},
-		Summary: "Get the cluster status", Middlewares: reg.routed(onReplica),
+		Summary: "Get the cluster status", Middlewares: reg.routed(preferReplica),
 	}, h.showStatus)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "health", Method: http.MethodGet, Path: prefix + "/health", Tags: []string{"cluster"},
@@ -112,6 +112,8 @@ type Status struct {
 	Drill    bool        `json:"drill" doc:"True if the responding node allows drills"`
 	Settings JobSettings `json:"settings" doc:"Effective job settings: those of the cluster, or else the flags of the responding node"`
 	Members  []Member    `json:"members"`
+	// NoState is true only while the responding node reaches no node with the Raft log.
+	NoState bool `json:"no_state,omitempty" doc:"True if no node with the cluster's state is reachable; the voters, settings and counts are then unknown"`
 	// StateVersion is 0 if the responding node runs a release that does not report it.
 	StateVersion uint `json:"state_version,omitempty" doc:"State version that the cluster uses; a node that does not support it gets no jobs"`
 	// Mixed is empty if all live nodes run the same version.
@@ -166,6 +168,12 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		view := h.leaderView(leader)
 		v.Leader = &view
 	}
+
+	v.NoState = v.Leader == nil && !h.cluster.HasLog()
+	if v.NoState {
+		return &struct{ Body Status }{v}, nil
+	}
+
 	v.UnconfirmedRestore = state.UnconfirmedRestore()
 	v.Paused = pausedHosts(state)
 	v.OneCopyLogs = oneCopyWarning(state)

@@ -187,7 +187,8 @@ func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 		out = append(out, statusLabel{fsm.Passed, fmt.Sprintf("%s is the leader; Raft voters: %d.", s.Leader.Name, s.Voters)})
 	}
 	out = append(out, statusLabel{statusEnded, s.Tolerance})
-	for _, warning := range []string{s.UnconfirmedRestore, s.Mixed, s.Disagreement, s.OneCopyLogs} {
+	advice := strings.ReplaceAll(s.Advice, "\n", "; ")
+	for _, warning := range []string{advice, s.UnconfirmedRestore, s.Mixed, s.Disagreement, s.OneCopyLogs} {
 		if warning != "" {
 			out = append(out, statusLabel{fsm.Errored, warning})
 		}

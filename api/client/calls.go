@@ -280,13 +280,25 @@ func (c *Client) Leader(ctx context.Context) (api.LeaderView, error) {
 }
 
 // Status returns the status of the cluster.
+// If the node reaches no copy of the state, it returns both a status with NoState and the problem no_leader.
 func (c *Client) Status(ctx context.Context) (api.Status, error) {
-	return get[api.Status](ctx, c, "/status", nil)
+	return c.getStatus(ctx, nil)
 }
 
 // StaleStatus is like Status, but the node does not wait for the leader's index.
 func (c *Client) StaleStatus(ctx context.Context) (api.Status, error) {
-	return get[api.Status](ctx, c, "/status", url.Values{"stale": {"true"}})
+	return c.getStatus(ctx, url.Values{"stale": {"true"}})
+}
+
+func (c *Client) getStatus(ctx context.Context, query url.Values) (api.Status, error) {
+	s, err := get[api.Status](ctx, c, "/status", query)
+	if err == nil && s.NoState {
+		return s, &api.Problem{
+			Status: http.StatusServiceUnavailable, Code: api.CodeNoLeader,
+			Detail: "the node reaches no leader and no voter: follow the advice of `narwhal status`",
+		}
+	}
+	return s, err
 }
 
 // Left is the response to Leave.

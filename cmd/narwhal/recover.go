@@ -26,8 +26,8 @@ func recoverCommand() *cobra.Command {
 		Long: `Make this node the only voter of a new generation of its cluster. Use this only
 after a majority of the voters is permanently lost.
 
-Stop all nodes, then run the command on the surviving voter with the highest
-log entry in "narwhal status", or on the survivor of two nodes. Changes not
+Stop all nodes, then run the command on the surviving voter with the newest
+log in "narwhal status", or on the survivor of two nodes. Changes not
 replicated to this node are lost. Then start all nodes. The others set aside
 their Raft logs and rejoin with their files.
 

@@ -167,6 +167,8 @@ func (v clusterView) Members() []api.Member {
 func (v clusterView) Health() api.Health {
 	stats := v.raftStats()
 	h := api.Health{ClusterID: v.Identity().ClusterID, Tolerance: stats.Tolerance, Bucket: v.n.bucket.Status()}
+	h.Tolerance = cmp.Or(h.Tolerance, "fault tolerance unknown: no leader responds to this node")
+	h.Advice = v.NoLeaderAdvice()
 	h.Voters, h.AliveVoters = countVoters(stats)
 	if h.AliveVoters > h.Voters/2+1 { // the voters tolerate a failure, but the files may not
 		var checked bool

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -28,10 +29,10 @@ narwhal status --addr https://ci.example.com --token-file token`,
 	}
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		s, err := r.client.Status(ctx)
-		if err != nil {
+		if err != nil && !s.NoState {
 			return err
 		}
-		return r.print(s, func(w io.Writer) {
+		printErr := r.print(s, func(w io.Writer) {
 			alive := 0
 			var unprotected, hanging, full []string
 			for _, m := range s.Members {
@@ -54,7 +55,14 @@ narwhal status --addr https://ci.example.com --token-file token`,
 				leader = fmt.Sprintf("%s (%s) at %s", s.Leader.Name, s.Leader.ID, s.Leader.APIAddr)
 			}
 			terminal.Row(w, "leader", leader)
+			for line := range strings.Lines(s.Advice) {
+				terminal.Row(w, "advice", strings.TrimSpace(line))
+			}
 			terminal.Row(w, "nodes", fmt.Sprintf("%d (%d alive)", len(s.Members), alive))
+			if s.NoState {
+				terminal.Row(w, "served by", fmt.Sprintf("%s, narwhal %s", s.Node, s.Version))
+				return
+			}
 			terminal.Row(w, "voters", fmt.Sprintf("%d (%d alive)", s.Voters, s.AliveVoters))
 			if s.Workers != nil {
 				terminal.Row(w, "workers", describeWorkers(s.Workers))
@@ -111,6 +119,7 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			terminal.Row(w, "pull requests from forks", forks)
 			terminal.Row(w, "served by", fmt.Sprintf("%s, narwhal %s, index %d", s.Node, s.Version, s.Index))
 		})
+		return cmp.Or(err, printErr)
 	}))
 }
 

@@ -15,6 +15,8 @@ import (
 // addressChecks is the number of consecutive checks that must find a changed address. A link can be down briefly.
 const addressChecks = 3
 
+const mdnsGroup = "224.0.0.251:5353"
+
 // watchAddress stops Run with ErrMoved when the advertised address is no longer valid, for example after a new DHCP
 // lease or if the network came up after the node. Gossip cannot change the address of a running node, so the node
 // must restart to advertise the new one.
@@ -35,8 +37,8 @@ func (c *Cluster) watchAddress(ctx context.Context) error {
 		}
 		if mismatches++; mismatches == addressChecks {
 			select {
-			case c.fatal <- fmt.Errorf("%w: advertised %s, now %s; restart the node to advertise the new address",
-				ErrMoved, announced, current):
+			case c.fatal <- fmt.Errorf("%w: %s is no longer valid; restart the node to advertise the new address",
+				ErrMoved, announced):
 			default: // the node is already stopping
 			}
 		}
@@ -48,7 +50,7 @@ func (c *Cluster) watchAddress(ctx context.Context) error {
 // packets to some peer. If there are no peers, it is enough that the host still has the address.
 func (c *Cluster) addressValid(ctx context.Context, ip netip.Addr) bool {
 	if c.addressConfigured() {
-		return true
+		return !c.nameMoved(ctx, ip)
 	}
 	peers := c.routeTargets(ctx)
 	for _, peer := range peers {
@@ -59,7 +61,37 @@ func (c *Cluster) addressValid(ctx context.Context, ip netip.Addr) bool {
 	return len(peers) == 0 && !ip.IsLoopback() && c.cfg.Network.Has(ip)
 }
 
-// addressConfigured reports whether the operator chose the advertised address. The node never changes such an address.
+// hostName returns name:port if the operator gave the advertised address as a host name, and "" otherwise.
+func (c *Cluster) hostName() string {
+	addr := withPort(orDefault(c.cfg.Advertise, c.cfg.Bind), portOf(c.Addr()))
+	host, _, _ := net.SplitHostPort(addr)
+	if _, err := netip.ParseAddr(host); err == nil || host == "" || host == "localhost" {
+		return ""
+	}
+	return addr
+}
+
+// nameMoved reports whether the node's host name has stopped resolving to ip, and has another usable address.
+func (c *Cluster) nameMoved(ctx context.Context, ip netip.Addr) (moved bool) {
+	if c.hostName() == "" {
+		return false
+	}
+
+	addrs, _ := c.cfg.Network.Resolve(ctx, c.hostName()) // during a DNS outage, the node keeps its address
+	for _, text := range addrs {
+		addr, err := netip.ParseAddrPort(text)
+		if err != nil || addr.Addr() == ip {
+			return false
+		}
+
+		canListen := c.cfg.Advertise != "" || c.cfg.Network.Has(addr.Addr())
+		moved = moved || canListen
+	}
+	return moved
+}
+
+// addressConfigured reports whether the operator chose the advertised address. Such an address changes only with the
+// DNS record of its name.
 func (c *Cluster) addressConfigured() bool {
 	return c.cfg.Advertise != "" || !netip.MustParseAddrPort(c.Addr().String()).Addr().IsUnspecified()
 }
@@ -86,6 +118,10 @@ func (c *Cluster) routeTargets(ctx context.Context) []string {
 		return routable
 	}
 	if len(remote) > 0 {
+		// If the whole subnet was renumbered and has no default route, only mDNS can lead to the peers.
+		if routable := c.withRoute([]string{mdnsGroup}); len(routable) > 0 {
+			return routable
+		}
 		return remote
 	}
 	return slices.DeleteFunc(known, func(addr string) bool { return strings.HasSuffix(addr, ":"+portOf(c.Addr())) })

@@ -160,7 +160,7 @@ func TestRouteTargets(t *testing.T) {
 // addresses.
 func TestConfiguredAddressIsKept(t *testing.T) {
 	bound, configured := loopbackConfig(t, "a"), loopbackConfig(t, "b") // bound to 127.0.0.1
-	configured.Bind, configured.Advertise = ":0", "ci.example:9898"
+	configured.Bind, configured.Advertise = ":0", "127.0.0.2:9898"
 	for _, cfg := range []Config{bound, configured} {
 		if c := open(t, cfg); !c.addressValid(t.Context(), netip.MustParseAddr("10.0.0.1")) {
 			t.Errorf("node bound to %s treats its configured address as invalid", cfg.Bind)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"time"
@@ -47,6 +48,9 @@ type Config struct {
 	DeadVoterAfter    time.Duration // time a voter must be down before replacement; default 60s
 
 	Network Network // default: real sockets
+	// Discover, if not nil, is called while a member is missing. It searches the network for nodes, and returns the
+	// addresses that pass check.
+	Discover func(ctx context.Context, check func(ctx context.Context, addr string) error) []string
 	// Guard, if not nil, wraps the TCP listener, for example to reject some addresses.
 	Guard func(net.Listener) net.Listener
 	// OnKeys, if not nil, is called during Run after each step of a key rotation, with the saved identity. Calls do not

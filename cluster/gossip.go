@@ -8,8 +8,12 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -40,6 +44,8 @@ type gossip struct {
 	onIncompatible func(error)   // called for nodes with an incompatible version; must not block
 	selfChanged    chan struct{} // requests an announcement; capacity 1
 	announcing     chan struct{} // semaphore: memberlist handles one announcement at a time
+
+	found atomic.Pointer[[]string] // the last result of search
 }
 
 func newGossip(cfg Config, id Identity, members *memberTable, self func() Member, onMember func(Member),
@@ -199,11 +205,16 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 	lastWarning := time.Now()
 	for {
 		addrs := g.rejoinAddresses(ctx)
-		if len(addrs) > 0 {
-			if n, err := g.list.Join(addrs); n == 0 {
-				g.log.Debug("cannot contact missing members", "error", err)
-			}
+		var joins sync.WaitGroup
+		for _, addr := range addrs { // memberlist would wait for each dead address in turn
+			joins.Go(func() {
+				if _, err := g.list.Join([]string{addr}); err != nil {
+					g.log.Debug("cannot contact a missing member", "error", err)
+				}
+			})
 		}
+		joins.Wait()
+
 		interval := rejoinInterval
 		if len(addrs) > 0 && g.members.alone() {
 			interval = rejoinIntervalAlone
@@ -218,22 +229,21 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 	}
 }
 
-// rejoinAddresses returns up to maxRejoin random addresses at which no live member is known.
-func (g *gossip) rejoinAddresses(ctx context.Context) []string {
-	want := map[string]bool{}
-	for _, addr := range g.members.missingAddresses() {
-		want[addr] = true
+// rejoinAddresses returns random addresses at which no live member is known: up to maxRejoin that were just resolved or
+// discovered, and up to maxRejoin saved ones. The saved ones may all be out of date, so they have their own limit.
+func (g *gossip) rejoinAddresses(ctx context.Context) (out []string) {
+	current := resolveJoinHosts(ctx, g.cfg, g.log)
+	if found := g.found.Load(); found != nil {
+		current = append(current, *found...)
 	}
-	for _, addr := range resolveJoinHosts(ctx, g.cfg, g.log) {
-		want[addr] = true
-	}
-	for _, addr := range g.members.addresses() {
-		delete(want, addr)
-	}
-	var out []string
-	for addr := range maps.Keys(want) { // in random order
-		if len(out) < maxRejoin {
-			out = append(out, addr)
+
+	alive := g.members.addresses()
+	for _, addrs := range [][]string{current, g.members.missingAddresses()} {
+		limit := len(out) + maxRejoin
+		for _, i := range rand.Perm(len(addrs)) {
+			if len(out) < limit && !slices.Contains(alive, addrs[i]) && !slices.Contains(out, addrs[i]) {
+				out = append(out, addrs[i])
+			}
 		}
 	}
 	return out
@@ -286,21 +296,29 @@ func saveDelay(saved int) time.Duration {
 }
 
 func savePeers(dir string, known map[string]string) error {
+	return saveAddresses(dir, peersFile, known)
+}
+
+func saveAddresses(dir, file string, known map[string]string) error {
 	text, err := json.MarshalIndent(known, "", "  ")
 	if err != nil {
 		return fmt.Errorf("marshal peers: %w", err)
 	}
-	if err := atomicfile.Write(filepath.Join(dir, peersFile), text); err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, file), text); err != nil {
 		return fmt.Errorf("write peers: %w", err)
 	}
 	return nil
 }
 
-// loadPeers reads the file that savePeers wrote. The addresses are only hints, so a damaged file does not prevent a
-// start.
 func loadPeers(dir string, log *slog.Logger) map[string]string {
+	return loadAddresses(dir, peersFile, log)
+}
+
+// loadAddresses reads a file that saveAddresses wrote. The addresses are only hints, so a damaged file does not prevent
+// a start.
+func loadAddresses(dir, file string, log *slog.Logger) map[string]string {
 	known := map[string]string{}
-	text, err := os.ReadFile(filepath.Join(dir, peersFile))
+	text, err := os.ReadFile(filepath.Join(dir, file))
 	if err == nil {
 		err = json.Unmarshal(text, &known)
 	}

@@ -41,6 +41,7 @@ type Member struct {
 	InLog    bool // the member believes it is in the Raft configuration
 	hint     leaderHint
 	stopping bool
+	host     string // name:port, if Addr was resolved from a host name
 }
 
 // leaderHint is the leader as known to a member.
@@ -82,10 +83,11 @@ type meta struct {
 	Oldest     uint32            `cbor:"22,keyasint,omitempty"`
 	State      uint32            `cbor:"23,keyasint,omitempty"`
 	TLS        bool              `cbor:"130,keyasint,omitempty"`
+	Host       string            `cbor:"145,keyasint,omitempty"`
 }
 
 // encodeMeta encodes an announcement. To fit metaMax, it truncates long strings and, if necessary, replaces the
-// labels with their hash.
+// labels with their hash and then omits the host name.
 func encodeMeta(clusterID string, m Member) ([]byte, error) {
 	out := meta{
 		Cluster: clusterID, Generation: m.Generation,
@@ -95,11 +97,15 @@ func encodeMeta(clusterID string, m Member) ([]byte, error) {
 		Protocol: m.Offer.Protocol, CPU: m.Offer.CPU, Memory: m.Offer.Memory, Disk: m.Offer.Disk,
 		Role: m.Role, Leaving: m.Leaving, Started: m.Started.Unix(), InLog: m.InLog, Hint: m.hint, Load: m.Load,
 		Stopping: m.stopping, Oldest: m.Offer.Oldest, State: m.Offer.State,
-		Labels: m.Offer.Labels, TLS: m.Offer.TLS,
+		Labels: m.Offer.Labels, TLS: m.Offer.TLS, Host: m.host,
 	}
 	body, err := cbor.Marshal(out)
 	if err == nil && len(body) > metaMax {
 		out.Labels, out.LabelsHash = nil, hashLabels(m.Offer.Labels)
+		body, err = cbor.Marshal(out)
+	}
+	if err == nil && len(body) > metaMax {
+		out.Host = ""
 		body, err = cbor.Marshal(out)
 	}
 	if err == nil && len(body) > metaMax {
@@ -122,7 +128,7 @@ func decodeMeta(body []byte) (meta, error) {
 func (m meta) member() Member {
 	return Member{
 		Generation: m.Generation, Role: m.Role, Leaving: m.Leaving, Load: m.Load, InLog: m.InLog, hint: m.Hint, stopping: m.Stopping,
-		Started: time.Unix(m.Started, 0), LabelsHash: m.LabelsHash,
+		Started: time.Unix(m.Started, 0), LabelsHash: m.LabelsHash, host: m.Host,
 		Offer: NodeInfo{Name: m.Name, APIAddr: m.API, Version: m.Version, Protocol: m.Protocol, Oldest: m.Oldest,
 			State: m.State, TLS: m.TLS, CPU: m.CPU,
 			Memory: m.Memory, Disk: m.Disk, OS: m.OS, Arch: m.Arch, Zone: m.Zone, Labels: m.Labels},

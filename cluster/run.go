@@ -81,6 +81,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 		c.watchLeadership, c.observe, c.fastFailover, c.followGeneration, c.serveJoins, c.serveStats, c.watchAddress,
 		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop, c.serveKeyRequests, c.watchKeys, c.watchRemoval,
 		c.surveyGenerations, c.announceViews, c.members.wakeLoop, c.shareGatewaySeeds,
+		c.gossip.searchLoop,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
@@ -112,7 +113,7 @@ func (c *Cluster) announcement() Member {
 	m := Member{
 		ID: c.nodeID, Offer: c.cfg.Offer, Generation: c.Identity().Generation, Role: c.cfg.Role,
 		Leaving: c.leaving.Load(), stopping: c.stopping.Load(), Load: *c.load.Load(), Started: c.startedAt,
-		InLog: c.members.raftView().InConfig, hint: c.members.ownHint(),
+		InLog: c.members.raftView().InConfig, hint: c.members.ownHint(), host: c.hostName(),
 	}
 	if m.Offer.Name == "" {
 		m.Offer.Name = c.nodeID

@@ -175,3 +175,28 @@ func TestJoinAuto(t *testing.T) {
 		}
 	}
 }
+
+// TestJoinAutoAfterRenumbering moves two running nodes to another subnet, which has no default route.
+func TestJoinAutoAfterRenumbering(t *testing.T) {
+	t.Parallel()
+	lan := newSubnet(t)
+	first, second := lan.addHost(t), lan.addHost(t)
+	first.start(t)
+	second.start(t, first.joinAuto()...)
+	awaitContact := func() {
+		await(t, "the first node to see "+second.addr, func(context.Context) (bool, error) {
+			return strings.Contains(first.log(t), "addr="+second.addr+":9898"), nil
+		})
+	}
+	awaitContact()
+
+	for _, h := range []*subnetHost{first, second} {
+		h.addr = strings.Replace(h.addr, "10.214.", "10.215.", 1)
+		shell(t, fmt.Sprintf(`set -e
+			ip -n %[1]s route del default
+			ip -n %[1]s -4 addr flush dev eth0
+			ip -n %[1]s addr add %[2]s/24 dev eth0
+			ip -n %[1]s route add 224.0.0.251 dev eth0`, h.namespace, h.addr))
+	}
+	awaitContact()
+}

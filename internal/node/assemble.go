@@ -66,7 +66,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	n.cluster, err = cluster.Open(cluster.Config{
 		DataDir: n.cfg.DataDir, Bind: c.Listen, Advertise: c.Advertise, Join: c.Join, Token: c.Token, Role: c.Role,
 		HeartbeatTimeout: c.Heartbeat, SnapshotThreshold: c.SnapshotEntries, SnapshotInterval: c.SnapshotInterval,
-		Offer: info, Guard: n.guard.listener, OnKeys: n.useKeys,
+		Offer: info, Guard: n.guard.listener, OnKeys: n.useKeys, Discover: n.findMembers,
 		StateVersion: func() uint { return n.replica.State().Version() },
 	}, machine, n.log.With("part", "cluster"))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 const discoveryTimeout = 10 * time.Second
 
 // discover replaces --join auto with the addresses of nodes in the token's cluster. A node that is already a member
-// knows its peers, and must be able to start before them.
+// must be able to start before its peers, so it uses findMembers instead.
 func (n *node) discover(ctx context.Context) error {
 	c := &n.cfg.Cluster
 	if !c.Discover {
@@ -39,6 +39,22 @@ func (n *node) discover(ctx context.Context) error {
 	}
 	n.log.Info("found the cluster", "nodes", strings.Join(c.Join, ","))
 	return nil
+}
+
+// findMembers implements cluster.Config.Discover with one mDNS query, if the node has --join auto.
+func (n *node) findMembers(ctx context.Context, check func(context.Context, string) error) (addrs []string) {
+	if !n.cfg.Cluster.Discover {
+		return nil
+	}
+
+	from, err := listenIP(n.cfg.Cluster.Listen)
+	if err == nil {
+		addrs, err = discovery.Find(ctx, from, time.Second, check)
+	}
+	if err != nil {
+		n.log.Debug("found no member by mDNS", "error", err)
+	}
+	return addrs
 }
 
 func discoveryAdvice(err error) string {

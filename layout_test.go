@@ -32,7 +32,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
 		cmd/narwhal/internal/localsource cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination
 		internal/doctor internal/job/outline internal/job/statustext internal/job/testlist internal/lib/backoff
-		internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
+		internal/lib/bootstraptoken internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
 		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot
 		internal/workflow internal/workflow/lint cmd/narwhal/internal/durationflag`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
@@ -54,7 +54,7 @@ var mayImport = map[string]string{
 		internal/backup/destination internal/doctor internal/forge internal/forge/jobtoken internal/forge/repos
 		internal/worker/gateway internal/worker/tunnel internal/history internal/history/testhistory internal/identity
 		internal/job/credential internal/job/outline internal/lib/backoff
-		internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
+		internal/lib/bootstraptoken internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
 		internal/node/activities internal/node/autoscale internal/node/connector internal/node/discovery internal/node/https
 		internal/node/latepush internal/node/mirroring internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage
@@ -79,7 +79,8 @@ var mayImport = map[string]string{
 		internal/lib/diskusage internal/lib/gitversion internal/peer internal/settings internal/storage/replication pipeline runner`,
 
 	// Cluster and state
-	"cluster": "internal/lib/atomicfile internal/lib/backoff internal/lib/gatewayseed internal/lib/hostaddr internal/lib/ratelimit",
+	"cluster": `internal/lib/atomicfile internal/lib/backoff internal/lib/bootstraptoken internal/lib/hostaddr
+		internal/lib/gatewayseed internal/lib/ratelimit`,
 	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
 		internal/job/buildcache fsm/internal/radix`,
 	"fsm/internal/radix": "",
@@ -329,6 +330,7 @@ var mayImport = map[string]string{
 	"checkout/internal/gitproto":                 "",
 	"internal/lib/cgroupmem":                     "",
 	"internal/lib/diskusage":                     "",
+	"internal/lib/bootstraptoken":                "",
 	"internal/lib/gitversion":                    "",
 	"internal/lib/hostaddr":                      "",
 }

@@ -201,7 +201,7 @@ func (c *credentials) joinServer() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{cert},
-		NextProtos:             []string{alpnJoin, alpnChain},
+		NextProtos:             anonymousProtocols,
 		SessionTicketsDisabled: true,
 	}
 }

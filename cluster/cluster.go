@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/bootstraptoken"
 )
 
 // Cluster is this node's membership in the cluster. Call Open, then Join, then Run.
@@ -84,16 +85,22 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 		_ = c.lock.Close()
 		return nil, err
 	}
-	ln, packets, err := cfg.Network.Listen(cfg.Bind)
+	ln, packets, err := c.listen(cfg.Bind)
 	if err != nil {
 		_ = c.lock.Close()
 		return nil, err
 	}
-	if cfg.Guard != nil {
-		ln = cfg.Guard(ln)
-	}
 	c.packets, c.mux = packets, newMux(cfg.Network, ln, log)
 	return c, nil
+}
+
+// listen opens the cluster port.
+func (c *Cluster) listen(addr string) (net.Listener, net.PacketConn, error) {
+	ln, packets, err := c.cfg.Network.Listen(addr)
+	if err == nil && c.cfg.Guard != nil {
+		ln = c.cfg.Guard(ln)
+	}
+	return ln, packets, err
 }
 
 // initIdentity loads the identity, or creates one if the node bootstraps a cluster. A joining node gets its identity
@@ -110,7 +117,7 @@ func (c *Cluster) initIdentity() error {
 		if len(c.cfg.Join) == 0 || c.cfg.Token == "" {
 			return fmt.Errorf("%w: node %s of cluster %s; start it with --join and --token to rejoin as a new node, or delete %s", ErrLeft, id.NodeID, id.ClusterID, c.cfg.DataDir)
 		}
-		if _, err := parseToken(c.cfg.Token); err != nil {
+		if err := validateToken(c.cfg.Token); err != nil {
 			return err // check before deleting: an empty directory could bootstrap a new cluster
 		}
 		if err := c.deleteIdentity(); err != nil {
@@ -126,14 +133,19 @@ func (c *Cluster) initIdentity() error {
 		id.Incarnation++
 		return c.setIdentity(id)
 	case len(c.cfg.Join) > 0:
-		_, err := parseToken(c.cfg.Token)
-		return err
+		return validateToken(c.cfg.Token)
+	case bootstraptoken.Secret(c.cfg.Token) != nil:
+		return fmt.Errorf("%w: a bootstrap token needs --join with the hosts of all nodes, including this one", ErrToken)
 	case c.cfg.Role == RoleNoVoter:
 		return errors.New("bootstrap cluster: the first node must be able to vote")
 	}
 	if id, err = newClusterIdentity(); err != nil {
 		return err
 	}
+	return c.createCluster(id)
+}
+
+func (c *Cluster) createCluster(id *Identity) error {
 	id.Incarnation = 1
 	c.log.Info("created a new cluster", "cluster", id.ClusterID, "node", id.NodeID)
 	return c.setIdentity(id)
@@ -142,7 +154,7 @@ func (c *Cluster) initIdentity() error {
 // checkToken rejects a join token of another cluster on a node that is already a member. A token that a key rotation
 // replaced is ignored, because it may still be in the node's service file.
 func (c *Cluster) checkToken(id *Identity) error {
-	if c.cfg.Token == "" {
+	if c.cfg.Token == "" || bootstraptoken.Secret(c.cfg.Token) != nil { // a bootstrap token names no cluster
 		return nil
 	}
 	t, err := parseToken(c.cfg.Token)
@@ -216,27 +228,53 @@ func (c *Cluster) Token() string {
 	return id.token().String()
 }
 
-// Join joins the cluster if the node has no identity, and retries until it succeeds. It never bootstraps a cluster.
+// Join joins the cluster if the node has no identity, and retries until it succeeds. It creates a cluster only with
+// a bootstrap token; see bootstrap.go.
+//
 // If the node has an identity, Join checks the reachable hosts in Config.Join and returns ErrWrongCluster if one
 // belongs to another cluster. It can also return ErrTokenRefused, ErrJoinSelf or ctx's error. A member that missed a
 // key rotation gets the new keys if Config.Token is the new join token.
 func (c *Cluster) Join(ctx context.Context) error {
 	id := c.Identity()
+	if secret := bootstraptoken.Secret(c.cfg.Token); secret != nil {
+		if id.NodeID != "" {
+			return nil // checkHosts would wait for this node itself, and for the others that are starting
+		}
+		return c.joinOrCreate(ctx, secret)
+	}
+
 	if id.NodeID != "" && c.needsRejoin(id) {
 		return c.rejoin(ctx, id)
 	}
 	if id.NodeID != "" {
 		return c.checkHosts(ctx, id)
 	}
-	j, err := newJoiner(c.cfg, portOf(c.mux.ln.Addr()), c.log)
+	j, err := c.firstJoiner(c.cfg.Token)
 	if err != nil {
 		return err
 	}
-	j.checkAddresses = c.checkJoinAddresses
 	peers, err := j.run(ctx)
 	if err != nil {
 		return err
 	}
+	return c.finishJoin(j.id, peers)
+}
+
+// firstJoiner returns the joiner for a node that has no identity.
+func (c *Cluster) firstJoiner(joinToken string) (*joiner, error) {
+	cfg := c.cfg
+	cfg.Token = joinToken
+	j, err := newJoiner(cfg, portOf(c.Addr()), c.log)
+	if err != nil {
+		return nil, err
+	}
+
+	j.checkAddresses = c.checkJoinAddresses
+	return j, nil
+}
+
+// finishJoin stores the result of a node's first join.
+func (c *Cluster) finishJoin(id *Identity, peers []string) error {
 	known := map[string]string{}
 	for i, addr := range peers {
 		known[fmt.Sprintf("%s%d", seedKeyPrefix, i)] = addr
@@ -244,9 +282,9 @@ func (c *Cluster) Join(ctx context.Context) error {
 	if err := savePeers(c.cfg.DataDir, known); err != nil {
 		return err
 	}
-	j.id.Incarnation = 1
-	c.log.Info("joined the cluster", "cluster", j.id.ClusterID, "node", j.id.NodeID)
-	return c.setIdentity(j.id)
+	id.Incarnation = 1
+	c.log.Info("joined the cluster", "cluster", id.ClusterID, "node", id.NodeID)
+	return c.setIdentity(id)
 }
 
 func (c *Cluster) checkHosts(ctx context.Context, id Identity) error {

@@ -27,7 +27,7 @@ type Config struct {
 	Bind      string   // TCP and UDP host:port to listen on; default ":9898"; port 0 picks a free port
 	Advertise string   // host:port for other nodes; default: the bound port on the IP that routes to them
 	Join      []string // host[:port] of any members; if empty, an empty DataDir bootstraps a cluster
-	Token     string   // from Cluster.Token; needed for the first start with Join
+	Token     string   // from Cluster.Token, or a bootstrap token; needed for the first start with Join
 	Role      Role
 	MaxVoters int      // 1, 3 or 5; default 5
 	Offer     NodeInfo // what this node gossips about itself

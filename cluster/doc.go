@@ -8,8 +8,8 @@
 //
 // # Invariants
 //
-//   - A node bootstraps a cluster only if its data directory is empty and it has no hosts to join. A joining node
-//     never bootstraps, however long it waits.
+//   - A node bootstraps a cluster only if its data directory is empty and it has no hosts to join, or if it has a
+//     bootstrap token and all those hosts confirm that they have no cluster. It never does so after a timeout.
 //   - Raft traffic is exchanged only with nodes that have presented a certificate of this cluster and sent their ID
 //     and generation.
 //   - A node that has met the log of a newer generation neither votes nor acknowledges a write.

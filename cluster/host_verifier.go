@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+
+	"github.com/codepr/narwhal/internal/lib/bootstraptoken"
 )
 
 // IsMember reports whether the data directory belongs to a node that has joined a cluster and has not left it. It
@@ -25,10 +27,15 @@ func IsMember(dir string) (bool, error) {
 type HostVerifier struct {
 	joiner  joiner
 	network Network
+	secret  []byte // of a bootstrap token; joiner is then unused
 }
 
 // NewHostVerifier returns a verifier for a join token, or ErrToken.
 func NewHostVerifier(joinToken string) (*HostVerifier, error) {
+	if secret := bootstraptoken.Secret(joinToken); secret != nil {
+		return &HostVerifier{secret: secret, network: sockets{}}, nil
+	}
+
 	t, err := parseToken(joinToken)
 	if err != nil {
 		return nil, err
@@ -40,6 +47,14 @@ func NewHostVerifier(joinToken string) (*HostVerifier, error) {
 // ErrWrongCluster for a node of another cluster, and ErrTokenRefused if the node claims that a key rotation has
 // replaced the token.
 func (v *HostVerifier) Verify(ctx context.Context, addr string) error {
+	if v.secret != nil {
+		status, err := fetchBootstrapStatus(ctx, v.network, addr, v.secret)
+		if err == nil && !status.isMember() {
+			return errors.New("the node has no cluster yet")
+		}
+		return err
+	}
+
 	chain := fetchChain(ctx, v.network, addr)
 	if len(chain) == 0 {
 		return errors.New("no TLS handshake; check that the port is open for TCP")

@@ -22,7 +22,12 @@ const (
 	alpnPeer   = "narwhal-peer"   // queries for a node's Raft status
 	alpnKeys   = "narwhal-keys"   // steps of a key rotation
 	alpnChain  = "narwhal-chain"  // only a handshake that shows the certificate chain; needs no client certificate
+
+	alpnBootstrap = "narwhal-bootstrap" // a bootstrapStatus; needs no client certificate
 )
+
+// anonymousProtocols are the protocols that need no client certificate.
+var anonymousProtocols = []string{alpnJoin, alpnChain, alpnBootstrap}
 
 const (
 	handshakeTimeout = 5 * time.Second
@@ -69,6 +74,8 @@ type mux struct {
 	log     *slog.Logger
 	network Network
 	ln      net.Listener
+	// bootstrapOnly is set if the credentials are of a cluster that may never exist. Other clients must not see them.
+	bootstrapOnly bool
 
 	mu        sync.Mutex
 	creds     *credentials
@@ -196,20 +203,21 @@ func (m *mux) reject(raw net.Conn, err error) {
 	m.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "error", err)
 }
 
-// configFor selects the TLS configuration for a client. A client certificate is required unless alpnJoin or
-// alpnChain is the only protocol requested.
+// configFor selects the TLS configuration for a client. A client certificate is required unless one of
+// anonymousProtocols is the only protocol requested.
 func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, *credentials, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.creds == nil {
+	tooEarly := m.bootstrapOnly && !slices.Equal(hello.SupportedProtos, []string{alpnBootstrap})
+	if m.creds == nil || tooEarly {
 		return nil, nil, errors.New("this node has not joined a cluster yet")
 	}
-	if len(hello.SupportedProtos) == 1 && (hello.SupportedProtos[0] == alpnJoin || hello.SupportedProtos[0] == alpnChain) {
+	if len(hello.SupportedProtos) == 1 && slices.Contains(anonymousProtocols, hello.SupportedProtos[0]) {
 		return m.creds.joinServer(), m.creds, nil
 	}
 	var alpns []string
 	for alpn := range m.listeners {
-		if alpn != alpnJoin {
+		if !slices.Contains(anonymousProtocols, alpn) {
 			alpns = append(alpns, alpn)
 		}
 	}

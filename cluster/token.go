@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/bootstraptoken"
 )
 
 // A join token has the form "NWL1-DIGEST-SECRET". DIGEST identifies the cluster's CA, so that a joining node can
@@ -37,6 +39,16 @@ func (t token) String() string {
 		text += "-" + t.cluster
 	}
 	return tokenPrefix + "-" + strings.ToLower(text)
+}
+
+// validateToken returns ErrToken unless text is a join token or a bootstrap token.
+func validateToken(text string) error {
+	if bootstraptoken.Secret(text) != nil {
+		return nil
+	}
+
+	_, err := parseToken(text)
+	return err
 }
 
 func parseToken(text string) (token, error) {

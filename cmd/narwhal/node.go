@@ -37,6 +37,9 @@ narwhal node --join rack-1 --token-file join-token
 # Add a node that finds the token's cluster on the subnet
 narwhal node --join auto --token-file join-token
 
+# Start all nodes alike, with a token from "narwhal keys bootstrap-token"
+narwhal node --join rack-1,rack-2,rack-3 --token-file token
+
 # Accept webhooks, and offer only part of the host to jobs
 narwhal node --webhook-secret-file webhook-secret --cpu 4 --memory 8Gi`,
 		Args: cobra.NoArgs,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/internal/lib/bootstraptoken"
 	"github.com/codepr/narwhal/internal/node/discovery"
 )
 
@@ -35,6 +36,9 @@ func (n *node) discover(ctx context.Context) error {
 	}
 	n.log.Info("searching for the cluster by mDNS")
 	if c.Join, err = discovery.Find(ctx, from, discoveryTimeout, verifier.Verify); err != nil {
+		if bootstraptoken.Secret(c.Token) != nil {
+			err = fmt.Errorf("%w (to create a cluster, list all its hosts in --join instead)", err)
+		}
 		return fmt.Errorf("--join auto: %w; %s", err, discoveryAdvice(err))
 	}
 	n.log.Info("found the cluster", "nodes", strings.Join(c.Join, ","))

@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/bootstraptoken"
 )
 
 const rotationPollInterval = 200 * time.Millisecond
@@ -34,12 +35,31 @@ var rotationSteps = map[fsm.RotationPhase]string{
 func keysCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
-		Short: "Rotate the cluster's keys and built-in tokens",
+		Short: "Rotate the cluster's keys, or create a bootstrap token",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(keysRotate())
+	cmd.AddCommand(keysRotate(), keysBootstrapToken())
 	return cmd
+}
+
+func keysBootstrapToken() *cobra.Command {
+	return &cobra.Command{
+		Use:   "bootstrap-token",
+		Short: "Print a token for the nodes of a new cluster",
+		Long: `Print a random token with which all nodes of a new cluster can start with the
+same command line. This needs no running node. The cluster is created when all
+hosts in --join are up. A node that loses its disk then joins it again.
+
+Protect the token like the join token. It is valid until the keys are rotated.`,
+		Example: `narwhal keys bootstrap-token > token
+narwhal node --join rack-1,rack-2,rack-3 --token-file token`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), bootstraptoken.New())
+			return err
+		},
+	}
 }
 
 func keysRotate() *cobra.Command {

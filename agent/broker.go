@@ -27,6 +27,13 @@ const (
 	errorBuffer = 2
 )
 
+// consumerHeartbeat is the heartbeat of connections that consume commits. The queue has a single active consumer, so one
+// whose link is cut blocks it until RabbitMQ closes the connection, after two to three times this duration.
+const consumerHeartbeat = time.Second
+
+// rolePublish names the only connection that consumes nothing.
+const rolePublish = "publish"
+
 // Broker configures the connection to RabbitMQ and the names of narwhal's exchanges and queues.
 type Broker struct {
 	// URL is amqp://user:password@host:port/vhost, or amqps://. Several URLs are separated by commas or white space.
@@ -143,8 +150,14 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 	var raw net.Conn
 	stopWatching := func() bool { return true }
 	defer func() { stopWatching() }()
+
+	interval := consumerHeartbeat
+	if role == rolePublish {
+		interval = heartbeat
+	}
+
 	conn, err := amqp.DialConfig(b.URL, amqp.Config{
-		Heartbeat:       heartbeat,
+		Heartbeat:       interval,
 		Properties:      amqp.Table{"connection_name": b.Name + " " + role, "product": "narwhal"},
 		TLSClientConfig: b.TLS.Clone(),
 		Dial: func(network, addr string) (net.Conn, error) {
@@ -153,7 +166,7 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 				return nil, err
 			}
 			stopWatching = context.AfterFunc(ctx, func() { _ = raw.Close() })
-			return raw, nil
+			return graceConn{Conn: raw, grace: heartbeat - interval}, nil
 		},
 	})
 	if err != nil {
@@ -163,6 +176,20 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 		return nil, nil, err
 	}
 	return conn, raw, nil
+}
+
+// graceConn extends the read deadlines that the AMQP client derives from the heartbeat. Only the broker must detect a cut
+// link quickly. Reconnecting to a broker that is merely slow would use up the delivery limit of messages.
+type graceConn struct {
+	net.Conn
+	grace time.Duration
+}
+
+func (c graceConn) SetReadDeadline(t time.Time) error {
+	if !t.IsZero() {
+		t = t.Add(c.grace)
+	}
+	return c.Conn.SetReadDeadline(t)
 }
 
 // closeConnection tries a graceful close and then closes the socket. A broker that blocks publishers stops reading,

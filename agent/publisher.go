@@ -58,7 +58,7 @@ func NewPublisher(broker Broker, log *slog.Logger) (*Publisher, error) {
 // Run maintains the connection until ctx is done, and then returns nil. Messages that are still unconfirmed fail
 // with ErrUnavailable.
 func (p *Publisher) Run(ctx context.Context) error {
-	p.broker.runWithReconnect(ctx, "publish", p.log, p.session, nil)
+	p.broker.runWithReconnect(ctx, rolePublish, p.log, p.session, nil)
 	return nil
 }
 

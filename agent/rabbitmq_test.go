@@ -129,6 +129,7 @@ func TestRabbitMQ(t *testing.T) {
 	t.Run("relay yields to the leader", func(t *testing.T) { testRelayYields(t, url) })
 	t.Run("poison", func(t *testing.T) { testPoison(t, url) })
 	t.Run("one active consumer", func(t *testing.T) { testSingleActiveConsumer(t, url) })
+	t.Run("cut link", func(t *testing.T) { testCutLink(t, url) })
 	t.Run("events", func(t *testing.T) { testEvents(t, url) })
 	t.Run("conflicting queue arguments", func(t *testing.T) { testConflictingQueueArguments(t, url) })
 	t.Run("full queue", func(t *testing.T) { testFullQueue(t, url, server) })

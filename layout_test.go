@@ -313,6 +313,7 @@ var mayImport = map[string]string{
 	"internal/job/cachekey":                      `pipeline`,
 	"internal/lib/duration":                      "",
 	"cmd/narwhal/internal/durationflag":          "",
+	"internal/lib/clock":                         "internal/lib/atomicfile",
 	"internal/lib/errmark":                       "",
 	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
@@ -337,6 +338,7 @@ var mayImport = map[string]string{
 
 // openPackages may be imported by any package.
 var openPackages = []string{
+	"internal/lib/clock",
 	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/lib/stateversion",
 	"internal/job/failedstart",
 }

@@ -134,7 +134,7 @@ func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 		log := h.deliveryLog(&d).With("repo", d.Repo, "age", time.Since(d.At).Round(time.Second))
 		o := inbox.Outcome{Status: inbox.Failed,
 			Reason: "no leader was reachable for a day; replay the delivery if you still need the build"}
-		if time.Since(d.At) < maxRetryAge {
+		if h.record.Clock.Settled().Sub(d.At) < maxRetryAge {
 			o, err = h.processStored(ctx, &d, body, "")
 		}
 		if !h.recordOutcome(&d, o) {

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"time"
 
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/forge/webhooksig"
@@ -146,7 +145,7 @@ func (h *Hooks) verifyHeld(ctx context.Context) (remaining bool, err error) {
 
 // checkHeld returns the reason for rejecting a held delivery, or "" if it is authentic.
 func (h *Hooks) checkHeld(ctx context.Context, held *inbox.Held) (rejection string, err error) {
-	if time.Since(held.At) > maxRetryAge {
+	if h.record.Clock.Settled().Sub(held.At) > maxRetryAge {
 		return "the cluster's settings were unavailable for a day; redeliver the webhook from the forge", nil
 	}
 	scoped, stale, err := h.forRepo(ctx, held.Repo)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/lib/clock"
 )
 
 const (
@@ -39,6 +40,9 @@ type Record struct {
 	Again func(ctx context.Context, c fsm.Commit, key string) (Receipt, error)
 	// Verified is called for each webhook of a forge that has a valid signature, before the response. Optional.
 	Verified func(ctx context.Context, repo string)
+
+	// Clock decides when a delivery is too old to retry. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 // NewHooks returns the webhook handler. It sends every accepted commit and deletion to queue.

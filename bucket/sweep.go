@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/clock"
 )
 
 // SweepConfig configures a Sweeper.
@@ -26,6 +27,9 @@ type SweepConfig struct {
 	// Every is the interval between sweeps. Default: 1 h.
 	Every time.Duration
 	Log   *slog.Logger
+
+	// Clock measures the age of objects. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 // Sweeper deletes unneeded objects from the bucket. It runs on the leader.
@@ -104,7 +108,7 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 
 func (s *Sweeper) references(ctx context.Context) (refs References, err error) {
 	state := s.cfg.State()
-	refs = ReferencesOf(state, time.Now(), s.cfg.KeepLogs)
+	refs = ReferencesOf(state, s.cfg.Clock.Settled(), s.cfg.KeepLogs)
 	if s.cfg.Archived != nil {
 		refs.archived, err = s.cfg.Archived(ctx, state)
 	}

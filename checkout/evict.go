@@ -88,7 +88,7 @@ func (m *mirror) idleSince(inUse []string) (time.Time, bool) {
 	if m.used.After(used) {
 		used = m.used
 	}
-	return used, time.Since(used) > minIdleTime
+	return used, time.Since(used).Abs() > minIdleTime
 }
 
 // detach moves a mirror into a temporary directory and returns that directory for the caller to delete. After a

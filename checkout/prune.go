@@ -69,7 +69,7 @@ func (s *Mirrors) pruneIfDue(ctx context.Context, m *mirror, elapsed time.Durati
 	lastUse := m.used
 	used := slices.Collect(maps.Keys(m.usedCommits))
 	s.mu.Unlock()
-	if time.Since(lastUse) < pruneIdleTime {
+	if time.Since(lastUse).Abs() < pruneIdleTime {
 		return m.setPeriod(age)
 	}
 

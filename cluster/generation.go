@@ -27,6 +27,8 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 	if err := removeIfExists(filepath.Join(c.cfg.DataDir, supersededFile)); err != nil {
 		return err
 	}
+
+	startIndex := c.raft.Load().LastIndex()
 	for {
 		snap, changed := c.Watch()
 		hasLog := c.raft.Load().LastIndex() > 0
@@ -51,7 +53,7 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-c.fence.raised:
-			return c.supersede(c.fence.newer.Load())
+			return c.supersede(c.fence.newer.Load(), startIndex)
 		case <-ctx.Done():
 			return nil
 		}
@@ -60,8 +62,8 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 
 // supersede returns the error that stops a node whose Raft log belongs to an earlier generation. It is ErrRejoining if
 // the log can be set aside automatically, and ErrSuperseded if the operator must decide.
-func (c *Cluster) supersede(generation uint64) error {
-	conflict, err := c.generationConflict(generation)
+func (c *Cluster) supersede(generation, startIndex uint64) error {
+	conflict, err := c.generationConflict(generation, startIndex)
 	if err != nil {
 		return err
 	}
@@ -83,9 +85,12 @@ func (c *Cluster) supersede(generation uint64) error {
 // generationTime returns a time within a second after a generation was created; see nextGeneration.
 func generationTime(generation uint64) time.Time { return time.Unix(int64(generation), 0) }
 
+// isFuture reports whether t is further ahead than the usual skew between clocks.
+func isFuture(t time.Time) bool { return time.Until(t) > time.Minute }
+
 // generationConflict returns the reason why this node's log may have changes that the operator did not intend to give
-// up when starting the given generation, or "" if there is none.
-func (c *Cluster) generationConflict(generation uint64) (string, error) {
+// up when starting the given generation, or "" if there is none. startIndex is the end of the log at the node's start.
+func (c *Cluster) generationConflict(generation, startIndex uint64) (string, error) {
 	created, r := generationTime(generation), c.raft.Load()
 	isNonvoter := func(s raft.Server) bool { return s.Suffrage != raft.Voter }
 	voters := slices.DeleteFunc(slices.Clone(r.GetConfiguration().Configuration().Servers), isNonvoter)
@@ -102,6 +107,10 @@ func (c *Cluster) generationConflict(generation uint64) (string, error) {
 			return "", nil
 		case err != nil:
 			return "", err
+		case isFuture(entry.AppendedAt) != isFuture(created): // one of the two dates is wrong
+			if index > startIndex && entry.Type == raft.LogCommand {
+				return "accepted changes since its start, which a wrong clock makes impossible to date", nil
+			}
 		case !entry.AppendedAt.After(created):
 			return "", nil
 		case entry.Type == raft.LogCommand:

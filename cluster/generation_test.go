@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/testing/needs"
 )
@@ -85,6 +87,34 @@ func TestVirtualOldGenerationAcceptedWrites(t *testing.T) {
 			}
 		}
 		wantRejoined(t, restored, old)
+	})
+}
+
+func TestVirtualEntryFromAWrongClockDoesNotPreventRejoining(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := waitForLeader(t, time.Minute, virtualNodes(t, newTestNetwork(t), 1)...)
+		generation := uint64(n.startedAt.Unix()) + 1
+		n.mustApply("dated an hour ahead")
+		time.Sleep(time.Second)
+
+		var entry *raft.Log
+		for index := n.raft.Load().LastIndex(); entry == nil || entry.Type != raft.LogCommand; index-- {
+			entry = new(raft.Log)
+			if err := n.store.cache.GetLog(index, entry); err != nil {
+				t.Fatal(err)
+			}
+
+			entry.AppendedAt = entry.AppendedAt.Add(time.Hour)
+			if err := n.store.cache.StoreLog(entry); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		for startIndex, want := range map[uint64]bool{entry.Index: false, entry.Index - 1: true} {
+			if conflict, err := n.generationConflict(generation, startIndex); err != nil || (conflict != "") != want {
+				t.Errorf("entry %d, start at %d: conflict %q, error %v", entry.Index, startIndex, conflict, err)
+			}
+		}
 	})
 }
 

@@ -3,8 +3,8 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +15,7 @@ import (
 )
 
 // TestClockSkew runs three nodes whose clocks are an hour apart. It changes the clocks while jobs run, and kills the
-// leader. No job may be lost, time out or run twice as a result, and timelines must stay in order.
+// leader. No job may be lost, time out or run twice as a result.
 func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	clockBinary := filepath.Join(t.TempDir(), "narwhal")
@@ -25,8 +25,8 @@ func TestClockSkew(t *testing.T) {
 		wantClock(t, tc.Nodes[i], want)
 	}
 	t.Run("clocks jump during jobs", func(t *testing.T) { clocksJumpDuringJobs(t, tc) })
+	t.Run("leader with a wrong clock", func(t *testing.T) { leaderWithWrongClock(t, tc) })
 	t.Run("schedule after a clock jump", func(t *testing.T) { scheduleAfterClockJump(t, tc) })
-	wantMonotonicTimelines(t, tc)
 	wantAgreement(t, tc)
 }
 
@@ -37,18 +37,18 @@ func setClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	wantClock(t, n, ahead)
 }
 
-// wantClock checks a node's clock offset. It waits for a response from the node itself, because a node that has just
-// started forwards status requests to the leader, whose clock differs.
+// wantClock checks the offset of a host's clock. It reads the Date header, because the API's times follow the majority.
 func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	t.Helper()
-	c := nodeClient(t, n)
-	await(t, n.Name+" to serve its own status", func(ctx context.Context) (bool, error) {
-		s, err := c.Status(ctx)
-		if off := s.Time.Sub(time.Now().Add(ahead)).Abs(); err == nil && s.Node == n.ID && off > 10*time.Minute {
-			t.Fatalf("the clock of %s is %s off", n.Name, off)
-		}
-		return err == nil && s.Node == n.ID, err
-	})
+	resp, err := http.Get(n.API + "/healthz")
+	must(t, err)
+	defer resp.Body.Close()
+
+	shown, err := http.ParseTime(resp.Header.Get("Date"))
+	must(t, err)
+	if off := shown.Sub(time.Now().Add(ahead)).Abs(); off > 10*time.Minute {
+		t.Fatalf("the clock of %s is %s off", n.Name, off)
+	}
 }
 
 // clocksJumpDuringJobs moves all clocks back and forth and kills the leader, while each other node runs a job.
@@ -66,7 +66,7 @@ func clocksJumpDuringJobs(t *testing.T, tc *testcluster.Cluster) {
 		}
 		runPassingBuild(t, leaderNode)
 	}
-	setClock(t, leaderNode, time.Hour) // the state's time stays an hour ahead from now on
+	setClock(t, leaderNode, time.Hour)
 	runPassingBuild(t, leaderNode)
 	must(t, leaderNode.Kill())
 	for _, n := range tc.Nodes {
@@ -88,8 +88,7 @@ func clocksJumpDuringJobs(t *testing.T, tc *testcluster.Cluster) {
 	settle(t, tc)
 }
 
-// scheduleAfterClockJump moves the clocks past a scheduled time twice, under a leader whose clock is an hour behind
-// the previous leader's. The scheduled time must create exactly one build.
+// scheduleAfterClockJump moves the clocks past a scheduled time twice. That time must create exactly one build.
 func scheduleAfterClockJump(t *testing.T, tc *testcluster.Cluster) {
 	c, r := anyNode(t, tc), repository(t)
 	due := time.Now().UTC().Add(30 * time.Minute)
@@ -126,25 +125,19 @@ steps: [{command: 'true'}]
 	}
 }
 
-// wantMonotonicTimelines checks that time never decreases within a build's timeline, or from the start of one build
-// to the start of the next.
-func wantMonotonicTimelines(t *testing.T, tc *testcluster.Cluster) {
-	t.Helper()
-	c := anyNode(t, tc)
-	var accepted time.Time
-	for _, id := range allBuilds(t, c) {
-		timeline, err := c.Timeline(deadline(t, waitTimeout), id)
-		must(t, err)
-		if first := timeline.Moments[0].At; first.Before(accepted) {
-			t.Errorf("build %d was accepted at %s, the previous build at %s", id, first, accepted)
+// leaderWithWrongClock steps the leader's clock by a year. It must hand over, and no wrong time may remain.
+func leaderWithWrongClock(t *testing.T, tc *testcluster.Cluster) {
+	for _, ahead := range []time.Duration{8760 * time.Hour, -8760 * time.Hour} {
+		wrong := leader(t, tc)
+		setClock(t, wrong, ahead)
+		c := nodeClient(t, awaitNewLeader(t, tc, wrong))
+
+		r := repository(t)
+		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"\nsteps: [{command: 'true'}]\n")).ID)
+		wantStatus(t, b, fsm.Passed)
+		if time.Since(b.EndedAt).Abs() > 10*time.Minute {
+			t.Errorf("the build ended at %s", b.EndedAt)
 		}
-		accepted = timeline.Moments[0].At
-		var text strings.Builder
-		for i, m := range timeline.Moments {
-			fmt.Fprintf(&text, "\n%s %s", m.At, m.What)
-			if i > 0 && m.At.Before(timeline.Moments[i-1].At) {
-				t.Errorf("time decreases in the timeline of build %d:%s", id, text.String())
-			}
-		}
+		setClock(t, wrong, 0)
 	}
 }

@@ -113,8 +113,7 @@ func (tx *txn) setACMEFile(c *ACMEFile) error {
 	return nil
 }
 
-// lockACME uses the proposer's clock. The state's time would stand still after a leader with a clock in the future, and
-// no lock would expire.
+// lockACME uses the proposer's clock, because the state's time can stand still before state version 12.
 func (tx *txn) lockACME(c *LockACME) error {
 	switch {
 	case tx.version < stateversion.Trust:

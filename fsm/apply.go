@@ -21,7 +21,8 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 	tx.term = term
 	results := make([]Result, len(commands))
 	for i := range commands {
-		tx.advanceTime(commands[i].At)
+		tx.unsettled = commands[i].Unsettled
+		tx.setTime(commands[i].At)
 		results[i] = tx.apply(&commands[i])
 		results[i].Index = index
 		tx.checkDeployments()
@@ -69,7 +70,8 @@ type txn struct {
 	commits       *radix.Txn[BuildID]
 	pushes        *radix.Txn[BuildID]
 
-	at             time.Time // the proposer's clock, which may be behind State.now
+	at             time.Time     // the proposer's clock, which may be behind State.now
+	unsettled      time.Duration // see Command.Unsettled
 	term           uint64
 	dirtyTimelines map[BuildID]*timeline // copies made by this entry, safe to modify in place
 
@@ -155,15 +157,6 @@ func (tx *txn) commit() *State {
 	s.pushes = tx.pushes.CommitOnly()
 	s.changedBuilds = slices.Sorted(maps.Keys(tx.dirtyTimelines))
 	return &s
-}
-
-// advanceTime moves the state's time forward to the proposer's clock. It never moves it back, because a new leader's
-// clock may be behind the old leader's.
-func (tx *txn) advanceTime(at time.Time) {
-	tx.at = at
-	if at.After(tx.now) {
-		tx.now = at
-	}
 }
 
 func (tx *txn) apply(c *Command) Result {

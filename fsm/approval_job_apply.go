@@ -94,8 +94,8 @@ func (tx *txn) endOlderHeld(j *Job) {
 func (tx *txn) expireHeld() {
 	var expired []*Job
 	tx.eachLive(func(b *Build) bool {
-		if tx.now.Sub(b.CreatedAt) <= approvalTimeout {
-			return false // all later builds are newer
+		if tx.settledAge(b.CreatedAt) <= approvalTimeout {
+			return b.CreatedAt.After(tx.now) // all later builds are newer, unless the clock was ahead
 		}
 		expired = append(expired, tx.heldJobs(b)...)
 		return true

@@ -46,7 +46,7 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	if awaiting && tx.version >= stateversion.Outcomes && !b.StartedAt.IsZero() && b.AwaitingSince.IsZero() {
 		next.AwaitingSince = tx.now
 		if b.Verdict != "" { // the wait began before the version was raised
-			next.AwaitingSince = tx.lastActivity(b)
+			next.AwaitingSince = tx.lastActivity(b).at
 		}
 	}
 	if tx.version >= stateversion.Outcomes {

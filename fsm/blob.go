@@ -29,6 +29,8 @@ type Artifacts struct {
 	Files    int       `json:"files"`
 	Bytes    int64     `json:"bytes"` // total size of the files
 	ExpireAt time.Time `json:"expire_at,omitzero"`
+	// ExpireIn is set only in an Outcome. Apply computes ExpireAt from it, because the node's clock may be wrong.
+	ExpireIn time.Duration `json:"expire_in,omitempty" since:"12" optional:"true" hidden:"true"`
 	// Named lists the named artifacts that have files. They are subsets of the archive, and may overlap.
 	Named []NamedArtifact `json:"named,omitempty" since:"9"`
 }

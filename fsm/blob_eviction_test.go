@@ -40,7 +40,7 @@ func TestResultsOfOtherPoolsAreNotEvicted(t *testing.T) {
 func fillCaches(s *State, repo, scopeFormat string, n int) *State {
 	tx := begin(s, s.Index()+1)
 	for i := range n {
-		tx.advanceTime(tx.now.Add(time.Millisecond))
+		tx.setTime(tx.now.Add(time.Millisecond))
 		tx.putCache(&CacheEntry{
 			Repo: repo, Scope: fmt.Sprintf(scopeFormat, i), Key: "k", Blob: Blob{Digest: "d"}, SavedAt: tx.now, UsedAt: tx.now,
 		})

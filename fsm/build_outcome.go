@@ -38,23 +38,23 @@ func (b *Build) Duration() time.Duration {
 // endApprovalWait adds the current wait for approval, if there is one, to ApprovalWait.
 func (b *Build) endApprovalWait(now time.Time) {
 	if !b.AwaitingSince.IsZero() {
-		b.ApprovalWait += now.Sub(b.AwaitingSince)
+		b.ApprovalWait += max(0, now.Sub(b.AwaitingSince))
 		b.AwaitingSince = time.Time{}
 	}
 }
 
-// lastActivity returns the time at which the last job of a build has ended. Skipped jobs do not count, nor do jobs that
+// lastActivity returns when the last job of a build has ended. Skipped jobs do not count, nor do jobs that
 // never waited for a node and were rejected or canceled with others, nor attempts that a restore has lost.
-func (tx *txn) lastActivity(b *Build) time.Time {
-	last := cmp.Or(b.StartedAt, b.CreatedAt)
+func (tx *txn) lastActivity(b *Build) instant {
+	last := instant{at: cmp.Or(b.StartedAt, b.CreatedAt)}
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
-		waited := !j.QueuedAt.IsZero() && j.QueuedAt.Before(j.EndedAt)
+		waited := !j.QueuedAt.IsZero() && !j.EndedAt.IsZero() && !j.QueuedAt.Equal(j.EndedAt)
 		counts := j.Status != Skipped && (j.Status != Canceled || j.CanceledAlone || waited)
-		if counts && j.EndedAt.After(last) {
-			last = j.EndedAt
+		if counts && j.end().compare(last) > 0 {
+			last = j.end()
 		}
-		if n := len(j.Attempts); n > 0 && j.Attempts[n-1].EndedAt.After(last) && !j.lostToInterruption() {
-			last = j.Attempts[n-1].EndedAt // a retry resets the job's own times
+		if n := len(j.Attempts); n > 0 && j.Attempts[n-1].end().compare(last) > 0 && !j.lostToInterruption() {
+			last = j.Attempts[n-1].end() // a retry resets the job's own times
 		}
 	})
 	return last

@@ -12,7 +12,10 @@ import (
 // Field numbers are part of the wire format and must never be reused. A node that reads an unknown number stops with
 // ErrUpgrade; it never skips the command. Some fields keep the former name of their type, for API compatibility.
 type Command struct {
-	At time.Time `cbor:"1,keyasint"` // the proposer's clock; Apply never moves time back
+	At time.Time `cbor:"1,keyasint"` // the proposer's clock
+	// Unsettled is how far At is ahead because of recent jumps of the clock. That time does not count when Apply deletes
+	// something for its age.
+	Unsettled time.Duration `cbor:"400,keyasint,omitempty" since:"12" optional:"true"`
 
 	AddBuild      *AddBuild       `cbor:"2,keyasint,omitempty"`
 	AssignJob     *AssignJob      `cbor:"3,keyasint,omitempty"`

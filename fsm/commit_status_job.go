@@ -121,7 +121,7 @@ func (g statusGroup) status(earlier []statusGroup) *JobStatus {
 	default:
 		s.Status, s.Message, s.Allowed = j.Status, j.Message, j.Allowed()
 		if !j.StartedAt.IsZero() {
-			s.Duration = j.EndedAt.Sub(j.StartedAt)
+			s.Duration = max(0, j.EndedAt.Sub(j.StartedAt))
 		}
 	}
 	s.Message = statusMessage(s.Message)

@@ -126,6 +126,9 @@ type Job struct {
 	QueuedAt  time.Time `json:"queued_at,omitzero"`
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
+
+	// EndIndex is the index of the Raft log entry that ended the job. It is 0 before state version 12.
+	EndIndex uint64 `json:"end_index,omitempty"`
 }
 
 // Current returns the latest attempt. ok is false if there is none, or if a retry has reopened the job since.
@@ -203,6 +206,7 @@ type Attempt struct {
 	AssignedAt time.Time `json:"assigned_at"`
 	StartedAt  time.Time `json:"started_at,omitzero"`
 	EndedAt    time.Time `json:"ended_at,omitzero"`
+	EndIndex   uint64    `json:"end_index,omitempty"` // see Job.EndIndex
 }
 
 // Ref returns the reference that identifies attempt a in reports and records.

@@ -176,6 +176,7 @@ func (tx *txn) loseAttempt(c *LoseAttempt) error {
 	}
 	if c.NeverStarted && a.Status == Assigned && j.CanceledBy == "" {
 		a.Status, a.Message, a.EndedAt = Canceled, c.Message, tx.now
+		a.EndIndex = tx.endIndex()
 		tx.release(j, a)
 		tx.recordAttempt(j, TimelineReturned)
 		tx.queue(j)
@@ -237,6 +238,8 @@ func (tx *txn) endAttempt(j *Job, a *Attempt, o Outcome) {
 func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.Status, a.Cause, a.ExitCode, a.Message = o.Status, o.Cause, o.ExitCode, o.Message
 	a.Steps, a.LogBytes, a.EndedAt = o.Steps, o.LogBytes, tx.now
+	a.EndIndex = tx.endIndex()
+	o.Artifacts = tx.withExpiry(o.Artifacts)
 	a.Waiting = nil
 	tx.clearVerdict(j) // there is one if the attempt waited at a manual step
 	j.recordCheckpoints(a, o)
@@ -303,6 +306,7 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 // ends the build.
 func (tx *txn) endJob(j *Job, o Outcome) {
 	j.Status, j.Cause, j.Message, j.EndedAt = o.Status, o.Cause, o.Message, tx.now
+	j.EndIndex = tx.endIndex()
 	tx.putJob(j)
 	b := *tx.buildOf(j)
 	b.Open--

@@ -252,7 +252,7 @@ func (tx *txn) dropExpiredNotifications(to string) {
 	for {
 		target, _ := tx.targets.Get([]byte(to))
 		n := tx.oldestNotification(to)
-		if target.Kind != KindWebhook || n == nil || tx.now.Sub(n.At) < maxNotificationAge {
+		if target.Kind != KindWebhook || n == nil || tx.settledAge(n.At) < maxNotificationAge {
 			return
 		}
 		tx.discardNotification(n)

@@ -146,7 +146,7 @@ func (tx *txn) forgetMachine(p *Pool, name string) error {
 	if _, ok := tx.workerTokens.Get([]byte(m.Token)); ok {
 		return fmt.Errorf("%w: machine %s is not retired", ErrInvalid, name)
 	}
-	p.PastTime += p.Spec.billedTime(tx.now.Sub(m.RequestedAt))
+	p.PastTime += p.Spec.billedTime(max(0, tx.now.Sub(tx.CorrectedTime(m.RequestedAt))))
 	p.Machines = slices.Delete(slices.Clone(p.Machines), i, i+1)
 	return nil
 }

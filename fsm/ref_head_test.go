@@ -55,7 +55,7 @@ func TestHeadsAreBounded(t *testing.T) {
 
 	tx := begin(s, s.Index()+1)
 	for i := range maxRemotes {
-		tx.advanceTime(s.Now().Add(time.Duration(i+1) * time.Second))
+		tx.setTime(s.Now().Add(time.Duration(i+1) * time.Second))
 		b := &Build{Commit: Commit{
 			Repo: fmt.Sprint("s", i), CloneURL: "git://s", SHA: "1", Ref: "refs/heads/main", Event: EventPush,
 		}}

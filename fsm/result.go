@@ -25,6 +25,7 @@ type jobRecord struct {
 	Message  string        `json:"message,omitempty"`
 	Duration time.Duration `json:"duration,omitempty"`
 	EndedAt  time.Time     `json:"ended_at,omitzero"`
+	EndIndex uint64        `json:"end_index,omitempty"`
 
 	Allowed  bool `json:"allowed,omitempty"`
 	Optional bool `json:"optional,omitempty"` // it lacks an approval, and the commit can pass without it
@@ -94,6 +95,7 @@ func (j *Job) lastRealRun() *Job {
 
 		a, _ := old.Current()
 		old.StartedAt, old.EndedAt = a.StartedAt, a.EndedAt
+		old.EndIndex = a.EndIndex
 		return old
 	}
 	return j
@@ -103,11 +105,11 @@ func (j *Job) lastRealRun() *Job {
 func newJobRecord(b *Build, origin BuildID, j *Job) *jobRecord {
 	r := &jobRecord{
 		Name: j.recordName(), Job: j.ID, Origin: origin, Event: b.Commit.StatusEvent(),
-		Status: j.Status, Message: statusMessage(j.Message), EndedAt: j.EndedAt,
+		Status: j.Status, Message: statusMessage(j.Message), EndedAt: j.EndedAt, EndIndex: j.EndIndex,
 		Allowed: j.Allowed(), Prepares: j.prepares(),
 	}
 	if !j.StartedAt.IsZero() && j.Status.Terminal() {
-		r.Duration = j.EndedAt.Sub(j.StartedAt)
+		r.Duration = max(0, j.EndedAt.Sub(j.StartedAt))
 	}
 
 	switch {
@@ -177,7 +179,7 @@ func (r *jobRecord) replaces(old *jobRecord) bool {
 	case r.omits(old), old.omits(r):
 		return r.hasFailed()
 	}
-	return cmp.Or(r.EndedAt.Compare(old.EndedAt), cmp.Compare(r.Job.Build, old.Job.Build)) >= 0
+	return cmp.Or(r.end().compare(old.end()), cmp.Compare(r.Job.Build, old.Job.Build)) >= 0
 }
 
 // omits reports whether r is a pass for another event that has left out the work in which failure has failed.

@@ -198,7 +198,7 @@ func (u branchUpdate) dropReruns() {
 // missing counts only with a path filter, because any commit changes the files of other jobs.
 func (u branchUpdate) stillAwaits(r *rerun) bool {
 	plan, _ := u.jobs[0].Current()
-	if r.Filtered && (r.Result.EndedAt.After(plan.AssignedAt) || u.build.retriesOlderCommit()) {
+	if r.Filtered && (r.Result.end().followsAssignment(plan) || u.build.retriesOlderCommit()) {
 		return true // the plan did not know about it
 	}
 

@@ -46,9 +46,10 @@ type resultSource struct {
 	Origin BuildID      `json:"origin"`         // the highest of its builds
 	Jobs   []*jobRecord `json:"jobs,omitempty"` // ordered by name
 
-	// RetriedOrigin and RetriedAt describe the last retry that has passed; see dropObsolete.
+	// These describe the last retry that has passed; see dropObsolete.
 	RetriedOrigin BuildID   `json:"retried_origin,omitempty"`
 	RetriedAt     time.Time `json:"retried_at,omitzero"`
+	RetriedIndex  uint64    `json:"retried_index,omitempty"`
 
 	running *Build       // its newest build without a result so far
 	open    []*jobRecord // the jobs that will get a new result
@@ -182,7 +183,8 @@ func (s *resultSource) add(r *jobRecord) {
 		return strings.Compare(r.Name, name)
 	})
 
-	wasRetried := r.isRetriedBy(s.RetriedOrigin, s.RetriedAt) && r.EndedAt.Before(s.RetriedAt)
+	retried := instant{s.RetriedIndex, s.RetriedAt}
+	wasRetried := r.isRetriedBy(s.RetriedOrigin, retried) && r.end().compare(retried) < 0
 	isInherited := r.EndedAt.IsZero() // s has the original, unless the retry has dropped it
 
 	switch {
@@ -194,16 +196,18 @@ func (s *resultSource) add(r *jobRecord) {
 	}
 }
 
-// isRetriedBy reports whether the job did not pass, in the given build or a retry of it, at or before a time.
-func (r *jobRecord) isRetriedBy(origin BuildID, at time.Time) bool {
-	return severity(r.Status) > 0 && r.Origin == origin && !r.EndedAt.After(at)
+// isRetriedBy reports whether the job did not pass, in the given build or a retry of it, at or before an instant.
+func (r *jobRecord) isRetriedBy(origin BuildID, at instant) bool {
+	return severity(r.Status) > 0 && r.Origin == origin && r.end().compare(at) <= 0
 }
 
 // dropObsolete deletes the cancellations that the passed build b has no job for, and the failures that it retries and has
 // no job for. Such a job cannot run again: it runs only after a failure, or a setting or an output has removed it.
-func (s *resultSource) dropObsolete(b *Build, origin BuildID, at time.Time, jobs []*Job) {
+func (s *resultSource) dropObsolete(b *Build, origin BuildID, at instant, jobs []*Job) {
 	if b.RetryOf != 0 {
-		s.RetriedOrigin, s.RetriedAt = origin, at
+		s.RetriedOrigin = origin
+		s.RetriedAt = at.at
+		s.RetriedIndex = at.index
 	}
 
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(r *jobRecord) bool {

@@ -181,7 +181,7 @@ func (r *jobRecord) effect() int {
 }
 
 func (r *jobRecord) compareEffect(other *jobRecord) int {
-	return cmp.Or(r.effect()-other.effect(), r.EndedAt.Compare(other.EndedAt), cmp.Compare(r.Job.Build, other.Job.Build))
+	return cmp.Or(r.effect()-other.effect(), r.end().compare(other.end()), cmp.Compare(r.Job.Build, other.Job.Build))
 }
 
 // overall returns the status of a verdict, and the job that it comes from. The status is Held while it depends on an

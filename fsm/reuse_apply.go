@@ -96,7 +96,7 @@ func (r *JobResult) hasArchive(digest string) bool {
 func (tx *txn) evictResults(prefix []byte, limit func(pool) int) {
 	var kept []evictable
 	for _, r := range collect(tx.results, prefix) {
-		if r.expired(tx.now) {
+		if tx.settledAge(r.UsedAt) > resultRetention {
 			tx.results.Delete(r.key())
 		} else {
 			kept = append(kept, evictable{key: r.key(), repo: r.Repo, pool: r.pool(), size: r.size(), usedAt: r.UsedAt})

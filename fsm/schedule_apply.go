@@ -164,6 +164,10 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	if !ok || !c.Due.After(old.Last) {
 		return Result{}
 	}
+	if c.Due.Sub(tx.now) > largeStep && tx.version >= stateversion.SafeDefaults && len(tx.setBacks) > 0 {
+		return Result{} // the clock was set back after the leader's decision
+	}
+
 	next := *old
 	next.Last = c.Due
 	tx.schedules.Insert(key, &next)

@@ -185,7 +185,7 @@ func (tx *txn) endSessions(c *EndSessions) {
 		if named {
 			revoked = person.Name()
 		}
-		return named || s.Expired(tx.at)
+		return named || s.Expired(tx.at.Add(-tx.unsettled))
 	})
 	if revoked != "" {
 		tx.audit(AuditEvent{Did: AuditSessionRevoked, By: c.By, On: revoked})

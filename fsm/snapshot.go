@@ -83,6 +83,7 @@ type snapshotHeader struct {
 	RemovedNodes []NodeID `json:"removed_nodes,omitempty"`
 
 	ResumedAt time.Time `json:"resumed_at,omitzero"`
+	SetBacks  []setBack `json:"set_backs,omitempty"`
 	Backups   *Backups  `json:"backups,omitempty"`
 	Pools     []*Pool   `json:"pools,omitempty"`
 
@@ -128,7 +129,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
 		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(), Results: s.results.Len(),
 		WorkerTokens: s.workerTokens.Len(), RenamedPublicRead: s.renamedPublicRead,
-		CommitRecords: s.commitRecords.Len(), BranchRecords: s.branchRecords.Len(),
+		CommitRecords: s.commitRecords.Len(), BranchRecords: s.branchRecords.Len(), SetBacks: s.setBacks,
 	})
 	for _, write := range s.sections() {
 		if err == nil {
@@ -239,6 +240,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx.removedNodes, tx.resumedAt = h.RemovedNodes, h.ResumedAt
 	tx.restoreUnconfirmed = h.RestoreUnconfirmed
 	tx.renamedPublicRead = h.RenamedPublicRead
+	tx.setBacks = h.SetBacks
 	tx.signIn.restore(h.SignIn)
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)

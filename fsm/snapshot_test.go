@@ -171,7 +171,7 @@ func TestCachesAreBounded(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	tx := begin(New(), 1)
 	for i := range maxCaches { // fills ten repositories, oldest first
-		tx.advanceTime(start.Add(time.Duration(i)))
+		tx.setTime(start.Add(time.Duration(i)))
 		repo := fmt.Sprint("r", i/maxRepoCaches)
 		tx.putCache(&CacheEntry{Repo: repo, Scope: "repo", Key: key(i), Blob: Blob{Digest: "d"}, SavedAt: tx.now, UsedAt: tx.now})
 	}

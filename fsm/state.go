@@ -15,7 +15,8 @@ const DefaultHistory = 10_000
 // a new one. All methods are safe for concurrent use. Callers must not modify the values they return.
 type State struct {
 	index      uint64    // index of the last applied Raft log entry
-	now        time.Time // the latest Command.At seen; never decreases
+	now        time.Time // see setTime
+	setBacks   []setBack // replaced, never modified
 	epoch      uint64    // first part of fence tokens; see RaiseEpoch
 	resumedAt  time.Time // when the epoch was last raised; zero if that was before state version 11
 	history    int       // maximum number of ended builds
@@ -148,7 +149,7 @@ func NewWithHistory(builds int) *State {
 // Index returns the index of the last applied Raft log entry.
 func (s *State) Index() uint64 { return s.index }
 
-// Now returns the latest time of any applied command.
+// Now returns the leader's time at the last command. It goes back if a clock is corrected.
 func (s *State) Now() time.Time { return s.now }
 
 // Epoch returns the cluster's generation, which is the first part of every fence token.

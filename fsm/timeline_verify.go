@@ -14,7 +14,7 @@ func (s *State) verifyTimelines() error {
 			return fmt.Errorf("the timeline of build %d has %d records and omits %d", b.ID, len(t.Records), t.Omitted)
 		}
 		for i := 1; i < len(t.Records); i++ {
-			if a, z := t.Records[i-1], t.Records[i]; a.Index > z.Index || a.Term > z.Term || a.At > z.At {
+			if a, z := t.Records[i-1], t.Records[i]; a.Index > z.Index || a.Term > z.Term {
 				return fmt.Errorf("the timeline of build %d is out of order at record %d", b.ID, i)
 			}
 		}

@@ -43,7 +43,7 @@ func (tx *txn) deleteExpiredTokens() {
 	var expired [][]byte // modifying the tree invalidates its iterators
 	it := tx.apiTokens.Root().Iterator()
 	for digest, token, ok := it.Next(); ok; digest, token, ok = it.Next() {
-		if token.Expired(tx.now) {
+		if token.Expired(tx.now.Add(-tx.unsettled)) {
 			expired = append(expired, digest)
 		}
 	}

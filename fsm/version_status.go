@@ -17,7 +17,7 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if tx.version < stateversion.Outcomes || b.Jobs < 2 {
 		return b
 	}
-	activeAt, idle := tx.lastActivity(b), tx.isIdle(b)
+	activeAt, idle := tx.lastActivity(b).at, tx.isIdle(b)
 	repeated := b.Status.Terminal() && activeAt.Before(tx.now)
 	if !idle && !repeated {
 		return b
@@ -56,7 +56,7 @@ func (tx *txn) isIdle(b *Build) bool {
 func (tx *txn) isObsolete(b *Build, at time.Time, idleBuilds []*Build) bool {
 	return slices.ContainsFunc(idleBuilds, func(idle *Build) bool {
 		newEvent := idle.RetryOf == 0 || b.Jobs < 2
-		return idle.ID != b.ID && idle.Commit.Ref == b.Commit.Ref && newEvent && !at.After(tx.lastActivity(idle))
+		return idle.ID != b.ID && idle.Commit.Ref == b.Commit.Ref && newEvent && !at.After(tx.lastActivity(idle).at)
 	})
 }
 
@@ -109,7 +109,7 @@ func (tx *txn) sentStatus(b *Build) (*Build, time.Time) {
 	case b.Result() == Skipped:
 		return nil, time.Time{}
 	}
-	return b, tx.lastActivity(b)
+	return b, tx.lastActivity(b).at
 }
 
 // yieldedJobStatuses returns the lower-case names of the job statuses that b must not send, because a build with a

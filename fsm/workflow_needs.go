@@ -71,7 +71,7 @@ func (s *State) WorkflowNeeds(j *Job) (jobspec.States, []jobspec.Result) {
 			needs = append(needs, need)
 		}
 	}
-	slices.SortStableFunc(needs, func(a, b *Job) int { return a.EndedAt.Compare(b.EndedAt) })
+	slices.SortStableFunc(needs, func(a, b *Job) int { return a.end().compare(b.end()) })
 	var results []jobspec.Result
 	for _, need := range needs {
 		results = append(results, jobspec.Result{

@@ -33,6 +33,10 @@ func totals(tx *bbolt.Tx) (deliveries, bytes int64) {
 
 // expire evicts deliveries that exceed the age, count or size limits, oldest first.
 func (in *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
+	if in.bounds.Clock != nil {
+		now = in.bounds.Clock.Settled()
+	}
+
 	oldest := firstID(now.Add(-in.bounds.Age))
 	verifiedDeliveries := tx.Bucket(verifiedBucket)
 	for {
@@ -41,6 +45,10 @@ func (in *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 		if k == nil || string(k) >= oldest && n <= int64(in.bounds.Count) && size <= in.bounds.Bytes {
 			break
 		}
+		if string(k) >= oldest {
+			k, v = in.nextToEvict(verifiedDeliveries.Cursor())
+		}
+
 		var d Delivery
 		if err := json.Unmarshal(v, &d); err != nil {
 			return err
@@ -68,6 +76,20 @@ func (in *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 		}
 	}
 	return nil
+}
+
+// nextToEvict returns the first delivery that is not pending, or else the first. A new one comes first if the clock was
+// set back.
+func (in *Inbox) nextToEvict(c *bbolt.Cursor) (key, value []byte) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+
+	for k, v := c.First(); k != nil; k, v = c.Next() {
+		if _, pending := in.waiting[string(k)]; !pending {
+			return k, v
+		}
+	}
+	return c.First()
 }
 
 // errCorrupt is returned by checkFile for a damaged file.

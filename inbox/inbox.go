@@ -24,6 +24,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"golang.org/x/time/rate"
+
+	"github.com/codepr/narwhal/internal/lib/clock"
 )
 
 var (
@@ -41,6 +43,9 @@ type Bounds struct {
 	// Strangers is the maximum number of unverified deliveries; default 200. They are also rate-limited to one per
 	// second, with a burst of 20.
 	Strangers int
+
+	// Clock measures Age. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 func (b Bounds) withDefaults() Bounds {

@@ -252,3 +252,15 @@ func TestConcurrentWrites(t *testing.T) {
 		t.Errorf("listed %d deliveries, want 50", len(got))
 	}
 }
+
+func TestFullInboxKeepsANewDeliveryAfterTheClockWentBack(t *testing.T) {
+	in := openInbox(t, tempPath(t), Bounds{Count: 1})
+	in.lastIDMillis = time.Now().Add(time.Hour).UnixMilli()
+	must(t, in.Settle(storeDelivery(t, in, "acme/api", "old"), Outcome{Status: Accepted}))
+
+	in.lastIDMillis = 0 // as after a restart
+	id := storeDelivery(t, in, "acme/api", "new")
+	if got := listIDs(t, in, Filter{}); len(got) != 1 || got[0] != id {
+		t.Errorf("the inbox has %v, want %s", got, id)
+	}
+}

@@ -106,6 +106,5 @@ func activeSeconds(s *fsm.State, b *fsm.Build) float64 {
 	return secondsBetween(begin.Add(b.ApprovalWait), b.EndedAt)
 }
 
-// secondsBetween returns the seconds from one time to another. Both come from the proposers' clocks, and the state's
-// time never decreases.
+// secondsBetween returns the seconds from one time to another, or 0 if the clock was set back in between.
 func secondsBetween(from, to time.Time) float64 { return max(0, to.Sub(from).Seconds()) }

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -34,11 +35,15 @@ func (p *Proposer) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]
 
 // encode timestamps a command and encodes it in a form that every node can apply.
 func (p *Proposer) encode(c fsm.Command) ([]byte, error) {
+	c.At = p.now().UTC()
+	if p.Clock != nil {
+		c.Unsettled = max(0, c.At.Sub(p.Clock.Settled()).Round(time.Minute))
+	}
+
 	c, err := p.compatible(c)
 	if err != nil {
 		return nil, err
 	}
-	c.At = p.now().UTC()
 	data, err := fsm.EncodeCommand(c)
 	if len(data) > maxEntry {
 		return nil, fmt.Errorf("propose %d bytes: %w", len(data), fsm.ErrTooLarge)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/clock"
 )
 
 // Log is the Raft log. Apply returns once the entry is committed and applied on this node, with the result of
@@ -32,6 +33,9 @@ var ErrStopped = errors.New("the node is shutting down")
 
 // Proposer appends commands to the Raft log. It batches concurrent commands into one entry.
 type Proposer struct {
+	// Clock, if set before the first proposal, provides fsm.Command.Unsettled.
+	Clock *clock.Clock
+
 	log        Log
 	now        func() time.Time
 	limit      Limit

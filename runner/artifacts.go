@@ -185,6 +185,7 @@ func (at *archiveTransfer) storeArtifacts(
 	}
 	if expire := longestExpiry(specs, &a); expire > 0 {
 		a.ExpireAt = at.now().Add(expire)
+		a.ExpireIn = expire
 	}
 	a.Archive, err = at.store(ctx, f, limit, logf)
 	return a, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/clock"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -105,6 +106,9 @@ type Config struct {
 	Marks     Watermarks       // eviction watermarks for the disks that hold the data directory and the images
 	Shelves   []EvictionSource // sources of evictable data in the data directory, other than logs and images
 	DiskEvery time.Duration    // interval between disk usage checks; default 10 s
+
+	// Clock measures LogAge. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 func (c *Config) setDefaults() {

@@ -129,6 +129,10 @@ func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 	if err != nil {
 		r.log.Warn("cannot list old job logs", "error", err)
 	}
+
+	if r.cfg.Clock != nil {
+		now = r.cfg.Clock.Settled()
+	}
 	for _, name := range expiredLogs(logs, now.Add(-r.cfg.LogAge), r.cfg.LogBytes, r.cfg.LogCount) {
 		r.remove(ctx, filepath.Join(root, name))
 	}

@@ -124,6 +124,7 @@ func (at *archiveTransfer) reusedOutcome(
 	if spec := t.Work.Spec.Artifacts; spec != nil {
 		if expire := longestExpiry(artifactsToSave(spec, fsm.Passed), old); expire > 0 {
 			o.Artifacts.ExpireAt = at.now().Add(expire)
+			o.Artifacts.ExpireIn = expire
 		}
 	}
 	return o, ctx.Err()

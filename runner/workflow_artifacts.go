@@ -132,6 +132,7 @@ func (at *archiveTransfer) storeUploads(
 	}
 	if expire := longestExpiry(specs, &a); expire > 0 {
 		a.ExpireAt = at.now().Add(expire)
+		a.ExpireIn = expire
 	}
 	return a, err
 }

@@ -31,7 +31,7 @@ type Membership interface {
 	Departed() ([]fsm.NodeID, <-chan struct{})
 }
 
-// Config configures a Dispatcher. All fields except the durations and Knock are required.
+// Config configures a Dispatcher. All fields except the durations, Knock and ClusterTime are required.
 type Config struct {
 	States     States
 	Proposer   Proposer
@@ -53,6 +53,9 @@ type Config struct {
 	// UnknownStateVersion is the state version to assume for a node that reports none. A node gets no jobs while its
 	// version is below the state's. 0 exempts such nodes.
 	UnknownStateVersion uint
+
+	// ClusterTime is the clock of the times in the state, if that can differ from Now.
+	ClusterTime func() time.Time
 }
 
 // Dispatcher is the leader's side of every node's stream, and the loop that places jobs. It rejects streams while
@@ -88,6 +91,7 @@ func (d *Dispatcher) Lead(ctx context.Context) error {
 	leases.Inherit(d.lastSilence, now)
 	d.mu.Unlock()
 	t := newTerm(leases, now)
+	t.clusterTime = d.cfg.ClusterTime
 	t.streams.Go(func() { t.runPauseDetector(d.cfg.Now) })
 	t.streams.Go(func() { t.wakeSessions(d.cfg.States) })
 	ctx, cancel := context.WithCancel(ctx)
@@ -210,10 +214,19 @@ func (t *term) decide(s *fsm.State, departed []fsm.NodeID, now time.Time) (comma
 	t.leases.deleteRemoved(s, now)
 	fleet, lost, due := t.leases.Fleet(now), t.leases.Lost(s, now), t.leases.Next(now)
 	t.mu.Unlock()
+
+	wall := now
+	if t.clusterTime != nil {
+		wall = t.clusterTime()
+	}
+
 	overdue, nextTimeout := t.timeouts.Overdue(s, now)
-	move, nextDrain := t.evictions.Due(s, now, now)
+	move, nextDrain := t.evictions.Due(s, wall, now)
 	obs := Observations{Fleet: fleet, Lost: lost, Overdue: overdue, Move: move, Departed: departed}
-	commands, nextDue := Decide(s, obs, t.calendar, now)
+	commands, nextDue := Decide(s, obs, t.calendar, wall)
+	if !nextDue.IsZero() {
+		nextDue = now.Add(nextDue.Sub(wall))
+	}
 	return commands, earliest(due, nextTimeout, nextDrain, nextDue)
 }
 

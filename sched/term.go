@@ -17,6 +17,8 @@ type term struct {
 
 	placed placedJobs
 
+	clusterTime func() time.Time // may be nil
+
 	mu        sync.Mutex
 	leases    *Leases
 	pause     *PauseDetector

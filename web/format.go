@@ -76,7 +76,7 @@ func elapsed(from, to time.Time) string {
 	if from.IsZero() || to.IsZero() {
 		return ""
 	}
-	return formatDuration(to.Sub(from))
+	return formatDuration(max(0, to.Sub(from)))
 }
 
 // formatDuration formats d with at most two units.

@@ -74,18 +74,21 @@ func policyOf(state *fsm.State) (p policy) {
 	p.keep, _ = values.Number(settings.BackupKeep)
 	p.withFiles, _ = values.Bool(settings.BackupWithFiles)
 	p.acceptLost, _ = values.Number(settings.BackupAcceptLost)
-	if s, ok := state.Setting("", settings.BackupPassphrase); ok {
+
+	// A date from a clock that was ahead would be newer than every backup, so they would never stop.
+	isNewer := func(t, than time.Time) bool { return t.After(than) && !t.After(state.Now()) }
+	if s, ok := state.Setting("", settings.BackupPassphrase); ok && isNewer(s.At, p.keysChangedAt) {
 		p.keysChangedAt = s.At
 	}
 	for _, name := range []string{
 		settings.BackupPassphrase, settings.BackupEvery, settings.BackupKeep, settings.BackupWithFiles,
 		settings.BackupAcceptLost,
 	} {
-		if s, ok := state.Setting("", name); ok && s.At.After(p.setAt) {
+		if s, ok := state.Setting("", name); ok && isNewer(s.At, p.setAt) {
 			p.setAt = s.At
 		}
 	}
-	if r, ok := state.KeyRotation(); ok && r.Phase == fsm.RotationFinished && r.EndedAt.After(p.keysChangedAt) {
+	if r, ok := state.KeyRotation(); ok && r.Phase == fsm.RotationFinished && isNewer(r.EndedAt, p.keysChangedAt) {
 		p.keysChangedAt = r.EndedAt
 	}
 	return p

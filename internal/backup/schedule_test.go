@@ -270,6 +270,19 @@ func TestWrongClockDoesNotStopBackups(t *testing.T) {
 	})
 }
 
+func TestPassphraseFromAWrongClockCausesNoEndlessBackups(t *testing.T) {
+	c := newScheduled(t, nil)
+	state, _ := c.watch()
+	now := state.Now().Add(-1000 * time.Hour)
+	correction := fsm.Command{At: now, RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}
+	state, _ = fsm.Apply(state, state.Index()+1, 1, []fsm.Command{correction})
+
+	last := fsm.Backups{SavedAt: now, StoredAt: now, StateTime: now}
+	if policyOf(state).untilDue(last, now) <= 0 {
+		t.Error("another backup is due at once")
+	}
+}
+
 func TestBackupLeavesRoomOnTheDataDisk(t *testing.T) {
 	dir, err := NodeDir(t.TempDir(), t.TempDir())
 	if check(t, err); dir.reserve == 0 {

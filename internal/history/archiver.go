@@ -101,7 +101,7 @@ func policyOf(state *fsm.State) string {
 	var latest time.Time
 	count := 0
 	for s := range state.Settings() {
-		if count++; s.At.After(latest) {
+		if count++; s.At.After(latest) && !s.At.After(state.Now()) {
 			latest = s.At
 		}
 	}
@@ -162,7 +162,17 @@ func archivable(state *fsm.State, window int) []*fsm.Build {
 			keep[repoRef{b.Commit.Repo, b.Commit.Ref}] = recentPushes
 		}
 	}
-	slices.SortStableFunc(finished, func(a, b *fsm.Build) int { return b.EndedAt.Compare(a.EndedAt) })
+
+	endIndex := make(map[fsm.BuildID]uint64, len(finished))
+	for _, b := range finished {
+		for j := range state.Jobs(b.ID) {
+			endIndex[b.ID] = max(endIndex[b.ID], j.EndIndex)
+		}
+	}
+	slices.SortStableFunc(finished, func(a, b *fsm.Build) int {
+		return cmp.Or(cmp.Compare(endIndex[b.ID], endIndex[a.ID]), b.EndedAt.Compare(a.EndedAt))
+	})
+
 	var due []*fsm.Build
 	for i, b := range finished {
 		if ref := (repoRef{b.Commit.Repo, b.Commit.Ref}); keep[ref] > 0 {
@@ -195,7 +205,7 @@ func UnsealedLogs(state *fsm.State, build fsm.BuildID) iter.Seq2[fsm.AttemptRef,
 
 // SealExpected reports whether the result of an unsealed attempt recorded a log that is expected to be sealed soon.
 func SealExpected(a *fsm.Attempt, now time.Time) bool {
-	return a.LogBytes > 0 && now.Sub(a.EndedAt) < sealWait
+	return a.LogBytes > 0 && now.Sub(a.EndedAt).Abs() < sealWait
 }
 
 // ExpectedSeals counts the logs that are expected to be sealed soon, of the attempts that had ended by the given time.

@@ -76,7 +76,10 @@ func (v *View) Expired(now time.Time) *fsm.ExpireBuilds {
 			if policies[e.Repo] == nil {
 				policies[e.Repo] = newRetention(v.state, e.Repo)
 			}
-			if t := v.Times(e); !policies[e.Repo].expired(e, t, now) || now.Sub(t.EndedAt) < minAge {
+
+			t := v.Times(e)
+			t.EndedAt = v.state.CorrectedTime(t.EndedAt)
+			if !policies[e.Repo].expired(e, t, now) || now.Sub(t.EndedAt) < minAge {
 				continue
 			}
 		}

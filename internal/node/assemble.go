@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"path/filepath"
 	"runtime"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/lib/clock"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
@@ -104,7 +106,8 @@ func (n *node) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n.auth, err = access.NewAuth(id.APISecret, time.Now); err != nil {
+	n.clock = clock.Open(filepath.Join(n.cfg.DataDir, "clock.json"), id.NodeID)
+	if n.auth, err = access.NewAuth(id.APISecret, n.clock.Now); err != nil {
 		return err
 	}
 	n.auth.Generation = func() uint64 { return n.cluster.Identity().Generation }
@@ -123,10 +126,12 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	n.load = &gossipedLoad{publish: n.cluster.UpdateLoad, members: n.cluster.Members}
 	n.proposer = proposer{
 		awaitEpoch: n.awaitEpoch,
-		Proposer:   replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
+		Proposer:   replica.NewProposer(n.cluster, n.clock.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
 	}
+	n.proposer.Clock = n.clock
 	n.storage, err = storage.Open(n.cfg.DataDir, n.cfg.Storage, storage.Deps{
 		Cluster: n.cluster, Peers: n.peers, Bucket: n.bucket, State: n.replica.State, UpdateLoad: n.load.update,
+		Clock: n.clock,
 		Propose: func(ctx context.Context, commands []fsm.Command) error {
 			_, err := n.proposer.ProposeAll(ctx, commands)
 			return err
@@ -165,7 +170,8 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 func (n *node) newDispatcher() *sched.Dispatcher {
 	timeouts := n.cfg.Liveness
 	return sched.NewDispatcher(sched.Config{
-		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster}, Now: time.Now,
+		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster},
+		Now: time.Now, ClusterTime: n.clock.Now,
 		Suspect: timeouts.SuspectAfter, Lost: timeouts.LostAfter, Restart: timeouts.RestartWithin,
 		StepDown: n.cfg.Cluster.Heartbeat / 2, UnknownLease: earlierReleaseLease,
 		UnknownStateVersion: unreportedStateVersion,
@@ -199,6 +205,7 @@ func (n *node) openWorker() error {
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
 		},
+		Clock:        n.clock,
 		ImagePeers:   imagePeers{n.peers.WithoutHeaderTimeout()},
 		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(), CheckIdentity: n.checkIdentityOnLeader,
 		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.observeHeartbeatResponse, OnLoad: n.load.recordUsage,
@@ -265,7 +272,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		URL: c.URL, Found: n.urlDetected, Forward: c.Forward, Version: n.cfg.Version, LogsKept: c.LogExpiryNote,
 		PublicRead: c.PublicRead, RateLimit: c.RateLimit, TrustedProxies: c.TrustedProxies, Check: n.checkCommit,
 		Jobs:  api.JobSettings{DefaultImage: n.cfg.Worker.DefaultImage, Forks: n.cfg.Intake.Webhooks.Forks},
-		Flags: n.settingFlags(), WebhookSecretPatterns: n.webhookSecretPatterns(),
+		Flags: n.settingFlags(), WebhookSecretPatterns: n.webhookSecretPatterns(), Now: n.clock.Now,
 	}, deps, n.log.With("part", "api"))
 	if err != nil {
 		return err

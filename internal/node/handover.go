@@ -50,7 +50,7 @@ func (n *node) unfitToLead(s *fsm.State, id fsm.NodeID) string {
 	case runsJobs && host.Paused != nil:
 		return host.Paused.Reason
 	}
-	return ""
+	return n.clockFault(id)
 }
 
 // successors returns the voters that may take over.

@@ -16,7 +16,7 @@ func (n *node) openHistory() {
 	n.history = n.storage.History
 	n.proposer.archiver = history.NewArchiver(history.ArchiverConfig{
 		Store: n.history, State: n.replica.State, Replicate: n.replicateSegment,
-		Window: n.cfg.Cluster.HistoryWindow, Now: time.Now, Log: n.log.With("part", "history"),
+		Window: n.cfg.Cluster.HistoryWindow, Now: n.clock.Settled, Log: n.log.With("part", "history"),
 		Propose: func(ctx context.Context, c fsm.Command) error {
 			_, err := n.proposer.Propose(ctx, c)
 			return err

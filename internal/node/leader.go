@@ -32,6 +32,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	n.log.Info("this node leads", "term", term) // the benchmarks count this message
 	n.leaderTerm.Store(term)
 	n.timeline.setTerm(term)
+	n.compareClocksBeforeLeading(ctx)
 	if err := n.raiseEpoch(ctx); err != nil {
 		return err
 	}
@@ -46,6 +47,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops.Start("sinks", n.setSinks)
 	loops.Start("notices", n.notifier.Run)
 	loops.Start("state version", n.raiseStateVersion)
+	loops.Start("clock steps", n.recordClockSteps)
 	loops.Start("sign-in", n.refreshPeople)
 	loops.Start("key rotation", n.rotateKeys)
 	loops.Start("issuer", n.createIssuerKeys)

@@ -31,6 +31,7 @@ import (
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/lib/clock"
 	"github.com/codepr/narwhal/internal/lib/stage"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/node/acme"
@@ -67,6 +68,9 @@ type node struct {
 	peerRoutes *http.ServeMux // served on the cluster port only; each part registers its own routes
 	load       *gossipedLoad
 	leaderTerm atomic.Uint64 // the last term in which this node was leader and applied its backlog
+
+	clock          *clock.Clock
+	clocksCompared atomic.Bool // all live voters have responded once
 
 	// Scheduling and running jobs.
 	dispatcher     *sched.Dispatcher
@@ -176,6 +180,8 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s.Start("dead nodes", n.peers.CloseDeadConns)
 	s.Start("removed nodes", n.announceRemovals)
 	s.Start("leader", n.runLeaderLoops)
+	s.Start("clock", n.watchClock)
+	s.Start("clock file", n.saveClock)
 	s.Start("backups", n.runBackups)
 	s.Start("copies", n.storage.LogReplicator.Run)
 	s.Start("worker tunnels", n.gateway.Run)

@@ -26,6 +26,7 @@ func (n *node) addPeerRoutes() {
 	auditCall.Handle(mux, n.recordAudit)
 	firstDeliveryCall.Handle(mux, n.recordFirstDelivery)
 	identityCall.Handle(mux, n.newIdentityServer().serve)
+	clockCall.Handle(mux, serveClock)
 	usageCall.Handle(mux, n.serveUsage)
 	refsCall.Handle(mux, n.serveRefs)
 	gitAccessCall.Handle(mux, n.serveGitAccess)

@@ -22,6 +22,7 @@ PUT /bundles/{digest}
 GET /bundles/{digest}/summary
 POST /caches
 POST /caches/list
+POST /clock
 POST /commits
 POST /copies
 POST /doctor

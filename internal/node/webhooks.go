@@ -21,7 +21,8 @@ import (
 // openWebhooks opens the inbox, creates the webhook handlers and adds them to the API's dependencies.
 func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	log := n.log.With("part", "agent")
-	if n.inbox, err = inbox.Open(filepath.Join(n.cfg.DataDir, "inbox.db"), inbox.Bounds{}, log); err != nil {
+	n.inbox, err = inbox.Open(filepath.Join(n.cfg.DataDir, "inbox.db"), inbox.Bounds{Clock: n.clock}, log)
+	if err != nil {
 		return err
 	}
 	config := n.cfg.Intake.Webhooks
@@ -33,7 +34,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	if n.publisher != nil {
 		queue = agent.FallbackQueue{Broker: n.publisher, Relay: n.relay, Leader: toLeader, State: n.replica.State, Log: log}
 	}
-	record := agent.Record{Inbox: n.inbox, Again: toLeader.Again, Verified: n.reportDelivery}
+	record := agent.Record{Inbox: n.inbox, Again: toLeader.Again, Verified: n.reportDelivery, Clock: n.clock}
 	n.hooks, err = agent.NewHooks(config, queue, record, log)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/clock"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
 
@@ -28,6 +29,9 @@ type Refresher struct {
 	Log     *slog.Logger
 
 	tried map[string]time.Time // the last attempt for each person, if it was less than retryInterval ago
+
+	// Clock decides when expired sessions are deleted. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 // Run calls Round until ctx is done.
@@ -48,7 +52,7 @@ func (r *Refresher) Run(ctx context.Context) error {
 // Round does the work that is due at the given time. Failures are logged, and retried in a later round.
 func (r *Refresher) Round(ctx context.Context, now time.Time) {
 	for session := range r.State().Sessions() {
-		if session.Expired(now) {
+		if session.Expired(now) && (r.Clock == nil || session.Expired(r.Clock.Settled())) {
 			r.propose(ctx, fsm.Command{EndSessions: &fsm.EndSessions{}})
 			break
 		}
@@ -115,5 +119,5 @@ func lastRepoAdded(state *fsm.State) (at time.Time) {
 func isDue(state *fsm.State, person *fsm.Person, repoAdded, now time.Time) bool {
 	provider, _ := state.SignInProvider(person.Provider)
 	newRepo := provider.Kind != fsm.SignInOIDC && repoAdded.After(person.Checked) && !repoAdded.After(now)
-	return len(person.Sealed) > 0 && (newRepo || now.Sub(person.Checked) >= RefreshInterval)
+	return len(person.Sealed) > 0 && (newRepo || now.Sub(person.Checked).Abs() >= RefreshInterval)
 }

@@ -141,7 +141,7 @@ func (s *Storage) archivedReferences(ctx context.Context, state *fsm.State) (fun
 	}
 
 	view := s.History.View(ctx, state)
-	digests := newDigestSet(archivedBlobs(view, history.BlobFilter{}, s.cfg.Logs.Retention))
+	digests := newDigestSet(archivedBlobs(view, history.BlobFilter{Now: s.deps.Clock.Settled()}, s.cfg.Logs.Retention))
 	return func(o bucket.Object) bool { return digests.mayHave(o.Digest) }, view.Err()
 }
 
@@ -151,6 +151,6 @@ func (s *Storage) SweepBucket(ctx context.Context) error {
 	return bucket.NewSweeper(bucket.SweepConfig{
 		Bucket: s.deps.Bucket.Bucket, State: s.deps.State, Propose: s.deps.Propose, Log: s.log.With("part", "bucket"),
 		KeepLogs: s.cfg.Logs.Retention, Caches: s.cfg.Bucket.CacheBudget, Every: s.cfg.Bucket.SweepInterval,
-		Archived: s.archivedReferences,
+		Archived: s.archivedReferences, Clock: s.deps.Clock,
 	}).Run(ctx)
 }

@@ -220,7 +220,9 @@ func (s *search) archived(ctx context.Context, segment *fsm.Segment) []locatedFi
 
 // archivedBlobs yields the blobs of archived builds that are not past their retention. The caller must check view.Err.
 func archivedBlobs(view *history.View, f history.BlobFilter, logRetention time.Duration) iter.Seq2[fsm.BlobRef, fsm.Blob] {
-	f.Now = time.Now()
+	if f.Now.IsZero() {
+		f.Now = time.Now()
+	}
 	f.LogsSince = f.Now.Add(-logRetention)
 	return view.Blobs(f)
 }

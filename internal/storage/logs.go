@@ -115,7 +115,7 @@ func (s *Storage) ExpireLogs(ctx context.Context) error {
 	ticker := time.NewTicker(time.Hour)
 	defer ticker.Stop()
 	for {
-		if err := s.SealedLogs.Expire(time.Now().Add(-s.cfg.Logs.Retention)); err != nil {
+		if err := s.expireLogs(s.deps.Clock.Settled().Add(-s.cfg.Logs.Retention)); err != nil {
 			s.log.Warn("cannot delete expired logs", "error", err)
 		}
 		select {
@@ -124,6 +124,15 @@ func (s *Storage) ExpireLogs(ctx context.Context) error {
 		case <-ticker.C:
 		}
 	}
+}
+
+// expireLogs deletes the sealed logs that were last used before a time. It first corrects the dates from a clock that
+// was behind, because the state is still empty at the first call after a start.
+func (s *Storage) expireLogs(before time.Time) error {
+	if err := s.SealedLogs.Redate(s.deps.State().CorrectedTime); err != nil {
+		return err
+	}
+	return s.SealedLogs.Expire(before)
 }
 
 // JobLogs reads the logs of jobs that ran on this node.

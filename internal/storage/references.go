@@ -18,6 +18,10 @@ import (
 // unneededCall asks the leader which of some files in a store of archives can be deleted.
 var unneededCall = peer.Call[[]string, unneededFiles]{Path: "/node/v1/unneeded", Timeout: time.Minute}
 
+// maxUnsettled is the jump of the clock that pauses the sweeps, because the state then hides checkpoints and results.
+// It is more than the downtime of a host that is off every night and weekend.
+const maxUnsettled = 10 * 24 * time.Hour
+
 // unneededFiles is the response of unneededCall.
 type unneededFiles struct {
 	Digests []string `json:"digests"`
@@ -45,6 +49,13 @@ func (s *Storage) unneeded(
 	ctx context.Context, state *fsm.State, digests []string, now time.Time,
 ) (unneededFiles, error) {
 	if !mayDelete(state, now) || state.Manifest().LostBuilds() > 0 { // a lost build can refer to any file, and may return
+		return unneededFiles{}, nil
+	}
+
+	if s.deps.Clock != nil {
+		now = s.deps.Clock.Settled()
+	}
+	if state.Now().Sub(now) > maxUnsettled {
 		return unneededFiles{}, nil
 	}
 

@@ -46,6 +46,7 @@ import (
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/lib/clock"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/runner"
@@ -107,6 +108,9 @@ type Deps struct {
 	State      func() *fsm.State
 	Propose    func(context.Context, []fsm.Command) error // used only on the leader
 	UpdateLoad func(update func(*cluster.Load))           // changes the status that this node gossips
+
+	// Clock measures the age of files. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 // Storage is the set of a node's stores.

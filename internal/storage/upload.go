@@ -93,7 +93,8 @@ func (s *Storage) clearObsoleteUploads(ctx context.Context) {
 				log.Debug("cannot look up the holders of a pending upload", "digest", digest, "error", err)
 				return // the leader is unavailable
 			}
-			if unreferenced && time.Since(since) > unreferencedTimeout || slices.Contains(b.Holders, s.deps.Bucket.Holder()) {
+			isOld := s.deps.Clock.Settled().Sub(since) > unreferencedTimeout
+			if unreferenced && isOld || slices.Contains(b.Holders, s.deps.Bucket.Holder()) {
 				if err := store.Settle(digest); err != nil {
 					log.Warn("cannot clear a pending upload", "digest", digest, "error", err)
 				}

@@ -25,6 +25,7 @@ import (
 	"github.com/codepr/narwhal/internal/forge/source"
 	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/clock"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -78,6 +79,9 @@ type Deps struct {
 	OnDiskHung    func(hung bool)                    // called when the disk stops or resumes responding
 	OnLoad        func(link.Load)                    // called with each sample of the host's load
 	OnSilentNodes func(map[fsm.NodeID]time.Duration) // called with the nodes that the leader has not heard from
+
+	// Clock measures the age of logs. If it is nil, the host's clock does.
+	Clock *clock.Clock
 }
 
 // A Worker runs the jobs that the leader assigns to its node.
@@ -157,6 +161,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		Lost: node.LostAfter,
 
 		LogBytes: node.LogBudget, LogAge: node.LogRetention, Marks: node.Watermarks,
+		Clock:   deps.Clock,
 		Shelves: w.evictionSources(deps.Evictable), Load: observeLoad(runner.Sampler(node.DataDir), deps.OnLoad),
 
 		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,

@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -120,6 +121,9 @@ func latestBackup(ctx context.Context, store destination.Store) (string, error) 
 		return "", fmt.Errorf("%s has no scheduled backups; use the nodes' --backup-dir or --blob-bucket, with its query", store)
 	case slices.ContainsFunc(entries, func(e backup.Entry) bool { return e.ClusterID != entries[0].ClusterID }):
 		return "", fmt.Errorf("%s has backups of several clusters; give a name from `narwhal snapshot list`", store)
+	case len(entries) > 1 && time.Until(entries[0].SavedAt) > 5*time.Minute:
+		return "", fmt.Errorf("%s in %s is dated in the future, so it may not be the latest backup; "+
+			"check this host's clock, or give a name from `narwhal snapshot list`", entries[0].Name, store)
 	}
 	return entries[0].Name, nil
 }

@@ -38,7 +38,7 @@ func Took(from, to time.Time) string {
 	if to.IsZero() {
 		return time.Since(from).Round(time.Second).String() + "…"
 	}
-	return to.Sub(from).Round(10 * time.Millisecond).String()
+	return max(0, to.Sub(from)).Round(10 * time.Millisecond).String()
 }
 
 // Short abbreviates a commit SHA.

@@ -266,9 +266,6 @@ func (o *operator) recover(ctx context.Context, _ *testcluster.Node) error {
 // restartFrom kills all nodes, n last, and runs a command on the data directory of n. It then starts them, n first.
 func (o *operator) restartFrom(ctx context.Context, n *testcluster.Node, command ...string) error {
 	cluster := o.config.Cluster
-	if err := o.awaitCorrectDates(ctx, n); err != nil {
-		return err
-	}
 	defer o.record(exited, nodeIDs(cluster.Nodes...), time.Now())
 	var errs []error
 	for _, other := range cluster.Nodes {
@@ -286,39 +283,6 @@ func (o *operator) restartFrom(ctx context.Context, n *testcluster.Node, command
 		return err
 	}
 	return o.healAll(ctx)
-}
-
-// awaitCorrectDates writes an entry through n, and waits until every node has it. A lagging log can end with entries
-// from a leader whose clock was ahead. They seem newer than a recovery, so that node would exit and ask the operator.
-func (o *operator) awaitCorrectDates(ctx context.Context, n *testcluster.Node) error {
-	if o.counts["clock_ahead"] == 0 { // no fault is active during an action
-		return nil
-	}
-	writer, err := n.Client()
-	if err != nil {
-		return err
-	}
-	if err := writer.SetSetting(ctx, "", "var.CHAOS_DATE", time.Now().Format(time.RFC3339Nano)); err != nil {
-		return err
-	}
-	written, err := writer.Status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, other := range o.config.Cluster.Nodes {
-		c, err := other.Client()
-		if err != nil {
-			return err
-		}
-		err = testcluster.Await(ctx, other.Name+" to catch up", func(ctx context.Context) (bool, error) {
-			own, err := c.Copy(ctx)
-			return err == nil && own.Index >= written.Index, err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // command runs a client command as an operator on the host of n would.

@@ -34,6 +34,7 @@ type check struct {
 	skipped         map[string]time.Time // by repository: runs due before this time were missed and need not start
 	scheduledBuilds map[string]int       // number of scheduled builds, by repository
 	scheduledSince  map[string]time.Time // since when each repository has had its schedule
+	setBackFrom     time.Time            // the latest time from which the state has stepped far back
 	holdsSlot       map[fsm.BuildID]bool // builds that hold a slot in the build-level group
 	heads           map[string]string    // the commit of each repository's newest push
 }
@@ -88,6 +89,7 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 		}
 	}
 	c.checkGroups(index, next)
+	c.checkTime(before, next, commands)
 	c.trackSchedules(next, commands)
 	c.checkHeads(index, before.Version(), next, commands, results)
 	for n := range next.Nodes() {

@@ -50,9 +50,6 @@ func (c *check) tick() {
 			c.w.fail("attempt %s still runs on %s, %s after it should have been stopped", r.ref, r.m.id, c.w.now-c.orphanedSince[r])
 		}
 	}
-	if c.w.healed {
-		c.w.setClocks()
-	}
 	c.w.after(time.Second, c.tick)
 }
 

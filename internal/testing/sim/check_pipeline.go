@@ -192,6 +192,10 @@ func (c *check) checkHeads(index uint64, version uint, s *fsm.State, commands []
 func (c *check) missedScheduleRun() string {
 	for sc := range c.newest.Schedules() {
 		for _, due := range dueTimes() {
+			if !due.After(c.setBackFrom) { // a clock had passed it, and the state cannot know which clock was wrong
+				continue
+			}
+
 			_, ok := c.fired[firing{sc.Repo, due}]
 			if since := c.scheduledSince[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) &&
 				!due.After(c.newest.Now()) {

@@ -252,11 +252,9 @@ func (w *world) faultPacketLoss(m *member) {
 }
 
 func (w *world) faultClockStep(m *member) {
-	step := time.Hour
-	if w.chance(0.5) {
-		step = -time.Hour
-	}
-	w.stepClock(m, step, w.faultDuration())
+	const far = 40 * 24 * time.Hour // longer than an approval may take
+	steps := []time.Duration{-far, -time.Hour, time.Hour, far}
+	w.stepClock(m, steps[int(w.rng.Float64()*float64(len(steps)))], w.faultDuration())
 }
 
 // stepClock offsets a member's wall clock by step for the duration d.

@@ -16,7 +16,6 @@ func (w *world) heal() {
 		m.start()
 	}
 	w.after(time.Second, w.undrain) // a frozen member may still have a drain request queued
-	w.setClocks()
 	w.electSoon()
 }
 
@@ -25,14 +24,5 @@ func (w *world) undrain() {
 		if n.Drained {
 			w.clients.drain(n.ID, false)
 		}
-	}
-}
-
-// setClocks corrects all wall clocks. If one was an hour ahead, it moves them all forward, because the state's time
-// never goes back and a retry may be waiting for it.
-func (w *world) setClocks() {
-	ahead := max(0, w.check.newest.Now().Sub(startTime().Add(w.now)))
-	for _, m := range w.members {
-		m.wallOffset = max(m.wallOffset, ahead)
 	}
 }

@@ -220,6 +220,10 @@ func (w Worker) addReuse(o *fsm.Outcome, j *fsm.Job, claimed *fsm.ReuseReport) {
 	o.Reuse = &fsm.ReuseReport{Scope: result.Scope, Key: result.Key, From: &result.Job}
 	if a, stored := o.Artifacts, result.Artifacts; a != nil && stored != nil { // Apply copies them to the result
 		a.Files, a.Bytes, a.Named = stored.Files, stored.Bytes, stored.Named
+		if a.ExpireIn != 0 {
+			a.ExpireAt = w.state.Now().Add(a.ExpireIn)
+			a.ExpireIn = 0
+		}
 		if stored.ExpireAt.IsZero() || a.ExpireAt.Before(stored.ExpireAt) {
 			a.ExpireAt = stored.ExpireAt
 		}

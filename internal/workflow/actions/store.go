@@ -111,7 +111,7 @@ func (s *Store) List() ([]blob.Info, error) {
 
 func (s *Store) idle() (list []blob.Info) {
 	for _, e := range s.entries {
-		if time.Since(e.UsedAt) > minIdleTime {
+		if time.Since(e.UsedAt).Abs() > minIdleTime {
 			list = append(list, *e)
 		}
 	}

@@ -53,7 +53,7 @@ type index struct {
 	records []record
 }
 
-func (x *index) age() time.Duration { return time.Since(time.Unix(x.Saved, 0)) }
+func (x *index) age() time.Duration { return time.Since(time.Unix(x.Saved, 0)).Abs() }
 
 func (x *index) find(key digest) (record, bool) {
 	i, found := slices.BinarySearchFunc(x.records, key, func(r record, key digest) int { return compareDigests(r.Key, key) })

@@ -56,7 +56,7 @@ var mayImport = map[string]string{
 		internal/job/credential internal/job/outline internal/lib/backoff
 		internal/lib/bootstraptoken internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
 		internal/node/activities internal/node/autoscale internal/node/connector internal/node/discovery internal/node/https
-		internal/node/latepush internal/node/mirroring internal/node/rotation internal/node/trigger
+		internal/node/latepush internal/node/mirroring internal/node/pullrequests internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage
 		internal/storage/cacheindex internal/storage/logindex internal/worker internal/workflow
 		internal/workflow/event link meter notice pipeline replica runner sched secret snapshot trace web`,
@@ -108,12 +108,12 @@ var mayImport = map[string]string{
 	"agent": `fsm inbox internal/forge/activity internal/forge/webhooksig internal/lib/backoff internal/origin
 		internal/workflow/payload`,
 	"inbox":                  "fsm",
-	"heads":                  "fsm internal/lib/backoff internal/settings",
+	"heads":                  "fsm internal/forge internal/lib/backoff internal/settings",
 	"internal/node/latepush": "agent fsm heads",
 	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
 		internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
-	"internal/forge":            "fsm internal/lib/backoff internal/forge/activity internal/lib/tlstrust",
+	"internal/forge":            "fsm internal/job/failedstart internal/lib/errmark internal/lib/backoff internal/forge/activity internal/lib/tlstrust",
 	"internal/origin":           "fsm",
 	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
 	"internal/forge/source":     "bundle fsm internal/forge link pipeline",
@@ -123,6 +123,8 @@ var mayImport = map[string]string{
 
 	"internal/forge/activity":  "",
 	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff",
+	"internal/node/pullrequests": `agent fsm internal/forge internal/forge/activity internal/lib/backoff
+		internal/workflow/expr internal/workflow/payload`,
 
 	// Pipelines
 	"pipeline": `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr

@@ -3,9 +3,11 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +27,7 @@ type DeliveryStats struct {
 	Fails     int                 `json:"fails" doc:"Number of consecutive failures since the last response"`
 	RestUntil *time.Time          `json:"rest_until,omitempty" doc:"Time of the next retry"`
 	Last      *fsm.DeliveryResult `json:"last,omitempty" doc:"Result of the last delivery"`
+	RateLimit string              `json:"rate_limit,omitempty" doc:"Names the installations of a GitHub App that wait for a rate limit, for display"`
 }
 
 func deliveryStatsOf(target *fsm.NotificationTarget) DeliveryStats {
@@ -35,6 +38,16 @@ func deliveryStatsOf(target *fsm.NotificationTarget) DeliveryStats {
 	if !target.RestUntil.IsZero() {
 		stats.RestUntil = &target.RestUntil
 	}
+
+	var limited []string
+	for account, limit := range target.RateLimits {
+		if wait := time.Until(limit.Until).Round(time.Second); wait > 0 && wait <= fsm.MaxRetryAfter {
+			limited = append(limited, fmt.Sprintf("the rate limit of %s ends in %s", account, wait))
+		}
+	}
+	slices.Sort(limited)
+	stats.RateLimit = strings.Join(limited, "; ")
+
 	return stats
 }
 

@@ -130,6 +130,8 @@ type JobToken struct {
 	// RenewAt is when the attempt's next request gets a new token. The old one stays valid, because a process may hold it.
 	RenewAt   time.Time `json:"renew_at,omitzero"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
+	// Permissions has SCOPE=LEVEL for each permission of the token, separated by spaces.
+	Permissions string `json:"permissions,omitempty" since:"12" optional:"true"`
 }
 
 // SealedFor returns the name that Sealed is bound to. Like that of the forge's own secret, it includes the URL.

@@ -46,6 +46,11 @@ type NotificationTarget struct {
 	Last      *DeliveryResult `json:"last,omitempty"` // result of the latest delivery attempt
 	// RateLimitedAt is when GitHub last asked for a delay. The pending statuses of jobs are not sent for a while then.
 	RateLimitedAt time.Time `json:"rate_limited_at,omitzero" since:"11"`
+	// FailingSince is the time of the first of a forge's consecutive failed deliveries.
+	FailingSince time.Time `json:"failing_since,omitzero" since:"12"`
+	// RateLimits holds the recent rate limits of a GitHub App, by Installation. They change none of the fields above
+	// except Last.
+	RateLimits map[string]rateLimit `json:"rate_limits,omitempty" since:"12"`
 	// Results holds the latest result of each ref if OnChange is set, least recently updated first.
 	Results []*RefResult `json:"results,omitempty" since:"8"`
 	// JobTokens holds the tokens that a GitHub App has issued for jobs and has not revoked yet, oldest first.

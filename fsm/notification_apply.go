@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"strconv"
-	"time"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -204,7 +203,7 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 	}
 	result := c.Answer
 	result.At, result.Build = tx.now, n.Build.ID
-	tx.recordResult(c.To, &result)
+	tx.recordResult(n, &result)
 	switch target, _ := tx.targets.Get([]byte(c.To)); {
 	case result.Fate == Delivered:
 		tx.dropNotification(n)
@@ -224,27 +223,6 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 		tx.dropExpiredNotifications(c.To)
 	}
 	return nil
-}
-
-// recordResult stores a target's latest delivery result. After a failure it backs off exponentially.
-func (tx *txn) recordResult(name string, result *DeliveryResult) {
-	target, _ := tx.targets.Get([]byte(name))
-	next := *target
-	next.Last = result
-	next.Fails, next.RestUntil, next.Spared = 0, time.Time{}, false
-	if result.Fate == DeliveryFailed {
-		next.Fails = target.Fails + 1
-		delay := min(firstNotifyBackoff<<min(target.Fails, 10), MaxBackoff)
-		if result.Spare > 0 {
-			next.Spared = true
-			delay = max(delay, min(result.Spare, MaxRetryAfter))
-		}
-		next.RestUntil = tx.now.Add(delay)
-		if next.Spared && target.Kind == KindGitHub && tx.version >= stateversion.Outcomes {
-			next.RateLimitedAt = tx.now
-		}
-	}
-	tx.putTarget(&next)
 }
 
 // dropExpiredNotifications drops a webhook's notifications that are older than maxNotificationAge.

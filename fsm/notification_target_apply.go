@@ -33,6 +33,8 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	next.At, next.Waiting, next.Dropped = tx.now, 0, 0
 	next.Fails, next.RestUntil, next.Spared, next.Last = 0, time.Time{}, false, nil
 	next.RateLimitedAt, next.JobTokens = time.Time{}, nil
+	next.FailingSince = time.Time{}
+	next.RateLimits = nil
 	if next.Results = nil; known && next.OnChange {
 		next.Results = old.Results
 	}

@@ -26,6 +26,16 @@ type Head struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 }
 
+// PullRequestHeads holds the open pull requests of a repository that need no build from catch-up.
+type PullRequestHeads struct {
+	// Source identifies the repository at its forge. The record does not apply to another one.
+	Source string `json:"source"`
+	// Baseline is the highest number in the first listing.
+	Baseline int `json:"baseline,omitempty"`
+	// Digests has a digest of the head commit and the base branch, by number.
+	Digests map[int]string `json:"digests,omitempty"`
+}
+
 // Limits on remotes and heads. Above them, the least recently pushed remotes are evicted with their heads.
 const (
 	maxRemotes = 1_000

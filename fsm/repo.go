@@ -58,6 +58,9 @@ type Repo struct {
 	// Subscribed is nil until a file of the default branch asks for an activity.
 	Subscribed *subscribed `json:"subscribed,omitempty"`
 
+	// PullRequests is nil until catch-up has listed the open pull requests.
+	PullRequests *PullRequestHeads `json:"pull_requests,omitempty"`
+
 	// PollError is why the last poll or catch-up failed or left refs unbuilt, and PollFailedAt is when that began.
 	PollError    string    `json:"poll_error,omitempty"`
 	PollFailedAt time.Time `json:"poll_failed_at,omitzero"`
@@ -268,6 +271,8 @@ type ObserveRepo struct {
 	// Replaced makes the command report a comparison of IDs instead of a listing. It only sets Repo.Replaced and
 	// Repo.ComparedAt.
 	Replaced *bool `json:"replaced,omitempty" since:"12"`
+	// PullRequests makes the command report a listing of pull requests. It only sets Repo.PullRequests.
+	PullRequests *PullRequestHeads `json:"pull_requests,omitempty" since:"12"`
 }
 
 // RenameRepo renames a repository, and moves its builds, secrets, settings, schedules, caches, heads and grants

@@ -193,6 +193,11 @@ func (tx *txn) observeRepo(c *ObserveRepo) {
 		tx.putRepo(&r)
 		return
 	}
+	if c.PullRequests != nil && tx.version >= stateversion.SafeDefaults {
+		r.PullRequests = c.PullRequests
+		tx.putRepo(&r)
+		return
+	}
 	if c.Delivered {
 		r.AwaitsWebhook = false
 		tx.putRepo(&r)

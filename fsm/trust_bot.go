@@ -110,6 +110,20 @@ func (c *Commit) appearsToBeFrom(b bot) bool {
 	return !merged && botName(c.Author) == name
 }
 
+// BotLogin returns the login of the bot that has the name of a commit's author, or "". A fork's commit is no bot's.
+func (s *State) BotLogin(c Commit, author string) string {
+	if c.fromFork() {
+		return ""
+	}
+
+	for _, b := range s.policy().bots(c.Repo) {
+		if botName(b.login) == botName(author) {
+			return b.login
+		}
+	}
+	return ""
+}
+
 // botName returns "renovate" for each of "renovate[bot]", "renovate-bot" and "Renovate Bot".
 func botName(name string) string {
 	name = strings.ToLower(name)

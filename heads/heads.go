@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -50,7 +51,7 @@ type Config struct {
 	// because they have more details. It is also the delay before a check that continues the previous one, or that
 	// follows a webhook. Default: 5s.
 	Pause time.Duration
-	// Retry is the first retry delay for an unreachable remote. It doubles five times. Default: 10s.
+	// Retry is the first retry delay for a remote. It doubles five times, except early in an outage. Default: 10s.
 	Retry time.Duration
 	Log   *slog.Logger
 }
@@ -77,6 +78,7 @@ type remoteState struct {
 	due      time.Time // of the next regular check
 	missed   bool      // that check builds the refs that have changed
 	failures int
+	retry    forge.Retry
 	pushedAt time.Time // the last seen Remote.PushedAt
 	bulkDue  time.Time // of the check that follows a webhook; zero if there is none
 	unstored map[string]string
@@ -208,11 +210,15 @@ func (w *Watcher) checkAndReschedule(ctx context.Context, r *fsm.Remote, st *rem
 	log := w.cfg.Log.With("repo", r.Repo)
 	result, err := w.check(ctx, r, st, log)
 	st.bulkDue = time.Time{}
+	if err == nil {
+		st.retry = forge.Retry{}
+	}
+
 	switch {
 	case ctx.Err() != nil, errors.Is(err, errWebhooksExpected):
 		return
 	case err != nil:
-		delay := w.cfg.Retry << min(st.failures, maxDoublings)
+		delay := st.retry.Delay(err, w.cfg.Retry<<min(st.failures, maxDoublings))
 		st.due = time.Now().Add(delay)
 		st.failures++
 		log.Warn("cannot check the remote for missed pushes; retrying", "error", err, "retry_in", delay)

@@ -448,19 +448,19 @@ func TestUnreachableRemote(t *testing.T) {
 		f.down["https://h/acme/api"] = true
 		var leading sync.WaitGroup
 		leading.Go(func() { f.runLeader(time.Hour) })
-		time.Sleep(20 * time.Second)
+		time.Sleep(29 * time.Minute)
 		f.wantBuilds("main@1 main@a main@b")
 		f.mu.Lock()
 		f.down["https://h/acme/api"] = false
 		f.mu.Unlock()
-		time.Sleep(time.Minute)
+		time.Sleep(15 * time.Second)
 		f.wantBuilds("main@1 main@a main@b main@2")
 		leading.Wait()
 		f.down["https://h/acme/api"] = true
 		listingsBefore := f.listings["https://h/acme/api"]
-		f.runLeader(15 * time.Minute)
-		if n := f.listings["https://h/acme/api"] - listingsBefore; n != 7 { // after 10, 20, 40, 80, 160 and 320 s
-			t.Errorf("listed the refs %d times in 15 minutes, want 7", n)
+		f.runLeader(time.Hour)
+		if n := f.listings["https://h/acme/api"] - listingsBefore; n != 170 { // every 11 s, and after 30 minutes every 321 s
+			t.Errorf("listed the refs %d times in an hour, want 170", n)
 		}
 		f.wantCount(4, "no route to host")
 	})

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/settings"
 )
@@ -41,6 +42,7 @@ type pollState struct {
 	running  bool
 	due      time.Time
 	failures int
+	retry    forge.Retry
 	config   string    // the pollConfig of the last poll
 	reported bool      // the last poll had a problem, which is in the state
 	askedAt  time.Time // when the remote last reported its default branch
@@ -151,6 +153,10 @@ func (p *Poller) pollOnce(ctx context.Context, s *fsm.State, r *fsm.Repo, st pol
 		next.askedAt = time.Now()
 	}
 	delay := pollDelay(interval, next.failures)
+	if next.failures > 0 {
+		next.retry = st.retry
+		delay = next.retry.Delay(err, delay)
+	}
 	if result.more {
 		delay = min(delay, p.watcher.cfg.Pause)
 	}

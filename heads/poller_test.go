@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -151,4 +152,20 @@ func TestPollerBacksOffAndReportsErrors(t *testing.T) {
 			t.Errorf("got %+v, want no error and the default branch", r)
 		}
 	})
+}
+
+func TestPollsDuringAnOutage(t *testing.T) {
+	for err, want := range map[error]int{
+		errors.New("The requested URL returned error: 503"):                     59,
+		&forge.Error{Code: 403, RateLimited: true, RetryAfter: 9 * time.Minute}: 2,
+		&forge.Error{Code: 403, RateLimited: true}:                              10,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newPolledCluster(t)
+			c.err = err
+			if looks := c.lead(10 * time.Minute); looks != want {
+				t.Errorf("%v: %d polls in 10 minutes, want %d", err, looks, want)
+			}
+		})
+	}
 }

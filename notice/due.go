@@ -38,35 +38,6 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	return lane{target.Name, subject, c.SHA}
 }
 
-// rateLimitPeriod is how long the pending statuses of jobs are omitted after a rate limit. GitHub allows 500 requests
-// that create content in this time.
-const rateLimitPeriod = time.Hour
-
-// byPriority yields a target's notifications: those of builds, then the results of jobs, and then the pending statuses
-// of jobs. Each group is ordered by age. If the forge is slow, a job's result replaces its unsent pending status.
-func byPriority(s *fsm.State, target string, omitPending bool) iter.Seq[*fsm.Notification] {
-	return func(yield func(*fsm.Notification) bool) {
-		var results, pending []*fsm.Notification
-		for n := range s.Notifications(target) {
-			switch {
-			case n.Job == nil:
-				if !yield(n) {
-					return
-				}
-			case n.Job.Status.Terminal():
-				results = append(results, n)
-			case !omitPending:
-				pending = append(pending, n)
-			}
-		}
-		for _, n := range append(results, pending...) {
-			if !yield(n) {
-				return
-			}
-		}
-	}
-}
-
 // Due returns the notifications to post now, if their target's window has room. busy holds the lanes with a request in
 // flight. next is the time until another notification becomes due if the state does not change.
 //
@@ -74,22 +45,24 @@ func byPriority(s *fsm.State, target string, omitPending bool) iter.Seq[*fsm.Not
 // succeeds, the target's other pending notifications become due. Job statuses are too many for that: they wait like
 // retries. After a rate limit, the pending status of a job stays in the queue until the job's result replaces it.
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notification, next time.Duration) {
+	return dueWithout(s, busy, nil, now)
+}
+
+// dueWithout is Due without the job statuses of the quotas in paced.
+func dueWithout(
+	s *fsm.State, busy map[lane]bool, paced map[string]bool, now time.Time,
+) (due []*fsm.Notification, next time.Duration) {
 	next = time.Hour
 	for target := range s.NotificationTargets() {
-		wait := target.RestUntil.Sub(now)
-		if wait > fsm.MaxRetryAfter { // set by a leader whose clock was ahead
-			wait = 0
+		if target.Waiting == 0 {
+			continue
 		}
-		if target.Waiting > 0 && wait > 0 {
-			next = min(next, wait)
-		}
-		limited := target.RateLimitedAt.Add(rateLimitPeriod).Sub(now)
-		omitPending := limited > 0 && limited < 2*rateLimitPeriod // more is from a clock that was ahead
-		if target.Waiting > 0 && omitPending {
-			next = min(next, limited)
-		}
-		if wait <= 0 || !target.Spared {
-			due = append(due, dueForTarget(target, byPriority(s, target.Name, omitPending), busy, wait > 0)...)
+
+		limits := limitsOf(target, paced, now)
+		next = min(next, limits.nextChange())
+
+		if backingOff := limits.shared.all > 0; !backingOff || !target.Spared {
+			due = append(due, dueForTarget(target, byPriority(s, target, limits.allow), busy, backingOff)...)
 		}
 	}
 	return due, next

@@ -28,6 +28,7 @@ type sender func(ctx context.Context, client forge.Client, project string, n *fs
 func (nt *Notifier) postToForge(
 	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, send sender,
 ) fsm.DeliveryResult {
+	target = withInstallationFails(target, n)
 	return nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
 		project, err := projectOf(target, n.Build.Commit)
 		if err != nil {

@@ -75,8 +75,8 @@ func describeJob(j *fsm.JobStatus) string {
 const githubJobStatuses = 35
 
 func newPace(now func() time.Time) *ratelimit.Limiter {
-	const maxForges = 100
-	return ratelimit.New(ratelimit.Config{Events: githubJobStatuses, Period: time.Minute, MaxKeys: maxForges, Now: now})
+	const maxQuotas = 10_000
+	return ratelimit.New(ratelimit.Config{Events: githubJobStatuses, Period: time.Minute, MaxKeys: maxQuotas, Now: now})
 }
 
 // paceDelay returns how long a notification must wait. If it returns 0, the notification counts as sent.
@@ -84,5 +84,5 @@ func (nt *Notifier) paceDelay(target *fsm.NotificationTarget, n *fsm.Notificatio
 	if n.Job == nil || target.Kind != fsm.KindGitHub || nt.unchanged(target, n) {
 		return 0
 	}
-	return nt.pace.Take(target.Name)
+	return nt.pace.Take(quotaOf(target, n))
 }

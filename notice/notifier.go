@@ -50,7 +50,7 @@ type Notifier struct {
 	cfg    Config
 	client *http.Client // for webhooks
 	forges *forge.Pool
-	pace   *ratelimit.Limiter // of job statuses, by target
+	pace   *ratelimit.Limiter // of job statuses, by quotaOf
 	// schedules has the states that the forges show for schedules; see schedule_status.go.
 	schedules *lru.Cache[scheduleSlot, shownStatus]
 	// checks has the unfinished check runs of recent commits; see check_run.go.
@@ -129,23 +129,34 @@ func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time
 	nt.mu.Lock()
 	defer nt.mu.Unlock()
 	s, _ = nt.cfg.Watch()
-	candidates, next := Due(s, nt.busy, time.Now())
 	inFlight := make(map[string]int)
 	for key := range nt.busy {
 		inFlight[key.target]++
 	}
-	for _, n := range candidates {
-		target, _ := s.NotificationTarget(n.To)
-		if !nt.windowOf(n.To).admits(inFlight[n.To]) {
-			continue
+
+	next = time.Hour
+	paced := make(map[string]bool)
+	for again := true; again; {
+		again = false
+		candidates, wait := dueWithout(s, nt.busy, paced, time.Now())
+		next = min(next, wait)
+
+		for _, n := range candidates {
+			target, _ := s.NotificationTarget(n.To)
+			if !nt.windowOf(n.To).admits(inFlight[n.To]) {
+				continue
+			}
+			if wait := nt.paceDelay(target, n); wait > 0 {
+				next = min(next, wait)
+				paced[quotaOf(target, n)] = true
+				again = true // another notification can take its place
+				continue
+			}
+
+			due = append(due, n)
+			nt.busy[laneOf(target, n)] = true
+			inFlight[n.To]++
 		}
-		if wait := nt.paceDelay(target, n); wait > 0 {
-			next = min(next, wait)
-			continue
-		}
-		due = append(due, n)
-		nt.busy[laneOf(target, n)] = true
-		inFlight[n.To]++
 	}
 	return s, due, next
 }

@@ -229,6 +229,9 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if reused != nil {
 		return *reused, nil
 	}
+	if err := r.prepareForgeToken(a.prepCtx, t); err != nil {
+		return serverOutcome(err, fsm.CauseCheckout), nil
+	}
 	startTime := time.Now()
 	if err := r.checkout(a, t, sysLog); err != nil {
 		return erroredOutcome(err, fsm.CauseCheckout), nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
@@ -107,6 +108,20 @@ func (r *Runner) withIssued(t executor.Task) executor.Task {
 		t.Secrets = issued
 	}
 	return t
+}
+
+// prepareForgeToken has the leader issue the job's token before the job starts. The job's own request then gets the same
+// token. It returns only an outage that the job may wait for; after other errors, the job runs without a token.
+func (r *Runner) prepareForgeToken(ctx context.Context, t executor.Task) error {
+	if !t.Work.ForgeToken || !t.Work.MayWait {
+		return nil
+	}
+
+	_, err := r.cfg.Credentials(ctx, t.Ref, credential.Request{Kind: credential.ForgeToken})
+	if err != nil && failedstart.IsOutage(err.Error()) {
+		return err
+	}
+	return nil
 }
 
 // rereadVaultSecrets is readVaultSecrets after a restart. The values of a job that has begun stay unknown, because Vault

@@ -86,3 +86,26 @@ func TestVaultSecretsAfterARestart(t *testing.T) {
 		t.Errorf("a job that has begun gets %v: %v", task.Secrets, err)
 	}
 }
+
+func TestJobWaitsForItsForgeToken(t *testing.T) {
+	const down = "connection refused"
+	for _, tt := range []struct {
+		work     link.Work
+		response string
+		waits    bool
+	}{
+		{link.Work{ForgeToken: true, MayWait: true}, down, true},
+		{link.Work{ForgeToken: true, MayWait: true}, "Forbidden: the installation is suspended", false},
+		{link.Work{ForgeToken: true}, down, false},
+		{link.Work{MayWait: true}, down, false},
+	} {
+		leader := func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error) {
+			return credential.Response{}, errors.New(tt.response)
+		}
+		r := &Runner{cfg: Config{Credentials: leader}}
+
+		if err := r.prepareForgeToken(t.Context(), executor.Task{Work: tt.work}); (err != nil) != tt.waits {
+			t.Errorf("token %v, may wait %v, %s: got %v", tt.work.ForgeToken, tt.work.MayWait, tt.response, err)
+		}
+	}
+}

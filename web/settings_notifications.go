@@ -196,6 +196,9 @@ func deliveryRow(name string, stats api.DeliveryStats, facts ...fact) row {
 	if stats.Waiting > 0 {
 		r.Facts = append(r.Facts, fact{Text: fmt.Sprintf("%d pending", stats.Waiting)})
 	}
+	if stats.RateLimit != "" {
+		r.Facts = append(r.Facts, fact{Text: stats.RateLimit})
+	}
 	if stats.Dropped > 0 {
 		r.Facts = append(r.Facts, fact{Text: fmt.Sprintf("%d dropped", stats.Dropped)})
 	}

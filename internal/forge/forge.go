@@ -73,6 +73,10 @@ type Client interface {
 	ReadDir(ctx context.Context, repo string, dir Directory) ([]Entry, error)
 	// ReadBlob returns the contents of a file by its object ID. A forge may omit those of a large file.
 	ReadBlob(ctx context.Context, repo, id string) ([]byte, error)
+	// OpenPullRequests returns the newest maxPullRequests open pull requests.
+	OpenPullRequests(ctx context.Context, repo string) ([]PullRequest, error)
+	// PullRequestEvent reads a pull request and describes it as a webhook does. The result is nil if it is not open.
+	PullRequestEvent(ctx context.Context, repo string, number int, opened bool) (*PullRequestEvent, error)
 	// Comments returns the comments on a pull request, oldest first.
 	Comments(ctx context.Context, repo string, pull int) ([]Comment, error)
 	// SaveComment adds a comment to a pull request, or replaces the body of the one with c.ID.
@@ -213,6 +217,12 @@ var probeStatus = Status{SHA: strings.Repeat("0", 40), Name: "narwhal/permission
 
 // ErrInvalidPath is returned for a repository path that cannot exist on the forge.
 var ErrInvalidPath = errors.New("invalid repository path")
+
+// Owner returns the account in a repository's path, in lower case. A GitHub App has one installation for each account.
+func Owner(repo string) string {
+	owner, _, _ := strings.Cut(repo, "/")
+	return strings.ToLower(owner)
+}
 
 // splitRepo splits a path on GitHub or Gitea into its owner and name.
 func splitRepo(repo string) (owner, name string, err error) {

@@ -35,6 +35,7 @@ type gitHubApp struct {
 	mu      sync.Mutex
 	byOwner map[string]*installation
 	clones  map[string]*github.InstallationToken // by repository
+	delays  map[string]tokenDelay                // by Owner
 }
 
 var _ App = (*gitHubApp)(nil)
@@ -54,7 +55,7 @@ func newGitHubApp(cfg Config, t *transport) (Client, error) {
 		return nil, ErrInvalidKey
 	}
 	g := &gitHubApp{
-		cfg: cfg, transport: t,
+		cfg: cfg, transport: t, delays: make(map[string]tokenDelay),
 		byOwner: make(map[string]*installation), clones: make(map[string]*github.InstallationToken),
 	}
 	g.call = func(ctx context.Context, repo string, f gitHubCall) error {
@@ -181,7 +182,7 @@ func (g *gitHubApp) CloneLogin(ctx context.Context, repo string) (user, password
 	if time.Until(token.GetExpiresAt().Time) > minCloneValidity {
 		return gitHubGitUser, token.GetToken(), nil
 	}
-	err = g.withInstallation(ctx, repo, func(in *installation, _, name string) (err error) {
+	err = g.requestToken(ctx, repo, func(in *installation, _, name string) (err error) {
 		token, _, err = g.api.Apps.CreateInstallationToken(ctx, in.id, &github.InstallationTokenOptions{
 			Repositories: []string{name}, Permissions: &github.InstallationPermissions{Contents: new("read")},
 		})

@@ -35,7 +35,7 @@ type Token struct {
 }
 
 func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Token, err error) {
-	err = g.withInstallation(ctx, r.Repo, func(in *installation, owner, name string) error {
+	err = g.requestToken(ctx, r.Repo, func(in *installation, owner, name string) error {
 		// Without any permission in the request, the token would have all of the installation's.
 		request, granted := map[string]string{"metadata": "read"}, make(map[string]string)
 		for scope, level := range r.Permissions {
@@ -62,6 +62,34 @@ func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Toke
 		return nil
 	})
 	return token, err
+}
+
+// tokenDelay is a response to a request for a token that has asked for a wait.
+type tokenDelay struct {
+	response Error
+	until    time.Time
+}
+
+// requestToken is withInstallation for an f that creates a token. Waiting jobs ask for one every few seconds, so it
+// repeats a response that asks for a wait until that has ended.
+func (g *gitHubApp) requestToken(
+	ctx context.Context, repo string, f func(in *installation, owner, name string) error,
+) error {
+	g.mu.Lock()
+	delay := g.delays[Owner(repo)]
+	g.mu.Unlock()
+	if wait := time.Until(delay.until); wait > 0 {
+		delay.response.RetryAfter = wait
+		return &delay.response
+	}
+
+	err := g.withInstallation(ctx, repo, f)
+	if e, ok := errors.AsType[*Error](err); ok && e.RetryAfter > 0 && Outage(e) != nil {
+		g.mu.Lock()
+		g.delays[Owner(repo)] = tokenDelay{*e, time.Now().Add(e.RetryAfter)}
+		g.mu.Unlock()
+	}
+	return err
 }
 
 // replicationDelays are the waits for a new token to reach all of GitHub's servers.

@@ -1,6 +1,7 @@
 package forge
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -68,7 +69,7 @@ func (p *Pool) CloneLogin(ctx context.Context, c *fsm.ForgeCredentials, path str
 	}
 	user, password, err := client.CloneLogin(ctx, path)
 	if err != nil {
-		return "", fmt.Errorf("get a token for %s from the forge: %w", path, err)
+		return "", fmt.Errorf("get a token for %s from the forge: %w", path, cmp.Or(Outage(err), err))
 	}
 	return user + ":" + password, nil
 }

@@ -61,7 +61,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	catchUp := make(chan struct{}, 1) // signals that webhooks may have been missed
 	if n.cfg.Intake.CatchUp {
 		loops.Start("returning nodes", func(ctx context.Context) error { return n.watchReturningNodes(ctx, catchUp) })
-		loops.Start("heads", n.newCatchUp(catchUp).Run)
+		loops.Start("heads", func(ctx context.Context) error { return n.runCatchUp(ctx, catchUp) })
 	}
 	loops.Start("caches of deleted branches", n.storage.DropBranchCaches)
 	if n.bucket != nil {

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
@@ -59,7 +58,7 @@ func (l forgeLogin) Login(ctx context.Context) (string, error) {
 	switch code := forge.StatusCode(err); {
 	case err == nil:
 		return login, nil
-	case code/100 == 4 && code != http.StatusTooManyRequests:
+	case code/100 == 4 && forge.Outage(err) == nil:
 		return "", fmt.Errorf("%w: %w", checkout.ErrAuth, err)
 	}
 	return "", fmt.Errorf("%w: %w", checkout.ErrTransport, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -94,6 +95,9 @@ func deliveryCells(stats api.DeliveryStats) []any {
 	reason := stats.Last.Text
 	if stats.RestUntil != nil && stats.Waiting > 0 {
 		reason += fmt.Sprintf("; next retry in %s", max(time.Until(*stats.RestUntil), 0).Round(time.Second))
+	}
+	if stats.RateLimit != "" {
+		reason = strings.TrimPrefix(reason+"; "+stats.RateLimit, "; ")
 	}
 	return []any{stats.Waiting, stats.Dropped, deliveryOutcome(stats.Last), terminal.Age(stats.Last.At), reason}
 }

@@ -10,6 +10,7 @@
 package jobtoken
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -25,6 +27,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 const (
@@ -66,7 +69,12 @@ func (is *Issuer) Issue(ctx context.Context, s *fsm.State, b *fsm.Build, j *fsm.
 			continue
 		}
 		if value, err := is.Open("", t.SealedFor(target), t.Sealed); err == nil {
-			return credential.Response{Value: value, ExpiresAt: t.ExpiresAt, RenewIn: time.Until(t.RenewAt)}, nil
+			response := credential.Response{Value: value, ExpiresAt: t.ExpiresAt, RenewIn: time.Until(t.RenewAt)}
+			if s.Version() >= stateversion.SafeDefaults { // the first request was the node's, and this is the job's
+				token := forge.Token{Permissions: parsePermissions(t.Permissions)}
+				response.Permissions, response.Warning = describe(token, g, j.Spec.Credentials.ForgePermissions())
+			}
+			return response, nil
 		}
 	}
 	app, err := is.app(s, target)
@@ -75,7 +83,7 @@ func (is *Issuer) Issue(ctx context.Context, s *fsm.State, b *fsm.Build, j *fsm.
 	}
 	token, err := is.create(ctx, app, g)
 	if err != nil {
-		return credential.Response{}, fmt.Errorf("get a token for %s from GitHub: %w", g.Path, err)
+		return credential.Response{}, fmt.Errorf("get a token for %s from GitHub: %w", g.Path, cmp.Or(forge.Outage(err), err))
 	}
 	response := credential.Response{
 		Value: token.Value, ExpiresAt: token.ExpiresAt, RenewIn: time.Until(token.ExpiresAt) / renewalFraction,
@@ -140,8 +148,27 @@ func describe(token forge.Token, g *grant.ForgeToken, asked credential.Permissio
 func (is *Issuer) store(ctx context.Context, target *fsm.NotificationTarget, ref fsm.AttemptRef, r credential.Response) (err error) {
 	now := time.Now().UTC()
 	t := fsm.JobToken{Forge: target.Name, ID: rand.Text(), Attempt: ref, RenewAt: now.Add(r.RenewIn), ExpiresAt: r.ExpiresAt}
+	t.Permissions = formatPermissions(r.Permissions)
 	if t.Sealed, err = is.Seal("", t.SealedFor(target), r.Value); err == nil {
 		_, err = is.Propose(ctx, fsm.Command{At: now, SetJobToken: &t})
 	}
 	return err
+}
+
+// formatPermissions returns the value of fsm.JobToken.Permissions.
+func formatPermissions(p credential.Permissions) string {
+	var entries []string
+	for _, scope := range slices.Sorted(maps.Keys(p)) {
+		entries = append(entries, scope+"="+p[scope].String())
+	}
+	return strings.Join(entries, " ")
+}
+
+func parsePermissions(text string) map[string]string {
+	levels := make(map[string]string)
+	for entry := range strings.FieldsSeq(text) {
+		scope, level, _ := strings.Cut(entry, "=")
+		levels[scope] = level
+	}
+	return levels
 }

@@ -162,6 +162,13 @@ func TestTokenHasTheLowestOfThreeLevels(t *testing.T) {
 		if !strings.Contains(response.Warning, warning) || warning == "" && response.Warning != "" {
 			t.Errorf("%v: warning %q, want %q", c.request, response.Warning, warning)
 		}
+
+		requests := fx.github.Requests()
+		again := fx.issue()
+		isSame := again.Warning == response.Warning && maps.Equal(again.Permissions, response.Permissions)
+		if !isSame || fx.github.Requests() != requests {
+			t.Errorf("%v: the second response is %+v, after %d requests", c.request, again, fx.github.Requests()-requests)
+		}
 	}
 }
 

@@ -37,10 +37,13 @@ type Reader struct {
 
 	mu          sync.Mutex
 	repos       map[repoKey]*repoState
-	pausedUntil map[string]time.Time // by the forge's name
+	pausedUntil map[string]time.Time // by repoKey.quota
 }
 
-type repoKey struct{ forge, path string }
+type repoKey struct {
+	quota string // the forge's name, and the account of a GitHub App's installation
+	path  string
+}
 
 type repoState struct {
 	plans       int  // between Open and Done
@@ -64,7 +67,12 @@ func keyOf(w *link.Work) (key repoKey, ok bool) {
 	if !isPush || w.FollowUp != nil || access == nil || access.Forge == nil || len(access.Credentials) > 0 {
 		return key, false
 	}
-	return repoKey{access.Forge.Name, access.ForgePath}, true
+
+	key = repoKey{access.Forge.Name, access.ForgePath}
+	if access.Forge.AppID != 0 {
+		key.quota += " " + forge.Owner(key.path)
+	}
+	return key, true
 }
 
 // Open returns the files and the message of a plan job's commit, or nil if the caller must fetch the commit. fetched
@@ -111,7 +119,7 @@ func (r *Reader) begin(key repoKey) bool {
 	}
 	repo.plans++
 	now := time.Now()
-	return repo.avoidsGit && repo.plans == 1 && now.After(repo.pausedUntil) && now.After(r.pausedUntil[key.forge])
+	return repo.avoidsGit && repo.plans == 1 && now.After(repo.pausedUntil) && now.After(r.pausedUntil[key.quota])
 }
 
 // Done ends the plan that Open has started. needsGit reports whether the plan or one of its jobs needs the commit in a
@@ -131,8 +139,8 @@ func (r *Reader) Done(w *link.Work, needsGit bool) {
 func (r *Reader) pauseForge(key repoKey, d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if until := time.Now().Add(d); until.After(r.pausedUntil[key.forge]) {
-		r.pausedUntil[key.forge] = until
+	if until := time.Now().Add(d); until.After(r.pausedUntil[key.quota]) {
+		r.pausedUntil[key.quota] = until
 	}
 }
 

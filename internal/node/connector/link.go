@@ -3,6 +3,7 @@ package connector
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -55,15 +56,19 @@ func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo
 	}
 
 	var id string
-	var outage bool
+	var requestErr error
 	const fix = "give the connected account or App access to the repository"
 	err := c.call(s.ForgeCredentials(connected), "confirm the ID of "+path+" at the forge", fix, func(client forge.Client) error {
 		found, err := forge.Locate(ctx, client, path)
 		id = strconv.FormatInt(found.ID, 10)
-		outage = isOutage(err)
+		requestErr = err
 		return err
 	})
-	if outage {
+
+	if outage := forge.Outage(requestErr); outage != nil {
+		err = fmt.Errorf("cannot confirm the ID of %s at the forge: %w", path, outage)
+	}
+	if isOutage(requestErr) {
 		return errmark.With(err, ErrOutage)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
 
@@ -57,6 +58,9 @@ func TestCheckIdentity(t *testing.T) {
 			}
 			if errors.Is(err, ErrOutage) != (step == "outage") {
 				t.Errorf("%s, %s: error = %v; only an outage must match ErrOutage", kind, step, err)
+			}
+			if err != nil && failedstart.IsOutage(err.Error()) != (step == "outage") {
+				t.Errorf("%s, %s: error = %v; only an outage must make a job wait", kind, step, err)
 			}
 		}
 		want("unchanged", "acme/api", "")

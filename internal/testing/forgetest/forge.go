@@ -54,6 +54,8 @@ type Forge struct {
 	oldPaths   map[string]int    // the position in Projects of each renamed project
 	disabled   []int64           // IDs of users
 	lfsObjects map[string]string // contents by ID
+
+	pullRequests []PullRequest // newest first
 }
 
 // Start serves the forge on loopback until the test ends, and returns f.
@@ -126,7 +128,12 @@ var routes = []route{
 	{"gitlab", "GET /personal_access_tokens/self", anyToken, (*call).getToken},
 	{"github gitlab gitea", "GET REPO", readRepos, (*call).getRepo},
 	{"github", "GET REPO/commits", readCode, func(c *call) { c.send(http.StatusOK, []object{}) }},
-	{"gitea", "GET REPO/git/commits/{sha}", readCode, (*call).getCommit},
+	{"github gitea", "GET REPO/git/commits/{sha}", readCode, (*call).getCommit},
+	{"gitlab", "GET REPO/repository/commits/{sha}", readCode, (*call).getCommit},
+	{"github gitea", "GET REPO/pulls", readPulls, (*call).listPullRequests},
+	{"github gitea", "GET REPO/pulls/{pull}", readPulls, (*call).getPullRequest},
+	{"gitlab", "GET REPO/merge_requests", readPulls, (*call).listPullRequests},
+	{"gitlab", "GET REPO/merge_requests/{pull}", readPulls, (*call).getPullRequest},
 	{"github gitea", "GET REPO/branches/{branch...}", readCode, (*call).getBranch},
 	{"gitlab", "GET REPO/repository/branches/{branch}", readCode, (*call).getBranch},
 	{"github gitea", "GET REPO/git/trees/{id}", readCode, (*call).getTree},

@@ -55,7 +55,10 @@ func (c *call) hasCommit(sha string) bool {
 }
 
 func (c *call) getCommit() {
-	if sha := c.r.PathValue("sha"); c.hasCommit(sha) {
+	sha := c.r.PathValue("sha")
+	if head, ok := c.pullRequestHead(sha); ok {
+		c.send(http.StatusOK, head)
+	} else if c.hasCommit(sha) {
 		c.send(http.StatusOK, object{"sha": sha})
 	} else {
 		c.fail(http.StatusNotFound, sha)

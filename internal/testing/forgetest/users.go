@@ -77,24 +77,26 @@ const (
 	writeChecks
 	readComments
 	writeComments
+	readPulls
 )
 
 // scopesFor lists the scopes that each grant an access. Without an entry, every token has it.
 var scopesFor = map[string]map[need][]string{
 	"github": {
 		readOrgs: {"read:org", "user", "repo"}, readCode: {"repo"}, writeStatuses: {"repo", "repo:status"},
-		manageHooks: {"repo", "admin:repo_hook"}, readComments: {"repo"}, writeComments: {"repo"},
+		manageHooks: {"repo", "admin:repo_hook"}, readComments: {"repo"}, writeComments: {"repo"}, readPulls: {"repo"},
 	},
 	"gitlab": {
 		readUser: {"api", "read_api", "read_user"}, readOrgs: {"api", "read_api"}, readRepos: {"api", "read_api"},
 		readCode: {"api", "read_repository"}, writeStatuses: {"api"}, manageHooks: {"api"},
-		readComments: {"api", "read_api"}, writeComments: {"api"},
+		readComments: {"api", "read_api"}, writeComments: {"api"}, readPulls: {"api", "read_api"},
 	},
 	"gitea": {
 		readUser: {"read:user", "write:user"}, readOrgs: {"read:organization", "write:organization"},
 		readRepos: {"read:repository", "write:repository"}, readCode: {"read:repository", "write:repository"},
 		writeStatuses: {"write:repository"}, manageHooks: {"write:repository"},
 		readComments: {"read:issue", "write:issue"}, writeComments: {"write:issue"},
+		readPulls: {"read:repository", "write:repository"},
 	},
 }
 
@@ -105,6 +107,7 @@ func (u *User) tokenAllows(kind string, n need) bool {
 			readCode: p["contents"] != "", writeStatuses: p["statuses"] == "write", manageHooks: p["repository_hooks"] == "write",
 			readStatuses: p["statuses"] != "", readChecks: p["checks"] != "", writeChecks: p["checks"] == "write",
 			readComments: p["pull_requests"] != "", writeComments: p["pull_requests"] == "write",
+			readPulls: p["pull_requests"] != "",
 		}[n]
 		return allowed || !restricted
 	}

@@ -34,8 +34,9 @@ func recordOf(c fsm.Commit) record {
 	}
 
 	stored, omitted, _ := payload.Unpack(c.Payload) // Warning reports the error
-	hook := payload.Without(stored, gitCommitKey)
-	r := record{sent: inGitHubForm(hook, c), hasWebhook: hook.Len() > 0, omitted: omitted}
+	hook := payload.Without(stored, gitCommitKey, payload.CatchUpKey)
+	r := record{sent: inGitHubForm(hook, c), omitted: omitted}
+	r.hasWebhook = hook.Len() > 0 && stored.Get(payload.CatchUpKey).IsNull()
 
 	total := max(hook.Get("total_commits").Float(), hook.Get("total_commits_count").Float()) // Gitea, GitLab
 	r.lacksCommits = total > float64(hook.Get("commits").Len())

@@ -14,6 +14,7 @@ func TestConditionReadsTrueFactOrFails(t *testing.T) {
 		github  = `{"repository": {"fork": true}, `
 		request = `{"object_kind": "merge_request", "user": {"id": 1, "username": "bob"}, "object_attributes": `
 	)
+	caughtUp := github + `"pull_request": {"draft": true}, "` + payload.CatchUpKey + `": true}`
 	long := github + `"pull_request": {"draft": true, "body": "` + strings.Repeat("a", 2<<20) + `"}}`
 
 	// In a condition, @ stands for github.event.
@@ -50,6 +51,8 @@ func TestConditionReadsTrueFactOrFails(t *testing.T) {
 		{"opened", "gitlab", request + `{"author_id": 1}}`, "@.pull_request.user.login == 'bob'", "true"},
 		{"opened", "gitlab", request + `{"author_id": 2}}`, "@.pull_request.user.login == 'Ann'", "error"},
 		{"retitled", "gitlab", request + `{"state": "merged"}}`, "@.pull_request.merged", "true"},
+		{"opened", "github", caughtUp, "@.pull_request.draft", "true"},
+		{"opened", "github", caughtUp, "@.sender.type != 'Bot'", "error"},
 		{"opened", "github", long, "@.pull_request.draft", "true"},
 		{"opened", "github", long, "contains(@.pull_request.body, 'b')", "error"},
 		{"opened", "github", github + `"pull_request": {"head": {"sha": "old"}}}`, "@.pull_request.head.sha == 'abc'", "true"},

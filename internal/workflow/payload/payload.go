@@ -30,6 +30,9 @@ const (
 	maxString = 1 << 10 // bytes that remain of a long text
 )
 
+// CatchUpKey is the member that marks a payload which was made from the forge's API, in place of a missed webhook.
+const CatchUpKey = "narwhal_catch_up"
+
 const omittedTexts = "its list of commits and the ends of long texts"
 
 // reductions make a payload smaller. They apply in this order until it fits.

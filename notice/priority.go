@@ -1,0 +1,90 @@
+package notice
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// byPriority yields the allowed notifications of a target. A webhook gets them in the order of their age.
+//
+// A forge gets failures first. Then follow the statuses of builds, the results of jobs, and the pending statuses of
+// jobs. If the forge is slow, a job's result replaces its unsent pending status.
+func byPriority(
+	s *fsm.State, target *fsm.NotificationTarget, allow func(*fsm.Notification) bool,
+) iter.Seq[*fsm.Notification] {
+	if target.Kind == fsm.KindWebhook {
+		return s.Notifications(target.Name)
+	}
+
+	var builds, results, pending []*fsm.Notification
+	for n := range s.Notifications(target.Name) {
+		switch {
+		case n.Refused:
+		case n.Job == nil:
+			builds = append(builds, n)
+		case n.Job.Status.Terminal():
+			results = append(results, n)
+		default:
+			pending = append(pending, n)
+		}
+	}
+
+	failedBuilds, builds := splitFailures(builds)
+	failedJobs, results := splitFailures(results)
+	return func(yield func(*fsm.Notification) bool) {
+		for _, group := range [][]*fsm.Notification{failedBuilds, failedJobs, builds, results, pending} {
+			for _, n := range group {
+				if allow(n) && !yield(n) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// statusKey is equal for notifications that may set the same status. The state has only the newest one for each address
+// of a repository, but two addresses can lead to one repository.
+type statusKey struct{ sha, name string }
+
+func statusKeyOf(n *fsm.Notification) statusKey {
+	c := &n.Build.Commit
+	if n.Job != nil {
+		return statusKey{c.SHA, strings.ToLower(n.Job.Name)}
+	}
+	return statusKey{c.SHA, string(c.StatusEvent())}
+}
+
+// splitFailures separates the failures in a queue from the rest, and keeps the order of each. A failure stays behind an
+// older notification with its statusKey, which would otherwise replace it at the forge.
+func splitFailures(queue []*fsm.Notification) (failures, rest []*fsm.Notification) {
+	if !slices.ContainsFunc(queue, isFailure) {
+		return nil, queue
+	}
+
+	inRest := make(map[statusKey]bool)
+	for _, n := range queue {
+		key := statusKeyOf(n)
+		if isFailure(n) && !inRest[key] {
+			failures = append(failures, n)
+			continue
+		}
+
+		rest = append(rest, n)
+		if !n.Comment {
+			inRest[key] = true
+		}
+	}
+	return failures, rest
+}
+
+func isFailure(n *fsm.Notification) bool {
+	if j := n.Job; j != nil {
+		return !j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored)
+	}
+
+	result := n.Build.Result()
+	return !n.Comment && (result == fsm.Failed || result == fsm.Errored)
+}

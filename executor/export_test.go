@@ -23,3 +23,9 @@ func (d *Docker) LimitNamespaces(n int) { d.namespaces.Limit = n }
 
 // FreeNamespaces returns the IDs of the holders that no job uses.
 func (d *Docker) FreeNamespaces() []string { return d.namespaces.Free() }
+
+// SetEngineDown records that the engine has failed its probes for long.
+func (d *Docker) SetEngineDown(ctx context.Context, err error) {
+	d.health.record(ctx, time.Now(), nil)
+	d.health.record(ctx, time.Now().Add(-engineGrace), err)
+}

@@ -27,7 +27,7 @@ func TestSimulation(t *testing.T) {
 	for _, name := range []string{
 		"leader failure", "lost proposal", "uncertain proposal", "restore", "leader without pools", "failed create",
 		"failed list", "failed destroy", "late create", "machine that never joins", "vanished machine", "partition",
-		"rejected retirement", "unknown machine",
+		"rejected retirement", "unknown machine", "broken machine",
 	} {
 		if *seeds >= 60 && counts[name] == 0 {
 			t.Errorf("no run covered %q", name)

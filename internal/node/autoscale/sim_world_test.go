@@ -31,6 +31,7 @@ type vm struct {
 	listedAfter time.Duration
 	late        bool // it appeared after the timeout of its create command
 
+	broken    bool // for good
 	joined    bool
 	offlineAt time.Time // when its stream last ended
 	backAt    time.Time // when it connects again
@@ -177,7 +178,7 @@ func (w *world) lost(commands []fsm.Command) ([]fsm.Result, error) {
 func (w *world) connected() map[fsm.NodeID]bool {
 	connected := make(map[fsm.NodeID]bool)
 	for i, v := range w.vms {
-		if v.reachable(w.now) && w.now.Sub(w.electedAt) > time.Duration(i%10)*time.Second {
+		if v.reachable(w.now) && !v.broken && w.now.Sub(w.electedAt) > time.Duration(i%10)*time.Second {
 			connected[workerOf(v.name)] = true
 		}
 	}
@@ -315,6 +316,11 @@ func (w *world) runWorkers() {
 
 func (w *world) runWorker(n *fsm.Node, v *vm) {
 	online := v != nil && v.reachable(w.now)
+	if online && n.Paused == nil && (v.broken || w.fault("broken machine", 0.0005)) {
+		v.broken = true
+		w.must(fsm.Command{SetHealth: &fsm.SetHealth{Node: n.ID, Incarnation: n.Incarnation, Problem: "read-only"}})
+	}
+
 	for j := range w.state.Placed(n.ID) {
 		a, _ := j.Current()
 		switch ref := j.Ref(a); {

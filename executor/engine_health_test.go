@@ -1,0 +1,40 @@
+package executor_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// The end of a job with a service needs the engine.
+func TestResultDoesNotWaitForDeadEngine(t *testing.T) {
+	t.Parallel()
+	proxy := newSocketProxy(t)
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = "unix://" + proxy.path })
+	d := h.ex.(*executor.Docker)
+
+	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: task.Work.Spec.Image, Command: []string{"sleep", "600"}}}
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
+
+	proxy.close()
+	d.SetEngineDown(t.Context(), d.Probe(t.Context()))
+	if err := os.WriteFile(filepath.Join(task.Workspace, "go"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, wait(t, run), fsm.Passed, "", "")
+
+	proxy.open()
+	if err := d.Probe(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, wait(t, h.start(t, h.task(t, "true"))), fsm.Passed, "", "")
+}

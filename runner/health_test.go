@@ -1,0 +1,109 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
+)
+
+func withProbe(n *testNode, probe func() error) {
+	n.adjust = func(c *Config) { c.Probe = func(context.Context) error { return probe() } }
+}
+
+func TestBrokenHostRefusesJobsUntilItsProbePasses(t *testing.T) {
+	for _, fault := range []string{"error", "hang", "directory"} {
+		synctest.Test(t, func(t *testing.T) {
+			var broken atomic.Bool
+			n := newTestNode(t)
+			withProbe(n, func() error {
+				for broken.Load() && fault == "hang" {
+					time.Sleep(time.Second)
+				}
+				if broken.Load() && fault == "error" {
+					return errors.New("git does not work")
+				}
+				return nil
+			})
+			n.start()
+
+			for _, want := range []bool{true, false} {
+				broken.Store(want)
+				if fault == "directory" {
+					replaceWithFile(t, filepath.Join(n.dir, "attempts"), want)
+				}
+
+				time.Sleep(30 * time.Second)
+				n.leader.check(func() {
+					if load := n.leader.load; (load.Problem != "") != want || load.DiskFull != want {
+						t.Errorf("%s: broken = %t, but the heartbeat has %+v", fault, want, load)
+					}
+				})
+			}
+			n.shutdown()
+		})
+	}
+}
+
+// replaceWithFile deletes path, and may create a file there.
+func replaceWithFile(t *testing.T, path string, create bool) {
+	err := os.RemoveAll(path)
+	if err == nil && create {
+		err = os.WriteFile(path, nil, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+type refusedFetch struct{ error }
+
+func (refusedFetch) Permanent() bool { return true }
+
+func TestFailedStartsAreClassified(t *testing.T) {
+	down := errors.New("Connection refused")
+
+	for _, c := range []struct {
+		fetch, probe error
+		want         failedstart.Kind
+	}{
+		{down, nil, failedstart.Remote},
+		{down, errors.New("git does not work"), failedstart.Host},
+		{errors.New("bad object"), nil, failedstart.Unknown},
+		{refusedFetch{errors.New("authentication failed")}, nil, ""},
+	} {
+		n, a := newTestNode(t), ref(1, 1, 7)
+		withProbe(n, func() error { return c.probe })
+		n.checkout.ensure = func(context.Context) error { return c.fetch }
+		n.start()
+		n.leader.assign(job(a))
+
+		if o := n.leader.awaitOutcome(t, a); o.FailedStart != c.want {
+			t.Errorf("%v, %v: FailedStart = %q, want %q", c.fetch, c.probe, o.FailedStart, c.want)
+		}
+		n.shutdown()
+	}
+}
+
+// A job can write the outcome in its journal.
+func TestStartedJobCannotClaimFailedStart(t *testing.T) {
+	n, a := newTestNode(t), ref(1, 1, 7)
+	withProbe(n, func() error { return nil })
+	n.start()
+	n.leader.assign(job(a))
+
+	n.exec.awaitRun(t, a)
+	n.exec.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseEngine, FailedStart: failedstart.Unknown})
+
+	if o := n.leader.awaitOutcome(t, a); o.FailedStart != "" {
+		t.Errorf("FailedStart = %q", o.FailedStart)
+	}
+	n.shutdown()
+}

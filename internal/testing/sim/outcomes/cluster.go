@@ -29,6 +29,9 @@ type cluster struct {
 	attempts map[fsm.JobID]*attempt // of the running jobs
 	worker   *compromisedWorker     // nil unless a scenario of the trust model has one
 	bug      plantedBug             // nil unless a test checks the model itself
+
+	// failStart may end a job's first attempt before it starts, and reports whether it has.
+	failStart func(*cluster, *attempt) bool
 }
 
 // newEmptyCluster returns a cluster with a node and no repositories. The caller must set checkout and trigger.
@@ -39,6 +42,7 @@ func newEmptyCluster(ctx context.Context, git *remote, now time.Time) *cluster {
 	}
 	c.must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	c.addNode(nodeID)
+	c.failStart = (*cluster).failSomeStarts
 	return c
 }
 

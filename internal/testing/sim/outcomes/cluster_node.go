@@ -79,6 +79,9 @@ func (c *cluster) begin(id fsm.JobID) {
 	if current.Node.IsWorker() {
 		c.sendToWorker(a)
 	}
+	if current.N == 1 && c.failStart(c, a) {
+		return
+	}
 	if j.Kind == fsm.KindPlan {
 		c.report(a, runner.Plan(c.ctx, c.checkout, a.ref, *a.work))
 		return

@@ -82,6 +82,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 	}
 	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity, s.Bot}
 	w.checkout = w.files
+	w.failStart = w.failStartsOfForks
 	w.trigger = func(j *fsm.Job) fsm.TriggerBuild { return node.server.ResolveTrigger(ctx, w.state, j) }
 	node.world, node.values = w, map[string]string{}
 	return w

@@ -41,6 +41,12 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 			"--stop-grace", "1s",
 		},
 	}
+
+	if config.Git, err = testcluster.NewBreakableGit(filepath.Join(b.dir, "git")); err != nil {
+		return err
+	}
+	opts.Env = []string{config.Git.Env()}
+
 	prepare := prepareHosts
 	if os.Getenv("SERVICES") != "" {
 		prepare = prepareServices

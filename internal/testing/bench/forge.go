@@ -40,6 +40,8 @@ type forge struct {
 	gitRequests, gitBytes atomic.Int64 // totals of the smart HTTP responses
 	apiReads              atomic.Int64 // requests for branches, trees and blobs
 
+	gitOutage, apiOutage outage
+
 	mu      sync.Mutex
 	waiting map[string]chan commitStatus // by NAME@SHA
 }
@@ -102,7 +104,11 @@ func startForge(b *bench) (*forge, error) {
 		f.gitRequests.Add(1)
 		backend.ServeHTTP(countingWriter{w, &f.gitBytes}, r)
 	})
-	f.server = httptest.NewServer(mux)
+
+	root := http.NewServeMux()
+	root.Handle("/bench/", f.gitOutage.wrap(mux))
+	root.Handle("/", f.apiOutage.wrap(mux))
+	f.server = httptest.NewServer(root)
 	return f, nil
 }
 

@@ -51,6 +51,7 @@ var benchmarks = map[string]benchmark{
 	"logcopies":  {executor: "process", run: logCopies},
 	"api":        {run: apiLoad},
 	"scale":      {executor: "process", run: scale, args: []string{"--plan-only"}},
+	"heal":       {run: heal},
 	"drill":      {run: drill},
 	"rerun":      {run: rerun},
 	"chaos":      {run: runChaos},

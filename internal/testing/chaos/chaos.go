@@ -33,12 +33,13 @@ import (
 
 // Config describes a chaos run.
 type Config struct {
-	Cluster  *testcluster.Cluster // must have a Network, Clocks and Disks, unless Services is set
-	Services *Services            // if set, jobs run in Docker and commits arrive through RabbitMQ
-	Dir      string               // an empty directory for the repository and the ledger
-	Seed     uint64               // seeds the faults and the load
-	Duration time.Duration        // how long faults are injected
-	Faults   []string             // the kinds of fault and action; all if empty
+	Cluster  *testcluster.Cluster      // must have a Network, Clocks and Disks, unless Services is set
+	Services *Services                 // if set, jobs run in Docker and commits arrive through RabbitMQ
+	Git      *testcluster.BreakableGit // the git of all nodes and workers
+	Dir      string                    // an empty directory for the repository and the ledger
+	Seed     uint64                    // seeds the faults and the load
+	Duration time.Duration             // how long faults are injected
+	Faults   []string                  // the kinds of fault and action; all if empty
 	Logf     func(format string, args ...any)
 }
 

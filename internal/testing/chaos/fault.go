@@ -19,7 +19,7 @@ const (
 	runner   role = "runner"
 	worker   role = "worker" // a process of `narwhal worker`, not a node
 	allNodes role = "all"
-	noNode   role = "service" // the fault affects the broker
+	noNode   role = "service" // the fault affects the broker or the git server
 )
 
 var anyRole = []role{leader, voter, runner}
@@ -30,7 +30,7 @@ type category int
 const (
 	processFaults category = iota
 	networkFaults          // healed all at once
-	hostFaults             // clock and disk; may overlap with other faults on the same node
+	hostFaults             // clock, disk and git; may overlap with other faults on the same node
 	brokerFaults
 	workerFaults
 	numCategories
@@ -49,6 +49,7 @@ const (
 type target struct {
 	*testcluster.Cluster
 	services *Services
+	git      *testcluster.BreakableGit
 	node     *testcluster.Node // nil for noNode and worker
 	fleet    *fleet
 	slot     int        // for worker, its index in fleet.current
@@ -123,6 +124,18 @@ var faults = []fault{
 	{
 		kind: "full_disk", effect: diskFull, category: hostFaults, inject: fillDisk,
 		roles: anyRole, maxDuration: 20 * time.Second, weight: 2,
+	},
+	{
+		kind: "broken_git", needs: needsNothing, category: hostFaults, inject: breakGit(testcluster.GitCrashes),
+		roles: anyRole, maxDuration: 25 * time.Second, weight: 2,
+	},
+	{
+		kind: "git_offline", needs: needsNothing, category: hostFaults, inject: breakGit(testcluster.GitOffline),
+		roles: []role{leader, runner, noNode}, maxDuration: 20 * time.Second, weight: 2,
+	},
+	{
+		kind: "broken_worker", category: workerFaults, inject: breakGit(testcluster.GitCrashes),
+		roles: []role{worker}, maxDuration: 25 * time.Second, weight: 1,
 	},
 	{
 		kind: "kill_broker", needs: needsBroker, category: brokerFaults, inject: killBroker,
@@ -218,4 +231,19 @@ func slowDisk(_ context.Context, t target) (func(context.Context) error, error) 
 // fillDisk fills a node's disk completely.
 func fillDisk(_ context.Context, t target) (func(context.Context) error, error) {
 	return func(context.Context) error { return t.node.Disk.Free() }, t.node.Disk.Fill()
+}
+
+// breakGit gives a fault to the git of a node, of a worker, or else of all.
+func breakGit(fault testcluster.GitFault) injectFunc {
+	return func(_ context.Context, t target) (func(context.Context) error, error) {
+		pid := testcluster.AllProcesses
+		if t.node != nil {
+			pid = t.node.PID()
+		} else if t.fleet != nil {
+			pid = t.fleet.current[t.slot].PID()
+		}
+
+		repair, err := t.git.Break(pid, fault)
+		return func(context.Context) error { return repair() }, err
+	}
 }

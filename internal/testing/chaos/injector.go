@@ -102,7 +102,7 @@ func (inj *injector) inject(ctx context.Context, f fault, targetRole role, choic
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the run ended during an action
 	}
-	t := target{Cluster: inj.config.Cluster, services: inj.config.Services}
+	t := target{Cluster: inj.config.Cluster, services: inj.config.Services, git: inj.config.Git}
 	t.random = rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
 	name := string(targetRole)
 	switch targetRole {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -259,7 +260,8 @@ func TestGivenUpLimit(t *testing.T) {
 
 func TestHarmlessFaults(t *testing.T) {
 	for _, f := range faults {
-		if want := strings.HasPrefix(f.kind, "clock_") || f.kind == "slow_disk" || f.kind == "kill_broker"; (f.effect == harmless) != want {
+		others := []string{"slow_disk", "kill_broker", "broken_git", "git_offline", "broken_worker"}
+		if want := strings.HasPrefix(f.kind, "clock_") || slices.Contains(others, f.kind); (f.effect == harmless) != want {
 			t.Errorf("fault %s has effect %d", f.kind, f.effect)
 		}
 	}

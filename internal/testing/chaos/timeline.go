@@ -11,7 +11,7 @@ import (
 type effect int
 
 const (
-	harmless    effect = iota // wrong clocks, slow disks and a killed broker must not affect an attempt
+	harmless    effect = iota // wrong clocks, slow disks, a broken git and a killed broker must not affect a result
 	unreachable               // the node's lease may expire
 	paused                    // like unreachable, and the node does not read its steps' output
 	exited                    // narwhal exits, and the process executor's attempts end with it

@@ -1,6 +1,8 @@
 package testcluster
 
 import (
+	"syscall"
+
 	"github.com/codepr/narwhal/internal/localcluster"
 )
 
@@ -17,4 +19,14 @@ func (n *Node) Crash() error {
 		return err
 	}
 	return n.reboot()
+}
+
+// MountReadOnly makes a directory read-only. Files that are already open stay writable. It requires root.
+func MountReadOnly(dir string) (repair func() error, err error) {
+	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
+		return nil, err
+	}
+
+	repair = func() error { return syscall.Unmount(dir, syscall.MNT_DETACH) }
+	return repair, syscall.Mount("", dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, "")
 }

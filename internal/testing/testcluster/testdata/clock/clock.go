@@ -29,6 +29,9 @@ var _ = func() error {
 		panic(err)
 	}
 	file, err := os.Open(binary + ".clock")
+	if os.IsNotExist(err) { // in a job's container
+		return nil
+	}
 	if err != nil {
 		panic(err)
 	}

@@ -36,6 +36,8 @@ func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testclu
 	if opts.Dir == "" {
 		opts.Dir = filepath.Join(t.TempDir(), "nodes")
 	}
+	opts.DrainedLeads = true // for withOnlyNode
+
 	tc, err := testcluster.Start(deadline(t, waitTimeout), opts)
 	must(t, err)
 	t.Cleanup(func() {

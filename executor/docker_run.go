@@ -58,11 +58,14 @@ func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 
 	var o fsm.Outcome
 	err := r.d.retry(ctx, "wait for attempt "+r.t.Ref.String(), func() (err error) {
-		o, err = r.waitOnce(ctx)
+		if o, err = r.waitOnce(ctx); isDiskFailure(err) {
+			o = r.outcomeDespite(err)
+			return nil
+		}
 		return err
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errEngineDown) {
-		return r.outcomeWithoutEngine()
+		return r.outcomeDespite(errEngineDown), nil
 	}
 	return o, err
 }
@@ -196,10 +199,11 @@ func stopRequest(grace time.Duration) controlRequest {
 // stop sends a request that ends the job within grace, and kills the container if it is still running after that.
 func (r *dockerRun) stop(ctx context.Context, grace time.Duration, request controlRequest) error {
 	// Record the request first. The record distinguishes this stop from a stop by the engine, such as when the
-	// engine shuts down. If the disk is full, stop the job anyway.
+	// engine shuts down. If the disk is full or broken, stop the job anyway.
 	r.stopped.Store(true)
 	record := supervise.Record{Kind: supervise.RecordStop}
-	if err := supervise.AppendRecord(r.t.journal(), record); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	err := supervise.AppendRecord(r.t.journal(), record)
+	if err != nil && !errors.Is(err, syscall.ENOSPC) && !isDiskFailure(err) {
 		return fmt.Errorf("stop attempt %s: %w", r.t.Ref, err)
 	}
 	// Allow slightly more than the grace period. It is better if the supervisor kills the step, because it records
@@ -207,7 +211,7 @@ func (r *dockerRun) stop(ctx context.Context, grace time.Duration, request contr
 	graceCtx, cancel := context.WithTimeout(ctx, grace+time.Second)
 	var requesting sync.WaitGroup
 	requesting.Go(func() { r.requestStop(graceCtx, request) })
-	err := r.waitStopped(graceCtx)
+	err = r.waitStopped(graceCtx)
 	cancel()
 	requesting.Wait()
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -13,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// This file keeps an engine that is down or hangs from holding jobs.
+// This file keeps an engine that is down or hangs, and a broken disk, from holding jobs.
 
 const (
 	engineProbeTimeout = 15 * time.Second
@@ -93,21 +94,21 @@ func (h *engineHealth) whileUp(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// outcomeWithoutEngine returns the outcome of a job whose processes have ended. It trusts only a pass, because the
-// engine's failure may have stopped a service or the network. A later Sweep removes the containers.
-func (r *dockerRun) outcomeWithoutEngine() (fsm.Outcome, error) {
-	records, err := supervise.ReadJournal(r.t.journal())
-	if err != nil {
-		return fsm.Outcome{}, err
-	}
+func isDiskFailure(err error) bool {
+	return errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EDQUOT)
+}
 
+// outcomeDespite returns the outcome of a job whose processes have ended, but whose host has a failure. It trusts only a
+// pass, because that failure may also have hit a step or a service. A later Sweep removes the containers.
+func (r *dockerRun) outcomeDespite(failure error) fsm.Outcome {
 	r.init.close()
 	r.unreleased = false
 	r.d.warm.JobFinished(r.t.Ref)
 
+	records, _ := supervise.ReadJournal(r.t.journal()) // without them, the job has not passed
 	o := r.d.outcome(r.t, records, nil)
 	if o.Status != fsm.Passed {
-		o = nodeLost(o, errEngineDown.Error()+", and may have caused the job's end")
+		o = nodeLost(o, "the host failed while the job ran: "+failure.Error())
 	}
-	return o, nil
+	return o
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -37,4 +39,25 @@ func TestResultDoesNotWaitForDeadEngine(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, h.start(t, h.task(t, "true"))), fsm.Passed, "", "")
+}
+
+func TestResultDoesNotWaitForReadOnlyDisk(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	h := newDocker(t)
+
+	task := h.task(t, "echo up; sleep 600")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
+
+	repair, err := testcluster.MountReadOnly(task.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = repair() }()
+
+	removeContainer(t, containerName(h, task))
+	if o := wait(t, run); o.Cause != fsm.CauseNodeLost {
+		t.Errorf("outcome = %+v", o)
+	}
 }

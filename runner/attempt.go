@@ -35,7 +35,7 @@ type attempt struct {
 	rebooted        bool          // the host has restarted since the attempt was accepted
 	ranBeforeBoot   bool          // its supervisor had begun before that restart; used only by runAttempt
 	mayBeRunning    bool          // the executor has not confirmed the end of its processes; used only by runAttempt
-	reachedExecutor bool          // Executor.Start was called; used only by runAttempt
+	reachedExecutor bool          // Executor.Start was called; set by runAttempt, under Runner.mu
 	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
 	// restarts with another.
 	fenceGrace time.Duration
@@ -250,7 +250,10 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 	r.createMaskKey(&t)
 
+	r.mu.Lock()
 	a.reachedExecutor = true
+	r.mu.Unlock()
+
 	run, err := r.cfg.Executor.Start(a.prepCtx, t)
 	a.mayBeRunning = !leftNothingRunning(err)
 	if err != nil {
@@ -400,6 +403,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
 		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
+	r.checkDiskAfter(&o)
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
 	sysLog.maskSecrets(ended)
 	return r.archives.collect(a.ctx, ended, o, sysLog.logf)

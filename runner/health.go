@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
@@ -29,6 +30,7 @@ const (
 type healthMonitor struct {
 	probe   func(context.Context) error
 	changed func()
+	hangs   func()
 	log     *slog.Logger
 
 	running singleflight.Group // a probe can block in the kernel, so they must not pile up
@@ -64,6 +66,7 @@ func (h *healthMonitor) check(ctx context.Context) {
 		err = r.Err
 	case <-time.After(probeTimeout):
 		err = fmt.Errorf("its disk or git did not respond within %s", probeTimeout)
+		defer h.hangs()
 	case <-ctx.Done():
 	}
 
@@ -87,9 +90,16 @@ func (h *healthMonitor) record(err error) {
 	}
 }
 
-// probeHost checks the data directory, and then calls Config.Probe. It does not sync, because the writes of a job can
-// delay that for long. A full disk is left to diskMonitor.
 func (r *Runner) probeHost(ctx context.Context) error {
+	if err := r.probeDirectory(); err != nil {
+		return err
+	}
+	return r.cfg.Probe(ctx)
+}
+
+// probeDirectory checks the data directory. It does not sync, because the writes of a job can delay that for long. A full
+// disk is left to diskMonitor.
+func (r *Runner) probeDirectory() error {
 	attempts := filepath.Join(r.cfg.Dir, "attempts")
 	err := os.MkdirAll(attempts, 0o700)
 	if err == nil {
@@ -102,5 +112,29 @@ func (r *Runner) probeHost(ctx context.Context) error {
 	if err != nil && !errors.Is(err, unix.ENOSPC) {
 		return fmt.Errorf("cannot write to its data directory: %w", err)
 	}
-	return r.cfg.Probe(ctx)
+	return nil
+}
+
+// checkDiskAfter corrects the outcome of a job whose step may have failed because its workspace cannot be written.
+func (r *Runner) checkDiskAfter(o *fsm.Outcome) {
+	if r.cfg.Probe == nil || o.Status != fsm.Failed {
+		return
+	}
+
+	if err := r.probeDirectory(); err != nil {
+		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
+		o.Message = appendMessage(o.Message, "the host "+err.Error())
+	}
+}
+
+// abandonPreparations ends the attempts that are still fetching or planning, so that their jobs can move.
+func (r *Runner) abandonPreparations() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	for _, a := range r.attempts {
+		if a.state == running && !a.started && !a.reachedExecutor {
+			a.cancelPrep(errStopped)
+		}
+	}
 }

@@ -107,3 +107,35 @@ func TestStartedJobCannotClaimFailedStart(t *testing.T) {
 	}
 	n.shutdown()
 }
+
+func TestHungFetchDoesNotHoldItsJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, a := newTestNode(t), ref(1, 1, 7)
+		n.checkout.ensure = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+		n.adjust = func(c *Config) { c.Probe = n.checkout.ensure }
+		n.start()
+		n.leader.assign(job(a))
+
+		time.Sleep(30 * time.Second)
+		if o := n.leader.awaitOutcome(t, a); o.FailedStart != failedstart.Host {
+			t.Errorf("outcome = %+v", o)
+		}
+		n.shutdown()
+	})
+}
+
+func TestFailureOnBrokenDiskIsNotTheCommits(t *testing.T) {
+	n, a := newTestNode(t), ref(1, 1, 7)
+	withProbe(n, func() error { return nil })
+	n.start()
+	n.leader.assign(job(a))
+	n.exec.awaitRun(t, a)
+
+	replaceWithFile(t, filepath.Join(n.dir, "attempts"), true)
+	n.exec.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+
+	if o := n.leader.awaitOutcome(t, a); o.Cause != fsm.CauseNodeLost {
+		t.Errorf("outcome = %+v", o)
+	}
+	n.shutdown()
+}

@@ -137,7 +137,7 @@ func New(cfg Config) (*Runner, error) {
 		enabled: func() bool { return r.Running() > 0 && cfg.Others() },
 		probe:   func() error { return probeDisk(filepath.Join(cfg.Dir, "probe"), true) },
 	}
-	r.health = &healthMonitor{probe: r.probeHost, log: cfg.Log, changed: func() {
+	r.health = &healthMonitor{probe: r.probeHost, hangs: r.abandonPreparations, log: cfg.Log, changed: func() {
 		signal(r.refusalChanged)
 		signal(r.sweepNeeded) // for the containers that a hung engine could not remove
 	}}

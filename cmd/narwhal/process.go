@@ -38,14 +38,17 @@ func executable() (string, error) {
 	return path, nil
 }
 
-// These variables are for tests only; see ApplyDelay and HistoryWindow in internal/testing/testcluster.
+// These variables are for tests only; see Options in internal/testing/testcluster.
 const (
 	applyDelayVariable    = "NARWHAL_TEST_APPLY_DELAY"    // makes a follower apply committed entries late
 	historyWindowVariable = "NARWHAL_TEST_HISTORY_WINDOW" // makes the leader archive builds early
+	drainedLeadsVariable  = "NARWHAL_TEST_DRAINED_LEADS"  // keeps a drained leader from handing over
 )
 
 // readTestVariables copies the variables that are set to cfg.
 func readTestVariables(cfg *node.ClusterConfig) (err error) {
+	cfg.DrainedLeads = os.Getenv(drainedLeadsVariable) != ""
+
 	if text := os.Getenv(applyDelayVariable); text != "" {
 		if cfg.ApplyDelay, err = time.ParseDuration(text); err != nil {
 			return fmt.Errorf("%s: %w", applyDelayVariable, err)

@@ -70,6 +70,8 @@ type ClusterConfig struct {
 	ApplyDelay time.Duration
 	// HistoryWindow replaces history.DefaultWindow. It is for tests only.
 	HistoryWindow int
+	// DrainedLeads keeps a drained leader from handing over. It is for tests only.
+	DrainedLeads bool
 }
 
 // LivenessConfig sets how the leader treats a node that has stopped sending heartbeats.

@@ -45,7 +45,7 @@ func (n *node) handOverWhenUnfit(ctx context.Context) error {
 // unfitToLead returns the reason why a node should not lead, or "".
 func (n *node) unfitToLead(s *fsm.State, id fsm.NodeID) string {
 	switch host, runsJobs := s.Node(id); {
-	case runsJobs && host.Drained:
+	case runsJobs && host.Drained && !n.cfg.Cluster.DrainedLeads:
 		return "it is drained"
 	case runsJobs && host.Paused != nil:
 		return host.Paused.Reason

@@ -28,7 +28,8 @@ func rerun(ctx context.Context, b *bench) (err error) {
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
 	b.cluster, err = testcluster.Start(ctx, testcluster.Options{
-		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Executor: "docker", Network: network,
+		DrainedLeads: true,
+		Binary:       b.binary(), Dir: filepath.Join(b.dir, "nodes"), Executor: "docker", Network: network,
 		Args: []string{"--job-firewall=false"}, // the containers are outside the nodes' network namespaces
 	})
 	if err != nil {

@@ -43,6 +43,9 @@ type Options struct {
 	// HistoryWindow is the number of finished builds that stay in the state. If it is 0, the nodes use their default.
 	HistoryWindow int
 
+	// DrainedLeads keeps a drained leader from handing over, so that a test can steer a job to a follower.
+	DrainedLeads bool
+
 	// Clocks holds the initial clock offset of each node. Binary must come from BuildWithClock.
 	Clocks []time.Duration
 
@@ -96,6 +99,9 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	env := slices.Clone(opts.Env)
 	if opts.ApplyDelay > 0 {
 		env = append(env, applyDelayVariable+"="+opts.ApplyDelay.String())
+	}
+	if opts.DrainedLeads {
+		env = append(env, "NARWHAL_TEST_DRAINED_LEADS=1")
 	}
 	if opts.HistoryWindow > 0 {
 		env = append(env, fmt.Sprint("NARWHAL_TEST_HISTORY_WINDOW=", opts.HistoryWindow))

@@ -24,8 +24,11 @@ const (
 func (s *Storage) DropBranchCaches(ctx context.Context) error {
 	for backoff.Sleep(ctx, s.sweepInterval()) {
 		state := s.deps.State()
-		drops := cachesOfDeletedBranches(state, s.History.View(ctx, state), time.Now())
+		if !mayDelete(state, time.Now()) {
+			continue
+		}
 
+		drops := cachesOfDeletedBranches(state, s.History.View(ctx, state), s.deps.Clock.Settled())
 		for batch := range slices.Chunk(drops, maxDroppedCaches) {
 			if err := s.deps.Propose(ctx, batch); err != nil {
 				s.log.Warn("cannot delete the caches of deleted branches; will retry", "error", err)
@@ -39,10 +42,6 @@ func (s *Storage) DropBranchCaches(ctx context.Context) error {
 // cachesOfDeletedBranches returns the commands that drop those caches. They are not dropped when the branch is deleted,
 // because its unfinished builds still restore and save them.
 func cachesOfDeletedBranches(state *fsm.State, view *history.View, now time.Time) (drops []fsm.Command) {
-	if !mayDelete(state, now) {
-		return nil
-	}
-
 	var repo string
 	var live map[string]bool
 	for e := range state.Caches() {

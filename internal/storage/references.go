@@ -18,7 +18,7 @@ import (
 // unneededCall asks the leader which of some files in a store of archives can be deleted.
 var unneededCall = peer.Call[[]string, unneededFiles]{Path: "/node/v1/unneeded", Timeout: time.Minute}
 
-// maxUnsettled is the jump of the clock that pauses the sweeps, because the state then hides checkpoints and results.
+// maxUnsettled is the jump of the clock that pauses the sweeps, because the state then hides reusable results.
 // It is more than the downtime of a host that is off every night and weekend.
 const maxUnsettled = 10 * 24 * time.Hour
 
@@ -65,6 +65,14 @@ func (s *Storage) unneeded(
 	}
 
 	needed := state.Needed()
+	for b := range state.Builds(0) { // Blobs selects checkpoints by the state's time, which may have jumped
+		for j := range state.Jobs(b.ID) {
+			for _, c := range j.KeptCheckpoints(now) {
+				needed[c.Blob.Digest] = true
+			}
+		}
+	}
+
 	for ref, b := range state.Blobs() {
 		if ref.Kind.Store() == fsm.BlobArchive && !expired(state, ref, 0, now) {
 			needed[b.Digest] = true

@@ -174,6 +174,17 @@ func TestSweepWaitsForUnreportedFiles(t *testing.T) {
 	f.wantFiles("same")
 }
 
+func TestSweepKeepsCheckpointThatOnlyTheStateHasExpired(t *testing.T) {
+	f := newDiskFixture(t, 0)
+	f.FailAfterCheckpoint(f.put("checkpoint").Digest)
+	f.put("orphan")
+	f.Now = func() time.Time { return time.Now().Add(fsm.CheckpointRetention + time.Minute) }
+	f.Build()
+
+	f.sweep(2, fsm.CheckpointRetention-2*time.Minute)
+	f.wantFiles("checkpoint")
+}
+
 func TestSweepNeedsReliableState(t *testing.T) {
 	for name, fault := range map[string]func(f *diskFixture, segment string){
 		"unconfirmed restore": func(f *diskFixture, _ string) { f.Must(fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: 9}}) },

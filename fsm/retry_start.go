@@ -18,6 +18,8 @@ const (
 	maxHostFailures = 20
 	// maxHostsTried limits the hosts on which a job fails for an unknown reason.
 	maxHostsTried = 6
+	// maxOutageGap is how far outside its wait a job can be tried, before the wait begins again.
+	maxOutageGap = 15 * time.Minute
 )
 
 // recordStartResult stores whether an attempt that has ended with o is a failed start.
@@ -80,7 +82,7 @@ func (tx *txn) outageWait(j *Job) time.Time {
 	}
 
 	setting, _ := tx.setting(j.Repo, failedstart.WaitSetting)
-	if end := j.outageDeadline(setting); a.AssignedAt.Before(end) {
+	if end := j.outageDeadline(setting); a.AssignedAt.Before(end) || a.EndedAt.Before(end) {
 		return end
 	}
 	return time.Time{}
@@ -108,6 +110,11 @@ func (j *Job) outageDeadline(setting *Setting) time.Time {
 
 	var end time.Time
 	for _, a := range j.runAttempts() {
+		// Such a gap means that a clock has jumped, or that the server was not tried for long.
+		if a.AssignedAt.After(end.Add(maxOutageGap)) || a.AssignedAt.Before(end.Add(-limit-maxOutageGap)) {
+			end = time.Time{}
+		}
+
 		switch {
 		case a.FailedStart.Waits() && end.IsZero():
 			end = a.EndedAt.Add(limit)

@@ -18,6 +18,10 @@ func (r *nodeRunner) run(a *nodeAttempt) {
 		check := w.remote.checkRef(&a.work)
 		r.m.after(w.between(10*time.Millisecond, 900*time.Millisecond), func() {
 			a.preparing = false
+			if r.failStart(a) {
+				return
+			}
+
 			o := w.planOutcome(a.work.Commit)
 			if o.Cause != fsm.CauseCheckout {
 				o.Ref = check
@@ -38,6 +42,7 @@ func (r *nodeRunner) prepared(a *nodeAttempt) {
 		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost})
 	case a.exclusive() && r.leaseUntil.IsZero():
 		r.m.after(50*time.Millisecond, func() { r.prepared(a) })
+	case r.failStart(a):
 	case w.chance(0.03):
 		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout, Message: "no such host"})
 	case w.chance(0.05):

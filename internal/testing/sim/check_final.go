@@ -46,6 +46,7 @@ func (c *check) end() {
 			return
 		}
 		c.checkBuildStatus(b)
+		c.checkFailedStarts(b)
 		if b.CanceledBy != "" && b.Status != fsm.Canceled && b.Status != fsm.Passed {
 			c.w.fail("build %d was canceled, but is %s", b.ID, b.Status)
 		}

@@ -29,7 +29,7 @@ func (w *world) chooseFaults() {
 	all := []func(*member){
 		w.faultKill, w.faultPowerOff, w.faultIsolate, w.faultOneWayPartition, w.faultDepose, w.faultDeposeAndReconnect, w.faultBreakStream,
 		w.faultLag, w.faultClockStep, w.faultDrain, w.faultKillAtPoint, w.faultDestroy, w.cutFromLeader, w.faultLateResponse, w.faultLeave,
-		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss,
+		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss, w.faultBrokenHost, w.faultOutage,
 	}
 	if w.chance(0.3) { // few faults and long jobs, so that leases expire and nodes return
 		all = []func(*member){

@@ -6,9 +6,11 @@ import "time"
 func (w *world) heal() {
 	w.logf("all faults are healed")
 	w.healed = true
+	w.outageUntil = 0
 	w.cut = make(cuts)
 	for _, m := range w.members {
 		m.killPoint, m.wallOffset, m.disk.lag, m.lossRate, m.diskFull = "", 0, 0, 0, false
+		m.problem = ""
 		m.thaw()
 		if m.voter != nil {
 			m.voter.lag = 0

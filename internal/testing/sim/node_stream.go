@@ -25,7 +25,7 @@ func (r *nodeRunner) dial() {
 	w.streams = append(w.openStreams(), s)
 	r.stream, r.wanted, r.works = s, nil, make(map[fsm.AttemptRef]*link.Work)
 	clear(r.sent)
-	hello := &link.Hello{DiskFull: m.diskFull, Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
+	hello := &link.Hello{DiskFull: m.diskFull, Problem: m.problem, Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
 		Capacity: m.capacity, Executor: "docker", Version: "sim"}}
 	for _, a := range r.attempts {
 		hello.Runs = append(hello.Runs, a.ref)
@@ -81,7 +81,7 @@ func (w *world) announceLeader(l *member) {
 func (r *nodeRunner) beat() *link.Beat {
 	r.seq++
 	r.sent[r.seq], r.beatAt = sentBeat{r.clock(), r.m.w.now}, r.m.w.now
-	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.diskFull}}
+	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.diskFull, Problem: r.m.problem}}
 }
 
 // sendHeartbeats sends heartbeats on a stream, and closes it if the leader stops responding.

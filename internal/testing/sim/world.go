@@ -90,6 +90,8 @@ type world struct {
 	departed []fsm.NodeID
 	longJobs bool // few faults and long jobs
 	version  uint // the state version that all nodes support
+
+	outageUntil time.Duration // of the git server
 }
 
 // member is a host and the narwhal process on it.
@@ -109,6 +111,7 @@ type member struct {
 	killPoint  string  // the point at which it is killed next
 	lossRate   float64 // fraction of its packets that are lost
 	diskFull   bool    // its disk is full
+	problem    string  // the error of its probe
 	capacity   pipeline.Resources
 
 	voter        *voter // nil for a non-voter

@@ -24,11 +24,15 @@ const supersededFile = "superseded"
 // followGeneration makes this node follow a cluster that was recovered or restored. A node without a Raft log adopts
 // the new generation and keeps running. A node with a log stops; see supersede.
 func (c *Cluster) followGeneration(ctx context.Context) error {
-	if err := removeIfExists(filepath.Join(c.cfg.DataDir, supersededFile)); err != nil {
+	startIndex := c.raft.Load().LastIndex()
+	marker := filepath.Join(c.cfg.DataDir, supersededFile)
+	if _, err := os.Stat(marker); err == nil {
+		startIndex = 0 // a restart does not replace the operator's decision
+	}
+	if err := removeIfExists(marker); err != nil {
 		return err
 	}
 
-	startIndex := c.raft.Load().LastIndex()
 	for {
 		snap, changed := c.Watch()
 		hasLog := c.raft.Load().LastIndex() > 0
@@ -108,8 +112,9 @@ func (c *Cluster) generationConflict(generation, startIndex uint64) (string, err
 		case err != nil:
 			return "", err
 		case isFuture(entry.AppendedAt) != isFuture(created): // one of the two dates is wrong
-			if index > startIndex && entry.Type == raft.LogCommand {
-				return "accepted changes since its start, which a wrong clock makes impossible to date", nil
+			mayBeLater := index > startIndex || c.store.writtenAt.After(created)
+			if mayBeLater && entry.Type == raft.LogCommand {
+				return "accepted changes that a wrong clock makes impossible to date", nil
 			}
 		case !entry.AppendedAt.After(created):
 			return "", nil

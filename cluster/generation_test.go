@@ -18,11 +18,15 @@ import (
 )
 
 // restoredCluster stops a cluster of three nodes and restores the first from a backup that lacks the last entry.
-func restoredCluster(t *testing.T) []*node {
+func restoredCluster(t *testing.T) []*node { return restoredAfterGeneration(t, 1) }
+
+// restoredAfterGeneration is like restoredCluster, with a new generation that is higher than the given one.
+func restoredAfterGeneration(t *testing.T, generation uint64) []*node {
 	nodes := virtualNodes(t, newTestNetwork(t), 3)
 	leader := waitForLeader(t, time.Minute, nodes...)
 	leader.mustApply("saved")
 	saved := saveState(t, leader)
+	saved.Keys.Generation = generation
 	leader.mustApply("discarded")
 	for _, n := range nodes {
 		if err := n.stop(); err != nil {
@@ -90,6 +94,20 @@ func TestVirtualOldGenerationAcceptedWrites(t *testing.T) {
 	})
 }
 
+func TestVirtualRestartKeepsWritesThatCannotBeDated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := restoredAfterGeneration(t, uint64(time.Now().AddDate(200, 0, 0).Unix()))
+		old := []*node{start(t, nodes[1].cfg), start(t, nodes[2].cfg)}
+		waitForLeader(t, time.Minute, old...).mustApply("accepted by the old generation")
+		start(t, nodes[0].cfg)
+
+		for _, n := range old {
+			wantExit(t, ErrSuperseded, n)
+		}
+		wantExit(t, ErrSuperseded, start(t, old[0].cfg))
+	})
+}
+
 func TestVirtualEntryFromAWrongClockDoesNotPreventRejoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := waitForLeader(t, time.Minute, virtualNodes(t, newTestNetwork(t), 1)...)
@@ -114,6 +132,11 @@ func TestVirtualEntryFromAWrongClockDoesNotPreventRejoining(t *testing.T) {
 			if conflict, err := n.generationConflict(generation, startIndex); err != nil || (conflict != "") != want {
 				t.Errorf("entry %d, start at %d: conflict %q, error %v", entry.Index, startIndex, conflict, err)
 			}
+		}
+
+		n.store.writtenAt = generationTime(generation + 1)
+		if conflict, err := n.generationConflict(generation, entry.Index); err != nil || conflict == "" {
+			t.Errorf("a log that was written after the recovery has no conflict; error %v", err)
 		}
 	})
 }

@@ -48,6 +48,8 @@ type raftLogStore struct {
 	bolt  *checkedStore
 	cache *raft.LogCache
 	snaps *raft.FileSnapshotStore
+
+	writtenAt time.Time // the file's last change before it was opened, by this host's clock; zero for a new file
 }
 
 func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
@@ -61,6 +63,12 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	if err := checkLogStore(path); err != nil {
 		return nil, fmt.Errorf("open Raft log %s: %w; %s", path, err, rejoinAdvice)
 	}
+
+	s := &raftLogStore{}
+	if info, err := os.Stat(path); err == nil {
+		s.writtenAt = info.ModTime()
+	}
+
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path:                    path,
 		BoltOptions:             &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: time.Second},
@@ -69,7 +77,6 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open Raft log: %w", err)
 	}
-	s := &raftLogStore{}
 	if s.bolt, err = newCheckedStore(bolt, path, log); err != nil {
 		return nil, errors.Join(err, bolt.Close())
 	}

@@ -145,13 +145,8 @@ func (s *Store) RemoveUnused(b Info) (removed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if !s.Has(b.Digest) || s.inUse(b) {
+	if !s.Unchanged(b) || s.inUse(b) {
 		return false, nil
-	}
-
-	info, err := os.Lstat(s.path(b.Digest))
-	if err != nil || !info.ModTime().Equal(b.UsedAt) {
-		return false, err
 	}
 
 	if err := os.Remove(s.path(b.Digest)); err != nil {

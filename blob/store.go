@@ -185,6 +185,16 @@ func (s *Store) Has(digest string) bool {
 	return err == nil
 }
 
+// Unchanged reports whether a blob that List has returned is still stored, and was not used or stored again since.
+func (s *Store) Unchanged(b Info) bool {
+	if !digestPattern.MatchString(b.Digest) {
+		return false
+	}
+
+	info, err := os.Lstat(s.path(b.Digest))
+	return err == nil && info.ModTime().Equal(b.UsedAt)
+}
+
 // HasPrefix reports whether a stored blob starts with prefix. Unlike Open, it does not count as a use.
 func (s *Store) HasPrefix(digest, prefix string) bool {
 	if !digestPattern.MatchString(digest) {

@@ -16,6 +16,8 @@ type BlobFilter struct {
 	Now time.Time
 	// LogsSince omits the logs and bundles of attempts and builds that ended before it.
 	LogsSince time.Time
+	// ArtifactsSince omits the artifacts without an expiry of builds that ended before it.
+	ArtifactsSince time.Time
 	// Holders, if not nil, selects by the holders at the time of archiving.
 	Holders func([]fsm.NodeID) bool
 }
@@ -38,11 +40,8 @@ func (v *View) Blobs(f BlobFilter) iter.Seq2[fsm.BlobRef, fsm.Blob] {
 				continue
 			}
 			for _, b := range v.storedBlobs(s) {
-				expired := b.At < logsSince
-				if b.Kind == fsm.BlobArchive {
-					expired = b.At != 0 && b.At < now
-				}
 				e, holders := s.entry(int(b.Position)), x.Holders[b.Holders]
+				expired := v.isTooOld(&f, b, e)
 				if expired || s.Deleted.Has(e.position) || e.Repo == "" || f.Holders != nil && !f.Holders(holders) {
 					continue
 				}
@@ -53,6 +52,17 @@ func (v *View) Blobs(f BlobFilter) iter.Seq2[fsm.BlobRef, fsm.Blob] {
 			}
 		}
 	}
+}
+
+// isTooOld reports whether one of the filter's times omits a blob of the build e.
+func (v *View) isTooOld(f *BlobFilter, b storedBlob, e Entry) bool {
+	switch {
+	case b.Kind != fsm.BlobArchive:
+		return b.At < unixNano(f.LogsSince)
+	case b.At != 0:
+		return b.At < unixNano(f.Now)
+	}
+	return !f.ArtifactsSince.IsZero() && v.state.CorrectedTime(v.Times(e).EndedAt).Before(f.ArtifactsSince)
 }
 
 func (v *View) storedBlobs(s *segment) (blobs []storedBlob) {

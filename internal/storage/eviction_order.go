@@ -2,6 +2,7 @@ package storage
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/blob"
@@ -11,7 +12,7 @@ import (
 // The classes in which a store of archives evicts its files, lowest first. Within a class, the ranks of
 // fsm.State.EvictionRanks apply.
 const (
-	rankCache      = -100          // also the checkpoints of finished builds
+	rankCache      = -100          // also the checkpoints of finished builds, and old artifacts without an expiry
 	rankForkExcess = rankCache + 1 // before the caches in the shares of trusted builds
 	rankExpired    = 0             // an archived build may have the same file, which only the sweep can tell
 	rankArtifact   = 1             // also the checkpoints of unfinished builds
@@ -20,9 +21,49 @@ const (
 	forkShare = 25
 )
 
-// evictionOrder ranks caches before artifacts. The store's lock guards it.
+// reservedFor is how long after their build artifacts without an expiry displace caches. They last as long as the build,
+// so without a limit they would fill the store, and every new cache would be evicted at once.
+const reservedFor = 30 * 24 * time.Hour
+
+// reservedFiles returns the digests in a state that displace caches: the files of unfinished builds, artifacts until
+// their expiry, and those without an expiry for reservedFor.
+func reservedFiles(state *fsm.State, now time.Time) map[string]bool {
+	reserved := state.Needed()
+	for b := range state.Builds(0) {
+		isRecent := now.Sub(state.CorrectedTime(b.EndedAt)) <= reservedFor
+
+		for j := range state.Jobs(b.ID) {
+			for i := range j.Attempts {
+				if a := j.Attempts[i].Artifacts; a != nil && (a.ExpireAt.After(now) || a.ExpireAt.IsZero() && isRecent) {
+					reserved[a.Archive.Digest] = true
+				}
+			}
+		}
+	}
+	return reserved
+}
+
+// evictionOrder ranks caches before artifacts.
 type evictionOrder struct {
-	marked map[string]bool // the results of hasCacheMarker, by digest
+	marked map[string]bool // the results of hasCacheMarker, by digest; guarded by the store's lock
+
+	// unreserved is from the last sweep, because only the leader reads the expiry of archived artifacts.
+	unreserved atomic.Pointer[[]blob.Info]
+}
+
+// stillUnreserved returns the unreserved files of the last sweep that have no newer use or reference.
+func (o *evictionOrder) stillUnreserved(store *blob.Store, state *fsm.State) map[string]bool {
+	files := o.unreserved.Load()
+	if files == nil {
+		return nil
+	}
+
+	reserved := reservedFiles(state, state.Now())
+	unreserved := make(map[string]bool)
+	for _, f := range *files {
+		unreserved[f.Digest] = !reserved[f.Digest] && store.Unchanged(f)
+	}
+	return unreserved
 }
 
 // ranks implements blob.Config.Rank. A file that is not known to be a cache counts as an unexpired artifact, because
@@ -30,6 +71,7 @@ type evictionOrder struct {
 func (o *evictionOrder) ranks(store *blob.Store, state *fsm.State, stored []fsm.Blob, budget int64) map[string]int {
 	ranks := state.EvictionRanks(stored, budget)
 	uses := fileUses(state)
+	unreserved := o.stillUnreserved(store, state)
 	marked := make(map[string]bool)
 
 	var forkBytes int64
@@ -41,6 +83,8 @@ func (o *evictionOrder) ranks(store *blob.Store, state *fsm.State, stored []fsm.
 		marked[b.Digest] = isMarked
 
 		switch use := uses[b.Digest]; {
+		case use == useCache, use == useUnknown && isMarked, unreserved[b.Digest]:
+			ranks[b.Digest] += rankCache
 		case use == useFork && forkBytes*100 >= budget*forkShare:
 			ranks[b.Digest] = rankForkExcess
 		case use == useFork:
@@ -48,8 +92,6 @@ func (o *evictionOrder) ranks(store *blob.Store, state *fsm.State, stored []fsm.
 			ranks[b.Digest] += rankArtifact
 		case use == useExpired:
 			ranks[b.Digest] = rankExpired
-		case use == useCache, use == useUnknown && isMarked:
-			ranks[b.Digest] += rankCache
 		default:
 			ranks[b.Digest] += rankArtifact
 		}

@@ -25,6 +25,8 @@ const maxUnsettled = 10 * 24 * time.Hour
 // unneededFiles is the response of unneededCall.
 type unneededFiles struct {
 	Digests []string `json:"digests"`
+	// Unreserved lists the needed files that may be evicted like caches; see reservedFiles.
+	Unreserved []string `json:"unreserved,omitempty"`
 	// Epoch and Index identify the state that does not need the files.
 	Epoch uint64 `json:"epoch"`
 	Index uint64 `json:"index"`
@@ -64,6 +66,22 @@ func (s *Storage) unneeded(
 		return unneededFiles{}, err
 	}
 
+	needed := neededFiles(state, now)
+	reserved := reservedFiles(state, now)
+	files := unneededFiles{Epoch: state.Epoch(), Index: state.Index(), OldestAttempt: oldestAttempt(state)}
+	for _, digest := range digests {
+		switch {
+		case !needed[digest] && !archived.unexpired.mayHave(digest):
+			files.Digests = append(files.Digests, digest)
+		case !reserved[digest] && !archived.reserved.mayHave(digest):
+			files.Unreserved = append(files.Unreserved, digest)
+		}
+	}
+	return files, nil
+}
+
+// neededFiles returns the digests to which the state has an unexpired reference.
+func neededFiles(state *fsm.State, now time.Time) map[string]bool {
 	needed := state.Needed()
 	for b := range state.Builds(0) { // Blobs selects checkpoints by the state's time, which may have jumped
 		for j := range state.Jobs(b.ID) {
@@ -78,11 +96,7 @@ func (s *Storage) unneeded(
 			needed[b.Digest] = true
 		}
 	}
-
-	return unneededFiles{
-		Digests: slices.DeleteFunc(digests, func(digest string) bool { return needed[digest] || archived.mayHave(digest) }),
-		Epoch:   state.Epoch(), Index: state.Index(), OldestAttempt: oldestAttempt(state),
-	}, nil
+	return needed
 }
 
 // mayDelete reports whether a state is a reliable basis for deletions. An earlier version does not record an
@@ -112,11 +126,17 @@ type artifactCache struct {
 	sync.Mutex
 	manifest *fsm.Manifest
 	at       time.Time
-	digests  digestSet
+	digests  archivedDigests
+}
+
+// archivedDigests holds the artifacts of archived builds.
+type archivedDigests struct {
+	unexpired digestSet
+	reserved  digestSet // see reservedFiles
 }
 
 // archivedArtifacts returns at least the unexpired artifacts of archived builds.
-func (s *Storage) archivedArtifacts(ctx context.Context, state *fsm.State, now time.Time) (digestSet, error) {
+func (s *Storage) archivedArtifacts(ctx context.Context, state *fsm.State, now time.Time) (archivedDigests, error) {
 	c := &s.artifacts
 	c.Lock()
 	defer c.Unlock()
@@ -126,9 +146,13 @@ func (s *Storage) archivedArtifacts(ctx context.Context, state *fsm.State, now t
 	}
 
 	view := s.History.View(ctx, state)
-	digests := newDigestSet(view.Blobs(history.BlobFilter{Now: now, LogsSince: now}))
+	filter := history.BlobFilter{Now: now, LogsSince: now}
+	digests := archivedDigests{unexpired: newDigestSet(view.Blobs(filter))}
+
+	filter.ArtifactsSince = now.Add(-reservedFor)
+	digests.reserved = newDigestSet(view.Blobs(filter))
 	if view.Err() != nil {
-		return digestSet{}, view.Err()
+		return archivedDigests{}, view.Err()
 	}
 
 	c.manifest = state.Manifest()

@@ -133,6 +133,7 @@ type Storage struct {
 	log     *slog.Logger
 
 	artifacts artifactCache
+	order     evictionOrder
 	evictedAt atomic.Pointer[time.Time]
 
 	leaving   atomic.Bool // the node is leaving, so other leaving nodes must not count on it
@@ -165,10 +166,9 @@ func (s *Storage) openArchives() (err error) {
 	}
 
 	if s.deps.Bucket == nil { // with a bucket, an eviction loses no artifact
-		var order evictionOrder
 		cfg.Evicted = s.recordEviction
 		cfg.Rank = func(stored []fsm.Blob, budget int64) map[string]int {
-			return order.ranks(s.Archives.Store, s.deps.State(), stored, budget)
+			return s.order.ranks(s.Archives.Store, s.deps.State(), stored, budget)
 		}
 	}
 

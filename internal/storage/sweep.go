@@ -22,13 +22,14 @@ func (s *Storage) sweepInterval() time.Duration {
 // SweepArchives periodically deletes this node's artifacts, caches and checkpoints that nothing needs any more. It runs
 // until ctx is done.
 func (s *Storage) SweepArchives(ctx context.Context) error {
-	sweeper := sweeper{store: s.Archives.Store, ask: func(ctx context.Context, digests []string) (unneededFiles, error) {
+	sweeper := sweeper{store: s.Archives.Store, order: &s.order}
+	sweeper.ask = func(ctx context.Context, digests []string) (unneededFiles, error) {
 		unneeded, err := unneededCall.OnLeader(ctx, s.deps.Peers, digests)
 		if err != nil { // expected during an election, or from a leader of an earlier release
 			s.log.Debug("cannot ask the leader for unneeded files", "error", err)
 		}
 		return unneeded, err
-	}}
+	}
 
 	for backoff.Sleep(ctx, s.sweepInterval()) {
 		deleted, err := sweeper.sweep(ctx)
@@ -49,6 +50,7 @@ func (s *Storage) SweepArchives(ctx context.Context) error {
 // marks a file. A later one deletes it, after all attempts that ran at the time of the mark have ended.
 type sweeper struct {
 	store  *blob.Store
+	order  *evictionOrder // receives the unreserved files
 	ask    func(ctx context.Context, digests []string) (unneededFiles, error)
 	marked map[string]sweepMark // by digest
 }
@@ -65,6 +67,7 @@ func (s *sweeper) sweep(ctx context.Context) (deleted int, err error) {
 		return 0, err
 	}
 
+	var unreserved []blob.Info
 	previous := s.marked
 	s.marked = make(map[string]sweepMark)
 	for batch := range slices.Chunk(files, maxHeldDigests) {
@@ -76,6 +79,10 @@ func (s *sweeper) sweep(ctx context.Context) (deleted int, err error) {
 		unneeded, askErr := s.ask(ctx, slices.Collect(maps.Keys(byDigest)))
 		if askErr != nil {
 			break
+		}
+
+		for _, digest := range unneeded.Unreserved {
+			unreserved = append(unreserved, byDigest[digest])
 		}
 
 		for _, digest := range unneeded.Digests {
@@ -98,5 +105,7 @@ func (s *sweeper) sweep(ctx context.Context) (deleted int, err error) {
 			}
 		}
 	}
+
+	s.order.unreserved.Store(&unreserved)
 	return deleted, err
 }

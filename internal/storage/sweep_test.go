@@ -34,16 +34,16 @@ func newDiskFixture(t *testing.T, budget int64) *diskFixture {
 	f.Storage = &Storage{log: slog.New(slog.DiscardHandler), deps: Deps{OnArtifactsEvicted: func() {}}}
 	f.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 
-	var order evictionOrder
 	store, err := blob.Open(blob.Config{
 		Dir: f.dir, Budget: budget, Evicted: f.recordEviction,
 		Rank: func(stored []fsm.Blob, budget int64) map[string]int {
-			return order.ranks(f.Archives.Store, f.state(), stored, budget)
+			return f.order.ranks(f.Archives.Store, f.state(), stored, budget)
 		},
 	}, f.Storage.log)
 	f.check(err)
 	f.Archives.Store = store
 	f.sweeper.store = store
+	f.sweeper.order = &f.order
 
 	f.Storage.History, err = history.Open(t.TempDir(), nil, f.Storage.log)
 	f.check(err)
@@ -253,6 +253,36 @@ func TestCachesAreEvictedBeforeArtifacts(t *testing.T) {
 	f.wantFiles("recent third fourth fifth")
 	if f.ArtifactsEvictedAt().IsZero() {
 		t.Error("the eviction of artifacts is not reported")
+	}
+}
+
+func TestOldArtifactsWithoutExpiryLeaveRoomForCaches(t *testing.T) {
+	const later = reservedFor + time.Hour
+
+	for _, archived := range []bool{false, true} {
+		f := newDiskFixture(t, 5*4096)
+		f.pass(f.start(), f.put("explicit"), 2*later)
+		f.pass(f.start(), f.put("old"), 0)
+		f.pass(f.start(), f.put("stored-again"), 0)
+		referenced := f.put("referenced-again")
+		f.pass(f.start(), referenced, 0)
+
+		f.Now = func() time.Time { return time.Now().Add(later) }
+		f.pass(f.start(), f.put("recent"), 0)
+		if archived {
+			f.archiveAll()
+		}
+
+		f.sweep(2, later)
+		f.wantFiles("explicit old stored-again referenced-again recent")
+
+		f.put("stored-again")
+		f.pass(f.start(), referenced, 0)
+		f.put("first-cache")
+		f.wantFiles("explicit referenced-again recent stored-again first-cache")
+
+		f.put("second-cache")
+		f.wantFiles("explicit referenced-again recent stored-again second-cache")
 	}
 }
 

@@ -73,15 +73,15 @@ func (g *Gateway) welcome(caller tunnel.Caller, token *fsm.WorkerToken) (w tunne
 	return w, err
 }
 
-// renew sends a welcome if the certificate is getting old, a rotated key has signed it, or the worker may lack a node.
+// renew sends a welcome if the certificate is getting old, a rotated key has signed it, or the nodes have changed.
 func (s *stream) renew(w permit.Worker) error {
 	s.renewing.Lock()
 	defer s.renewing.Unlock()
 
 	urls, _ := s.g.watchURLs()
-	lacksNode := slices.ContainsFunc(urls, func(url string) bool { return !slices.Contains(s.urls, url) })
+	sameNodes := slices.Equal(slices.Sorted(slices.Values(urls)), slices.Sorted(slices.Values(s.urls)))
 	isOld := time.Until(s.caller.Expires) <= tunnel.CertLifetime-renewAfter
-	if !lacksNode && !isOld && s.caller.Issuer == s.g.currentKey().Pin() {
+	if sameNodes && !isOld && s.caller.Issuer == s.g.currentKey().Pin() {
 		return nil
 	}
 
@@ -97,8 +97,8 @@ func (s *stream) renew(w permit.Worker) error {
 	return s.wire.Send(&tunnel.Down{Welcome: &welcome})
 }
 
-// announceNodes tells the worker of each new node at once, until ctx is done. By its next heartbeat, all nodes that it
-// knows may have left.
+// announceNodes tells the worker of each new or removed node at once, until ctx is done. By its next heartbeat, all nodes
+// that it knows may have left.
 func (s *stream) announceNodes(ctx context.Context) {
 	for ctx.Err() == nil {
 		_, changed := s.g.watchURLs()

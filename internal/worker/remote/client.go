@@ -183,6 +183,7 @@ func (c *Client) join(ctx context.Context) error {
 func (c *Client) setWelcome(w tunnel.Welcome) error {
 	return c.update(func(id *identity) {
 		id.Welcome = w
+		id.JoinURLs = c.cfg.URLs
 		c.cert = w.Cert
 		c.pin = w.Pin
 	})

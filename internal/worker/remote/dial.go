@@ -131,7 +131,7 @@ func isWrongCluster(err error) bool { return errors.Is(err, tunnel.ErrWrongClust
 
 // nextPin selects the gateway key for the next tunnel, after no URL has shown the failed one. If a server has another key,
 // the cluster may have been restored from a backup that is older than a key rotation. The worker then tries its token's
-// key, as a new worker would.
+// key, at the URLs that identity.allowsOlderKey accepts.
 func (c *Client) nextPin(failed string, sawOtherKey bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,9 +147,14 @@ func (c *Client) dialURL(ctx context.Context, url, pin string) (net.Conn, error)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", url, err)
 	}
+
 	c.mu.Lock()
+	if !c.identity.allowsOlderKey(url, c.cfg.URLs) {
+		pin = c.identity.Welcome.Pin
+	}
 	conn := tls.Client(raw, tunnel.ClientTLS(pin, c.identity.Key, c.cert))
 	c.mu.Unlock()
+
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
 		return nil, fmt.Errorf("connect to %s: %w", url, err)

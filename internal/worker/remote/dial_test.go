@@ -67,9 +67,11 @@ func TestDialUsesTheTokensKeyOnlyIfNoURLHasTheCurrentOne(t *testing.T) {
 	token, _ := tunnel.NewToken([]byte("first"))
 	restored := serveKey(t, "first")
 	current := serveKey(t, "rotated")
-	c, err := NewClient(ClientConfig{URLs: []string{serveKey(t, "foreign").URL, restored.URL, current.URL}, Token: token})
+	removed := serveKey(t, "first")
+	c, err := NewClient(ClientConfig{URLs: []string{removed.URL, serveKey(t, "foreign").URL}, Token: token})
 	if err == nil {
-		err = c.setWelcome(tunnel.Welcome{Pin: tunnel.NewKey([]byte("rotated")).Pin(), Cert: c.cert})
+		nodes := []string{restored.URL, current.URL}
+		err = c.setWelcome(tunnel.Welcome{Pin: tunnel.NewKey([]byte("rotated")).Pin(), Cert: c.cert, Nodes: nodes})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -93,5 +95,9 @@ func TestDialUsesTheTokensKeyOnlyIfNoURLHasTheCurrentOne(t *testing.T) {
 	current.Close()
 	wantDials("", restored.URL)
 	restored.Close()
-	wantDials("", "")
+	wantDials("", "", "")
+
+	moved := serveKey(t, "first")
+	c.cfg.URLs = []string{removed.URL, moved.URL}
+	wantDials("", moved.URL)
 }

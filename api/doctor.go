@@ -127,7 +127,7 @@ func (h *clusterHandler) runHealthChecks(ctx context.Context, in *ReadInput) (*s
 	if h.doctor == nil {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "this server has no health checks")
 	}
-	status, err := h.showStatus(ctx, in)
+	status, err := h.showStatus(ctx, &statusInput{ReadInput: *in})
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ type routePolicy int
 const (
 	onThisNode    routePolicy = iota // the node that received it
 	onReplica                        // a node with the Raft log, after the read barrier; others forward it
-	preferReplica                    // like onReplica, but this node if it knows no leader and reaches no voter
+	preferReplica                    // like onReplica, but with ?partial=true, this node if it reaches no leader or voter
 	proxyToLeader                    // the leader; others forward it
 	leaderWrite                      // the leader; others redirect with 307 if they can, or forward it
 )
@@ -73,7 +73,10 @@ func (rt *router) route(policy routePolicy, w http.ResponseWriter, r *http.Reque
 				rt.proxy(w, r, voter, "voter ")
 				return nil, false
 			}
-			if leader, _ := rt.cluster.Leader(); policy == preferReplica && leader.ID == "" {
+
+			// Other clients would read the missing counts as those of an idle cluster.
+			partial, _ := boolOption(r.URL.Query(), "partial")
+			if leader, _ := rt.cluster.Leader(); policy == preferReplica && partial && leader.ID == "" {
 				return rt.attachState(w, r, opts.Index)
 			}
 		}

@@ -280,11 +280,12 @@ func TestStatusWithoutLeaderOrState(t *testing.T) {
 	w.Elect("")
 
 	var status api.Status
-	survivor.Call("GET", "/api/v1/status", "").Want(200).Decode(&status)
+	survivor.Call("GET", "/api/v1/status?partial=true", "").Want(200).Decode(&status)
 	if !status.NoState || status.Node != "b" || len(status.Members) != 2 {
 		t.Errorf("status = %+v, want the members and no state", status)
 	}
 
 	survivor.Call("GET", "/api/v1/builds", "").WantProblem(503, api.CodeNoLeader)
-	survivor.CallWithoutToken("GET", "/api/v1/status", "").Want(401)
+	survivor.Call("GET", "/api/v1/status", "").WantProblem(503, api.CodeNoLeader)
+	survivor.CallWithoutToken("GET", "/api/v1/status?partial=true", "").Want(401)
 }

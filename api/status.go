@@ -157,7 +157,12 @@ func describeStatusCounts(schemas huma.Registry) {
 	jobs.Properties["placed"].Description = "Number of jobs placed on a node"
 }
 
-func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{ Body Status }, error) {
+type statusInput struct {
+	ReadInput
+	Partial bool `query:"partial" doc:"If no node with the cluster's state is reachable, respond with no_state instead of 503"`
+}
+
+func (h *clusterHandler) showStatus(ctx context.Context, _ *statusInput) (*struct{ Body Status }, error) {
 	state := stateOf(ctx)
 	v := Status{
 		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version, Index: state.Index(), Time: h.now(),

@@ -282,7 +282,7 @@ func (c *Client) Leader(ctx context.Context) (api.LeaderView, error) {
 // Status returns the status of the cluster.
 // If the node reaches no copy of the state, it returns both a status with NoState and the problem no_leader.
 func (c *Client) Status(ctx context.Context) (api.Status, error) {
-	return c.getStatus(ctx, nil)
+	return c.getStatus(ctx, url.Values{})
 }
 
 // StaleStatus is like Status, but the node does not wait for the leader's index.
@@ -291,6 +291,7 @@ func (c *Client) StaleStatus(ctx context.Context) (api.Status, error) {
 }
 
 func (c *Client) getStatus(ctx context.Context, query url.Values) (api.Status, error) {
+	query.Set("partial", "true")
 	s, err := get[api.Status](ctx, c, "/status", query)
 	if err == nil && s.NoState {
 		return s, &api.Problem{

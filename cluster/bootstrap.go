@@ -91,6 +91,7 @@ func (b *bootstrapper) run(ctx context.Context) error {
 		if time.Since(lastWarning) >= 10*time.Second {
 			lastWarning = time.Now()
 			b.c.log.Warn("cannot join or create the cluster yet; retrying", "error", err)
+			saveJoinError(b.c.cfg.DataDir, err)
 		}
 		if !retry.Wait(ctx) {
 			return fmt.Errorf("wait for the hosts in --join: %w", ctx.Err())

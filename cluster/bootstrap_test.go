@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -34,11 +36,19 @@ func startEmpty(t *testing.T, network *Memory, token string, host int) startingN
 	return n
 }
 
+func (n startingNode) joinError() string {
+	text, _ := os.ReadFile(filepath.Join(n.cfg.DataDir, "join-error"))
+	return string(text)
+}
+
 // awaitCluster runs the node once it has an identity, and returns its cluster's ID.
 func (n startingNode) awaitCluster() string {
 	n.t.Helper()
 	if err := <-n.joined; err != nil {
 		n.t.Fatal(err)
+	}
+	if reason := n.joinError(); reason != "" {
+		n.t.Errorf("a member has the join error %q", reason)
 	}
 
 	n.run()
@@ -60,6 +70,9 @@ func wantWaiting(t *testing.T, nodes ...startingNode) {
 	for _, n := range nodes {
 		if len(n.joined) > 0 {
 			t.Fatalf("%s has stopped waiting: %v", n.cfg.Offer.Name, <-n.joined)
+		}
+		if n.joinError() == "" {
+			t.Errorf("%s has not saved why it waits", n.cfg.Offer.Name)
 		}
 	}
 }
@@ -155,6 +168,24 @@ func TestBootstrapTokenNeedsJoinHosts(t *testing.T) {
 	cfg.Token = bootstraptoken.New()
 	if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, ErrToken) {
 		t.Errorf("Open = %v, want ErrToken", err)
+	}
+}
+
+// The package starts a node when it is installed, so a host can have its own cluster before it gets the token.
+func TestBootstrapTokenOnMemberOfAnotherCluster(t *testing.T) {
+	id, err := newClusterIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	c := &Cluster{cfg: Config{Token: bootstraptoken.New()}}
+	if err := c.checkToken(id); !errors.Is(err, ErrWrongCluster) {
+		t.Errorf("got %v, want ErrWrongCluster", err)
+	}
+
+	id.RetiredCAs = [][]byte{id.CACert}
+	if err := c.checkToken(id); err != nil {
+		t.Errorf("after a key rotation: %v", err)
 	}
 }
 

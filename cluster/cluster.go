@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -151,17 +152,25 @@ func (c *Cluster) createCluster(id *Identity) error {
 	return c.setIdentity(id)
 }
 
-// checkToken rejects a join token of another cluster on a node that is already a member. A token that a key rotation
+// checkToken rejects a token of another cluster on a node that is already a member. A token that a key rotation
 // replaced is ignored, because it may still be in the node's service file.
 func (c *Cluster) checkToken(id *Identity) error {
-	if c.cfg.Token == "" || bootstraptoken.Secret(c.cfg.Token) != nil { // a bootstrap token names no cluster
+	if c.cfg.Token == "" {
 		return nil
 	}
-	t, err := parseToken(c.cfg.Token)
-	if err != nil {
-		return err
+
+	var isOwn bool
+	if secret := bootstraptoken.Secret(c.cfg.Token); secret != nil {
+		isOwn = bytes.Equal(secret, id.JoinSecret) || len(id.RetiredCAs) > 0 // a rotation deletes the first secret
+	} else {
+		t, err := parseToken(c.cfg.Token)
+		if err != nil {
+			return err
+		}
+		isOwn = id.knowsCA(t.fingerprint()) || t.cluster == clusterTag(id.ClusterID)
 	}
-	if !id.knowsCA(t.fingerprint()) && t.cluster != clusterTag(id.ClusterID) {
+
+	if !isOwn {
 		return fmt.Errorf("%w: this node %s belongs to cluster %s but the token is for another; omit --join and --token, "+
 			"or move %s away to join the other cluster", ErrWrongCluster, id.NodeID, id.ClusterID, c.cfg.DataDir)
 	}
@@ -235,6 +244,8 @@ func (c *Cluster) Token() string {
 // belongs to another cluster. It can also return ErrTokenRefused, ErrJoinSelf or ctx's error. A member that missed a
 // key rotation gets the new keys if Config.Token is the new join token.
 func (c *Cluster) Join(ctx context.Context) error {
+	defer deleteJoinError(c.cfg.DataDir)
+
 	id := c.Identity()
 	if secret := bootstraptoken.Secret(c.cfg.Token); secret != nil {
 		if id.NodeID != "" {

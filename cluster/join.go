@@ -122,6 +122,7 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 		if time.Since(lastWarning) >= 10*time.Second {
 			lastWarning = time.Now()
 			j.log.Warn("cannot join the cluster yet; retrying", "join", strings.Join(j.cfg.Join, ","), "error", lastErr)
+			saveJoinError(j.cfg.DataDir, lastErr)
 		}
 		if !retry.Wait(ctx) {
 			return nil, fmt.Errorf("join %s: %w", strings.Join(j.cfg.Join, ","), ctx.Err())

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -139,7 +140,7 @@ func (r *remote) findToken() (string, error) {
 	if r.tokenFile != "" {
 		token, err := flags.ReadSecret(r.tokenFile)
 		if err != nil {
-			return "", fmt.Errorf("--token-file: %w", err)
+			return "", cmp.Or(notJoinedError(filepath.Dir(r.tokenFile)), fmt.Errorf("--token-file: %w", err))
 		}
 		r.emptyTokenFile = token == ""
 		return token, nil
@@ -155,9 +156,22 @@ func (r *remote) findToken() (string, error) {
 	case errors.Is(err, os.ErrPermission):
 		return "", fmt.Errorf("no permission to read the API token in %s; run the command with sudo, or use --token-file", path)
 	default:
+		if err := notJoinedError(r.dataDir); err != nil {
+			return "", err
+		}
 		return "", fmt.Errorf("no API token in %s; on a node's host, set --data-dir; "+
 			"on another host, run `narwhal login URL`, or use --token-file or NARWHAL_TOKEN", path)
 	}
+}
+
+// notJoinedError returns an error if dir is the data directory of a node that is waiting to join, and nil otherwise.
+func notJoinedError(dir string) error {
+	reason, _ := os.ReadFile(filepath.Join(dir, "join-error"))
+	if len(reason) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the node in %s has not joined a cluster yet: %s\n"+
+		"check that the hosts in its --join are running and reachable; the node keeps trying", dir, reason)
 }
 
 // addHint adds advice to connection and authentication errors.

@@ -163,6 +163,20 @@ func (tx *txn) pushedBy(b *Build) string {
 			return push.Commit.PushedBy
 		}
 	}
+	return tx.botOfMissedPush(c)
+}
+
+// botOfMissedPush returns the login of the bot to which catch-up has attributed the commit of a pull request, or "".
+// A later event, such as a label, does not name the commit's author.
+func (tx *txn) botOfMissedPush(c *Commit) string {
+	for _, push := range tx.pushesOf(c) {
+		if !push.Missed || push.Commit.Event != EventPullRequest || push.Commit.SHA != c.SHA {
+			continue
+		}
+		if b, ok := tx.policy().botOf(push); ok {
+			return b.login
+		}
+	}
 	return ""
 }
 

@@ -233,6 +233,28 @@ func TestTrust(t *testing.T) {
 	})
 }
 
+func TestReopeningKeepsTheBot(t *testing.T) {
+	forEachForge(t, func(t *testing.T, fx *fixture) {
+		fx.wantBuilds("", pull(1, 1))
+		pushed := pull(1, 2)
+		pushed.CommitAuthor = "dependabot[bot]"
+
+		hook := fx.wantBuilds("1 synchronize", pushed)[0].Commit
+		hook.Facts.ID = "1"
+		hook.Delivery = "reopening"
+		hook.Action = "reopened"
+		hook.Reopened = true
+		hook.Pusher = "otter"
+		added := fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: hook.Key(), Commit: hook}})
+
+		b, _ := fx.state.Build(added.Build)
+		job := &fsm.Job{ID: fsm.JobID{Build: b.ID, Seq: 1}, Kind: fsm.KindRun, Repo: repo, Spec: &pipeline.Job{}}
+		if added.Known || fx.state.JobGrant(b, job).Bot == "" {
+			t.Errorf("build %d is not a new build of the bot", b.ID)
+		}
+	})
+}
+
 func TestFailedCheckLosesNothing(t *testing.T) {
 	forEachForge(t, func(t *testing.T, fx *fixture) {
 		fx.wantBuilds("")

@@ -45,15 +45,21 @@ var outagePhrases = []string{
 	"could not resolve host", "could not resolve proxy", "failure in name resolution", "server misbehaving",
 
 	"timed out", "i/o timeout", "handshake timeout", "client.timeout", "deadline exceeded", "no response within",
-	"operation too slow",
+	"operation too slow", "connection timeout",
 
 	"early eof", "unexpected eof", ": eof", "empty reply", "hung up unexpectedly", "non-properly terminated",
-	"could not read from remote repository",
+	"could not read from remote repository", "error in the pull function", "ssl_error_syscall", "not closed cleanly",
 
-	"rate limit", "too many requests", "toomanyrequests", "returned error: 429",
+	"rate limit", "too many requests", "toomanyrequests",
 
-	"returned error: 5", "http status: 5", "internal server error", "bad gateway", "service unavailable",
-	"service temporarily unavailable", "gateway timeout", "gateway time-out",
+	"internal server error", "bad gateway", "service unavailable", "service temporarily unavailable",
+	"gateway timeout", "gateway time-out",
+}
+
+// statusPhrases name the HTTP status of an outage, so the rest of the response does not matter.
+var statusPhrases = []string{
+	"returned error: 429", "returned error: 5", "http status: 5", "tunnel failed, response 5", "received http code 5",
+	"500 internal server error", "502 bad gateway", "503 service unavailable",
 }
 
 // refusalPhrases can accompany one of outagePhrases, although the server is up.
@@ -66,5 +72,9 @@ var refusalPhrases = []string{
 func IsOutage(text string) bool {
 	text = strings.ToLower(text)
 	has := func(phrase string) bool { return strings.Contains(text, phrase) }
+
+	if slices.ContainsFunc(statusPhrases, has) {
+		return true
+	}
 	return slices.ContainsFunc(outagePhrases, has) && !slices.ContainsFunc(refusalPhrases, has)
 }

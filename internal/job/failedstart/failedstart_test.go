@@ -12,6 +12,10 @@ func TestIsOutage(t *testing.T) {
 		"Error response from daemon: toomanyrequests: retry later":                                 true,
 		"Error response from daemon: received unexpected HTTP status: 503 Service Unavailable":     true,
 		"503 Service Unavailable: Vault is sealed":                                                 true,
+		"500 Internal Server Error: local node not active but active cluster node not found":       true,
+		"fatal: unable to access 'https://git.test/a/b/': SSL connection timeout":                  true,
+		"fatal: unable to access 'https://git.test/a/b/': CONNECT tunnel failed, response 503":     true,
+		"gnutls_handshake() failed: Error in the pull function.":                                   true,
 
 		"fatal: unable to access 'https://git.test/a/timeout/': The requested URL returned error: 403": false,
 		"git@git.test: Permission denied (publickey). fatal: Could not read from remote repository.":   false,

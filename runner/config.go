@@ -81,7 +81,7 @@ type Config struct {
 	Farewell   time.Duration // how long Run waits at shutdown for the leader to acknowledge reports; default 2 s
 	Adopt      time.Duration // how long to retry adoption if the executor does not respond; default 1 min
 
-	Plans    int           // maximum number of concurrent plan jobs; default 4
+	Plans    int           // maximum number of concurrent plan jobs, apart from slow ones; default 4
 	LogBytes int64         // maximum total size of job logs; default 10 GiB
 	LogAge   time.Duration // maximum age of a job log; default 30 days
 	LogCount int           // maximum number of job logs; default 50,000

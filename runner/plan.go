@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
@@ -10,14 +11,34 @@ import (
 	"github.com/codepr/narwhal/runner/internal/planner"
 )
 
-// plan runs a plan job: it reads the commit's pipeline file and computes the build's jobs.
-func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
+// planSlotTime is how long a plan job keeps its slot. A slower one waits for a server, which must not delay other
+// repositories. The leader limits the total.
+const planSlotTime = 3 * time.Second
+
+// takePlanSlot waits for a slot until ctx is done.
+func (r *Runner) takePlanSlot(ctx context.Context) (release func(), ok bool) {
 	select {
 	case r.planSlots <- struct{}{}:
-		defer func() { <-r.planSlots }()
-	case <-a.prepCtx.Done():
+	case <-ctx.Done():
+		return nil, false
+	}
+
+	timer := time.AfterFunc(planSlotTime, func() { <-r.planSlots })
+	return func() {
+		if timer.Stop() {
+			<-r.planSlots
+		}
+	}, true
+}
+
+// plan runs a plan job: it reads the commit's pipeline file and computes the build's jobs.
+func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
+	release, ok := r.takePlanSlot(a.prepCtx)
+	if !ok {
 		return erroredOutcome(errStopped, fsm.CauseNodeLost), nil
 	}
+	defer release()
+
 	r.mu.Lock()
 	if a.state == running {
 		r.outbox.put(link.Report{Ref: a.ref, Started: true})

@@ -16,6 +16,8 @@ type candidate struct {
 	reservedFor  *fsm.Job // the starving job for which the node is reserved
 	closed       bool     // it gets no more jobs in this round, except plan jobs
 	removable    bool     // see isRemovable; set only for the nodes of round.open
+
+	planning map[string]bool // the repositories with a plan job here; nil unless plans counts extra slots
 }
 
 func candidates(sel *selector, fleet Fleet) []*candidate {
@@ -52,7 +54,7 @@ func plansOn(s *fsm.State, node fsm.NodeID) int {
 // accepts reports whether the node has room for a job. The job's class decides whether it may run there.
 func (c *candidate) accepts(j *fsm.Job) bool {
 	if j.Kind == fsm.KindPlan {
-		return c.plans > 0
+		return c.plans > 0 && !c.planning[j.Repo]
 	}
 	return c.hasRoom(j.Request())
 }
@@ -68,6 +70,9 @@ func fits(r, free pipeline.Resources) bool {
 func (c *candidate) assign(s *fsm.State, j *fsm.Job) {
 	if j.Kind == fsm.KindPlan {
 		c.plans--
+		if c.planning != nil {
+			c.planning[j.Repo] = true
+		}
 		return
 	}
 	r := j.Request()
@@ -160,6 +165,9 @@ func (p *preferences) locality(c *candidate) (bonus float64) {
 
 func (c *candidate) loadWith(j *fsm.Job) float64 {
 	if j.Kind == fsm.KindPlan {
+		if c.planning != nil {
+			return float64(plansPerStalledNode-c.plans) / plansPerNode
+		}
 		return float64(plansPerNode-c.plans) / plansPerNode
 	}
 	r, capacity := j.Request(), &c.node.Capacity

@@ -101,6 +101,9 @@ func newRound(sel *selector, fleet Fleet, now time.Time) *round {
 	for _, c := range r.nodes {
 		if r.queue.hasPlans && c.node.Worker == nil {
 			c.plans = freePlanSlots(sel.state, c.node)
+			if c.plans <= 0 {
+				r.addExtraPlanSlots(c)
+			}
 		}
 		if r.isOpen(c) {
 			c.removable = isRemovable(sel.state, c.node)

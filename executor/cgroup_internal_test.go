@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"maps"
@@ -54,6 +55,28 @@ func TestNoOutcomeWhileTheHostIsStopping(t *testing.T) {
 		if err := manager.docker("n-1").checkShutdown(t.Context(), task); !errors.Is(err, want) {
 			t.Errorf("%s: error = %v, want %v", state, err, want)
 		}
+	}
+}
+
+// cancelingWriter cancels a context at the first write.
+type cancelingWriter context.CancelFunc
+
+func (cancel cancelingWriter) Write(p []byte) (int, error) {
+	cancel()
+	return len(p), nil
+}
+
+func TestNoOutcomeAfterShutdownStopsTheEngine(t *testing.T) {
+	manager := newFakeSystemd(t)
+	manager.change(func() { manager.state = "stopping" })
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := &dockerRun{d: manager.docker("n-1"), t: sliceSetup(t, 1).t}
+	r.d.log = slog.New(slog.NewTextHandler(cancelingWriter(cancel), nil)) // the first retry logs a warning
+
+	if o, err := r.outcomeWithoutEngine(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("outcome = %+v, error = %v", o, err)
 	}
 }
 

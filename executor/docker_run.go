@@ -65,7 +65,7 @@ func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 		return err
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errEngineDown) {
-		return r.outcomeDespite(errEngineDown), nil
+		return r.outcomeWithoutEngine(watchCtx)
 	}
 	return o, err
 }

@@ -98,6 +98,16 @@ func isDiskFailure(err error) bool {
 	return errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EDQUOT)
 }
 
+// outcomeWithoutEngine is outcomeDespite for an engine that is down. A shutdown of the host also stops the engine, and
+// can make a step exit with 0, so it returns no outcome then.
+func (r *dockerRun) outcomeWithoutEngine(ctx context.Context) (fsm.Outcome, error) {
+	err := r.d.retry(ctx, "wait for attempt "+r.t.Ref.String(), func() error { return r.d.checkShutdown(ctx, r.t) })
+	if err != nil {
+		return fsm.Outcome{}, err
+	}
+	return r.outcomeDespite(errEngineDown), nil
+}
+
 // outcomeDespite returns the outcome of a job whose processes have ended, but whose host has a failure. It trusts only a
 // pass, because that failure may also have hit a step or a service. A later Sweep removes the containers.
 func (r *dockerRun) outcomeDespite(failure error) fsm.Outcome {

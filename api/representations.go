@@ -154,6 +154,8 @@ type Attempt struct {
 
 	LogOneCopy      bool  `json:"log_one_copy,omitempty" doc:"True if no second node had the end of the log when the result was reported, until the whole log has two copies"`
 	LogMissingBytes int64 `json:"log_missing_bytes,omitempty" doc:"Number of bytes that the stored log lacks"`
+
+	Outage bool `json:"outage,omitempty" doc:"True if the attempt did not start because a server was down or rate-limited"`
 }
 
 // Node is the API representation of a node: its membership status and its capacity for jobs.
@@ -292,6 +294,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			EndedAt: a.EndedAt, Resources: a.Resources, Throttled: a.Throttled, BuildCache: a.BuildCache,
 		}
 		attempt.LogOneCopy, attempt.LogMissingBytes = logCondition(s, j, a)
+		attempt.Outage = a.FailedStart.Waits()
 		attempt.NodeName = nodeNameOf(s, &a)
 		v.Node, v.Waiting = a.Node, a.PendingApprovals()
 		v.Attempts = append(v.Attempts, attempt)

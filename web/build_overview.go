@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
@@ -35,8 +36,24 @@ func (p *Pages) newOverview(r *http.Request, v *buildPage) *buildOverview {
 	timeline := api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, v.Build.ID)}
 	if _, err := p.api.Do(r, timeline, &o.Timeline); err != nil {
 		p.log.Debug("read timeline", "build", v.Build.ID, "error", err) // the page renders without a timeline
+	} else {
+		omitRepeatedTries(o.Timeline, v.Jobs)
 	}
 	return o
+}
+
+// omitRepeatedTries removes the events of all but the last of a job's attempts during an outage.
+func omitRepeatedTries(t *api.Timeline, jobs []*jobCard) {
+	byID := make(map[fsm.JobID]*jobCard)
+	for _, c := range jobs {
+		byID[c.ID] = c
+	}
+
+	all := len(t.Moments)
+	t.Moments = slices.DeleteFunc(t.Moments, func(e api.TimelineEvent) bool {
+		return e.Job != nil && byID[*e.Job] != nil && byID[*e.Job].AttemptTitle(e.Attempt) == ""
+	})
+	t.LeftOut += all - len(t.Moments)
 }
 
 // hasNotes reports whether the job's row in the overview would show more than its row in the list.

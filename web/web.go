@@ -111,6 +111,7 @@ func parseTemplates(a assets) (*template.Template, error) {
 		"clock":          clockTag,
 		"action":         describeAction,
 		"deliveryStatus": deliveryStatus,
+		"outageText":     func() string { return statustext.Outage },
 		"statusText":     statustext.Of,
 		"statusDetail":   statustext.Detail,
 		"eventName":      eventName,

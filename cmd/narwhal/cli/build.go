@@ -159,26 +159,13 @@ func showJobs(w io.Writer, b api.Build) {
 	for _, j := range b.Jobs {
 		terminal.Row(w, j.ID, nameWithTitle(&j), terminal.Marked(j.Status, jobStatus(&j)), "",
 			terminal.Took(j.StartedAt, j.EndedAt), "", "", "")
-		for _, a := range j.Attempts {
-			node := a.NodeName
-			if node == "" {
-				node = string(a.Node)
-			}
-			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N),
-				terminal.Marked(a.Status, terminal.Plain(statustext.Of(a.Status, a.Cause, a.Reason))), node,
-				terminal.Took(a.StartedAt, a.EndedAt),
-				formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), peakMemoryCell(a.PeakMemory))
-			for _, step := range a.Steps {
-				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "",
-					terminal.Took(step.StartedAt, step.EndedAt), formatExitCode(step.Status, step.ExitCode),
-					formatCPUTime(step.CPUTime), peakMemoryCell(step.PeakMemory))
-			}
-		}
+		showAttempts(w, &j)
 	}
 	for _, j := range b.Jobs {
 		if detail := statustext.Detail(j.Cause, j.Reason); detail != "" && j.Reason != b.Reason {
 			showReason(w, j.Name+": "+detail)
 		}
+		showOutage(w, &j)
 		showLogWarnings(w, &j)
 		if len(j.RetrySteps) > 0 && b.Status.Terminal() {
 			step := fsm.ShellQuote(j.RetrySteps[len(j.RetrySteps)-1])
@@ -212,6 +199,7 @@ func showLogWarnings(w io.Writer, j *api.Job) {
 	for _, a := range j.Attempts {
 		log := fmt.Sprintf("%s: the log of attempt %d", j.Name, a.N)
 		switch {
+		case j.AttemptTitle(a.N) == "":
 		case a.LogMissingBytes > 0:
 			terminal.Row(w, terminal.Warning("warning"), fmt.Sprintf("%s lacks %d bytes", log, a.LogMissingBytes))
 		case a.LogOneCopy:

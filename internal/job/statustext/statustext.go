@@ -57,6 +57,12 @@ var (
 // memoryShortage matches the stored reason of a job that was killed below its limit. It has the cause of a lost node.
 var memoryShortage = lazyregexp.New(`(?:^|: )the node ran out of memory: `)
 
+// unreadVault matches the stored reason of a job that did not get its secrets. It has the cause of an invalid file.
+var unreadVault = lazyregexp.New(`(?:^|: )read secrets from Vault: `)
+
+// Outage replaces the result of Of for an attempt that has found a server down or rate-limited.
+const Outage = "not started: server unavailable"
+
 // Of returns a short text for a status and its cause, such as "failed", "timed out" or "not run: test failed". reason
 // is the stored reason, and may be empty. The text can contain a job's name, which a user has chosen.
 func Of(status fsm.Status, cause fsm.Cause, reason string) string {
@@ -81,6 +87,8 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 		return string(status) + ": artifacts not saved"
 	case cause == fsm.CauseNodeLost && memoryShortage.MatchString(reason):
 		return string(status) + ": node out of memory"
+	case cause == fsm.CauseConfig && unreadVault.MatchString(reason):
+		return string(status) + ": cannot read from Vault"
 	case explanations[cause] != "":
 		return string(status) + ": " + explanations[cause]
 	}

@@ -20,6 +20,7 @@ func TestOf(t *testing.T) {
 		{fsm.Failed, fsm.CauseTimeout, "", "timed out", false},
 		{fsm.Failed, fsm.CauseOOM, "", "failed: out of memory", false},
 		{fsm.Errored, fsm.CauseNodeLost, "", "errored: node lost", false},
+		{fsm.Errored, fsm.CauseConfig, "read secrets from Vault: 503", "errored: cannot read from Vault", true},
 		{fsm.Errored, "a_later_cause", "", "errored", false},
 		{fsm.Canceled, fsm.CauseCanceled, "canceled by otter", "canceled", true},
 		{fsm.Canceled, fsm.CauseSkipped, "", "skipped", false},

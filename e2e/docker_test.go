@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -272,15 +273,17 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 	})
 }
 
-// missingImage is slow: the pull is retried twice, after 5 s and 20 s.
+// missingImage names a registry that stays down.
 func missingImage(t *testing.T, tc *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, tc), repository(t)
 	const name = "127.0.0.1:1/no/such:image"
+	must(t, c.SetSetting(t.Context(), "e2e/**", "outage-wait", "2s"))
+
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
-	if j := job(t, b, "build"); j.Cause != fsm.CauseImagePull || len(j.Attempts) != 3 ||
+	if j := job(t, b, "build"); j.Cause != fsm.CauseImagePull || j.EndedAt.Sub(j.Attempts[0].EndedAt) < 2*time.Second ||
 		!strings.Contains(j.Reason, "pull image "+name) {
-		t.Errorf("want three attempts, and the image's name: %s", summarize(b))
+		t.Errorf("want a wait of 2 s, and the image's name: %s", summarize(b))
 	}
 	if !strings.Contains(b.Reason, name) {
 		t.Errorf("the build's reason is %q", b.Reason)

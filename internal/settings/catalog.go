@@ -211,7 +211,7 @@ func jobSettings() []Definition {
 		},
 		{
 			Name: failedstart.WaitSetting, Kind: KindDuration, Scope: Anywhere, Default: failedstart.DefaultWait,
-			Label: "Wait during an outage", Section: limitSection, Units: durationUnits, check: checkOutageWait,
+			Label: "Wait during an outage", Section: limitSection, Units: durationUnits, Restricted: true,
 			Summary: "How long a job waits for a git server, forge, registry or Vault that is down",
 		},
 		{

@@ -144,11 +144,3 @@ func checkWorkflowPattern(entry string) error {
 	}
 	return nil
 }
-
-// checkOutageWait limits the wait, because a job keeps an attempt for each try.
-func checkOutageWait(value string) error {
-	if d, _ := positiveDuration(value); d > 24*time.Hour {
-		return errors.New("the limit is 24h")
-	}
-	return nil
-}

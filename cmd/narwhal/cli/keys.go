@@ -52,8 +52,7 @@ same command line. This needs no running node. The cluster is created when all
 hosts in --join are up. A node that loses its disk then joins it again.
 
 Protect the token like the join token. It is valid until the keys are rotated.`,
-		Example: `narwhal keys bootstrap-token > token
-narwhal node --join rack-1,rack-2,rack-3 --token-file token`,
+		Example: "narwhal keys bootstrap-token > token",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), bootstraptoken.New())

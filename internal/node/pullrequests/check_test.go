@@ -206,7 +206,7 @@ func TestFacts(t *testing.T) {
 	})
 }
 
-func TestTrust(t *testing.T) {
+func TestMissedPullRequestKeepsItsTrust(t *testing.T) {
 	forEachForge(t, func(t *testing.T, fx *fixture) {
 		fx.wantBuilds("")
 		fork := pull(1, 1)

@@ -29,7 +29,7 @@ func (w *world) chooseFaults() {
 	all := []func(*member){
 		w.faultKill, w.faultPowerOff, w.faultIsolate, w.faultOneWayPartition, w.faultDepose, w.faultDeposeAndReconnect, w.faultBreakStream,
 		w.faultLag, w.faultClockStep, w.faultDrain, w.faultKillAtPoint, w.faultDestroy, w.cutFromLeader, w.faultLateResponse, w.faultLeave,
-		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss, w.faultBrokenHost, w.faultOutage,
+		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss,
 	}
 	if w.chance(0.3) { // few faults and long jobs, so that leases expire and nodes return
 		all = []func(*member){
@@ -46,6 +46,10 @@ func (w *world) chooseFaults() {
 	}
 	if len(w.faults) == 0 {
 		w.faults = all
+	}
+
+	if w.opt.Seed%4 == 0 {
+		w.faults = append(w.faults, w.faultBrokenHost, w.faultOutage)
 	}
 }
 

@@ -34,7 +34,7 @@ type check struct {
 	skipped         map[string]time.Time // by repository: runs due before this time were missed and need not start
 	scheduledBuilds map[string]int       // number of scheduled builds, by repository
 	scheduledSince  map[string]time.Time // since when each repository has had its schedule
-	setBackFrom     time.Time            // the latest time from which the state has stepped far back
+	setBackFrom     time.Time            // runs that are due until then may be lost to a far step back
 	holdsSlot       map[fsm.BuildID]bool // builds that hold a slot in the build-level group
 	heads           map[string]string    // the commit of each repository's newest push
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -13,8 +14,11 @@ func (c *check) checkTime(before, s *fsm.State, commands []fsm.Command) {
 		return
 	}
 
-	if from := before.Now(); from.Sub(s.Now()) > 3*time.Hour && from.After(c.setBackFrom) {
-		c.setBackFrom = from
+	if from := before.Now(); from.Sub(s.Now()) > 3*time.Hour {
+		if actual := startTime().Add(c.w.now); from.Sub(actual) > 3*time.Hour {
+			from = actual // the runs after the correction must start
+		}
+		c.setBackFrom = slices.MaxFunc([]time.Time{c.setBackFrom, from, s.Now()}, time.Time.Compare)
 	}
 
 	at := commands[len(commands)-1].At

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -63,6 +64,11 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	if err != nil {
 		return err
 	}
+
+	if log, err := os.Stat(filepath.Join(n.cfg.DataDir, "raft", "raft.db")); err == nil {
+		n.lastRun = log.ModTime()
+	}
+
 	c := n.cfg.Cluster
 	machine := withApplyDelay(n.replica, c.ApplyDelay, func() cluster.Stats { return n.cluster.Stats() })
 	n.cluster, err = cluster.Open(cluster.Config{
@@ -107,6 +113,7 @@ func (n *node) join(ctx context.Context) error {
 		return err
 	}
 	n.clock = clock.Open(filepath.Join(n.cfg.DataDir, "clock.json"), id.NodeID)
+	n.clock.ContinueFrom(n.lastRun)
 	if n.auth, err = access.NewAuth(id.APISecret, n.clock.Now); err != nil {
 		return err
 	}

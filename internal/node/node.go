@@ -22,6 +22,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/agent"
@@ -70,6 +71,7 @@ type node struct {
 	leaderTerm atomic.Uint64 // the last term in which this node was leader and applied its backlog
 
 	clock          *clock.Clock
+	lastRun        time.Time   // when an earlier process last wrote the Raft log; zero if none has
 	clocksCompared atomic.Bool // all live voters have responded once
 
 	// Scheduling and running jobs.

@@ -78,3 +78,14 @@ func TestSettledFollowsOnlyALastingJump(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstStartAfterUpgradeNoticesJump(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := Open("", "a").setError(year)
+		c.ContinueFrom(time.Now())
+
+		if got := time.Until(c.Settled()); got != 0 {
+			t.Errorf("the settled time is %s off", got)
+		}
+	})
+}

@@ -59,6 +59,14 @@ func (c *Clock) Settled() time.Time {
 	return c.update().Previous
 }
 
+// ContinueFrom sets the time of the node's last run, if that has saved none, as earlier releases do. Call it before any
+// other method. A zero time has no effect.
+func (c *Clock) ContinueFrom(last time.Time) {
+	if c.history.Previous.IsZero() {
+		c.history = history{Previous: last, Current: last}
+	}
+}
+
 // Save stores the settled time, so that the next start notices a wrong clock.
 func (c *Clock) Save() error {
 	data, err := json.Marshal(c.update())

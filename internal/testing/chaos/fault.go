@@ -3,7 +3,11 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -243,7 +247,24 @@ func breakGit(fault testcluster.GitFault) injectFunc {
 			pid = t.fleet.current[t.slot].PID()
 		}
 
+		if pid != testcluster.AllProcesses && !hasOpenedLedger(pid) {
+			return nil, errNotApplicable
+		}
+
 		repair, err := t.git.Break(pid, fault)
 		return func(context.Context) error { return repair() }, err
 	}
+}
+
+// errNotApplicable is returned by an injectFunc that has changed nothing.
+var errNotApplicable = errors.New("the fault does not apply now")
+
+// hasOpenedLedger reports whether a node or worker has started. Until then, it exits if git is broken, and leaves the
+// retry to its service manager.
+func hasOpenedLedger(pid int) bool {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	return slices.ContainsFunc(files, func(file string) bool {
+		path, _ := os.Readlink(file)
+		return filepath.Base(path) == "ledger"
+	})
 }

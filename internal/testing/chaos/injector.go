@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -125,6 +126,9 @@ func (inj *injector) inject(ctx context.Context, f fault, targetRole role, choic
 	}
 	inj.config.Logf("%s %s for %s", f.kind, name, duration.Round(100*time.Millisecond))
 	heal, err := f.inject(ctx, t)
+	if errors.Is(err, errNotApplicable) {
+		return nil
+	}
 	if ctx.Err() == nil && err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ hosts in --join are up. A node that loses its disk then joins it again.
 
 Protect the token like the join token. It is valid until the keys are rotated.`,
 		Example: "narwhal keys bootstrap-token > token",
-		Args: cobra.NoArgs,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), bootstraptoken.New())
 			return err

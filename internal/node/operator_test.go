@@ -29,6 +29,7 @@ type operator struct {
 	dir string
 
 	savedKeys, savedState []byte // the last backup
+	rotatedSinceSave      bool
 }
 
 var operatorActions = map[string]func(*operator){
@@ -53,6 +54,7 @@ func (o *operator) rotate() {
 	before := leader.Token
 	_, err := leader.Client(o.t).RotateKeys(testnode.Context(o.t), client.NewKey())
 	must(o.t, err)
+	o.rotatedSinceSave = true
 
 	for _, n := range o.Running() {
 		testnode.Await(o.t, "the rotation to finish", func(ctx context.Context) (bool, error) {
@@ -134,6 +136,7 @@ func (o *operator) save() {
 	must(o.t, err)
 	o.savedKeys, err = keys.Marshal()
 	must(o.t, err)
+	o.rotatedSinceSave = false
 
 	_, body, err := n.Client(o.t).Backup(testnode.Context(o.t), false)
 	must(o.t, err)
@@ -154,7 +157,15 @@ func (o *operator) restore() {
 }
 
 // restoreEmpty loses all disks, and restores the backup at the API address of the leader.
+// TestResetWorkerJoinsAfterNewerKeysAreLost covers a backup that lacks the current keys.
 func (o *operator) restoreEmpty() {
+	if o.rotatedSinceSave {
+		o.save()
+	}
+	o.restoreOnNewDisk()
+}
+
+func (o *operator) restoreOnNewDisk() {
 	n := o.newNode()
 	n.Config.API.Listen = o.Leader(o.t).Config.API.Listen
 

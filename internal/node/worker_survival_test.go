@@ -49,6 +49,23 @@ func TestWorkersSurviveAnySequence(t *testing.T) {
 	checkWorkersSurvive(t, actions)
 }
 
+func TestResetWorkerJoinsAfterNewerKeysAreLost(t *testing.T) {
+	t.Parallel()
+	needs.Time(t)
+	o := newOperator(t)
+	w := newTestWorker(o, api.NewWorkerToken{Name: "office"})
+	o.save()
+	o.rotate()
+	w.start(t)
+	wantJobsOn(o, w)
+	w.stop()
+
+	o.restoreOnNewDisk()
+	must(t, os.RemoveAll(w.cfg.Dir))
+	w.start(t)
+	wantJobsOn(o, w)
+}
+
 // The expiry of a token concerns only new workers, also after a rotation has made the certificates invalid.
 func TestWorkerRejoinsWithAnExpiredToken(t *testing.T) {
 	t.Parallel()

@@ -48,7 +48,6 @@ type Client struct {
 	mu        sync.Mutex
 	identity  identity
 	cert      []byte
-	pin       string // of the gateway key that new tunnels require; see nextPin
 	preferred string // the URL that worked last
 	mode      tunnel.StopMode
 	stream    *stream // the last one that has sent its hello
@@ -69,7 +68,6 @@ func NewClient(cfg ClientConfig) (_ *Client, err error) {
 		return nil, err
 	}
 	c.id, c.cert, c.peers = c.identity.caller().ID(), c.identity.Welcome.Cert, peer.New(gateways{c})
-	c.pin = c.identity.Welcome.Pin
 	if c.cert == nil {
 		if c.cert, err = tunnel.SelfSigned(c.identity.Key); err != nil {
 			return nil, err
@@ -183,9 +181,7 @@ func (c *Client) join(ctx context.Context) error {
 func (c *Client) setWelcome(w tunnel.Welcome) error {
 	return c.update(func(id *identity) {
 		id.Welcome = w
-		id.JoinURLs = c.cfg.URLs
 		c.cert = w.Cert
-		c.pin = w.Pin
 	})
 }
 

@@ -75,10 +75,6 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 		err   error
 	}
 
-	c.mu.Lock()
-	pin := c.pin
-	c.mu.Unlock()
-
 	urls := c.urls()
 	results, errs := make(chan result), make([]error, len(urls))
 	var winner net.Conn
@@ -89,7 +85,7 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 		if winner == nil && started < len(urls) {
 			i := started
 			dials.Go(func() {
-				conn, err := c.dialURL(ctx, urls[i], pin)
+				conn, err := c.dialURL(ctx, urls[i])
 				results <- result{i, conn, err}
 			})
 			started, pending, next = started+1, pending+1, time.After(nextURLAfter)
@@ -115,44 +111,40 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 		return winner, nil
 	}
 
+	return nil, c.dialError(errs)
+}
+
+// dialError summarizes the errors of all URLs.
+func (c *Client) dialError(errs []error) error {
 	wrong := slices.IndexFunc(errs, isWrongCluster)
-	other := slices.IndexFunc(errs, func(err error) bool { return !isWrongCluster(err) })
-	if !errors.Is(ctx.Err(), context.Canceled) { // otherwise a URL with the key may have been about to respond
-		c.nextPin(pin, wrong >= 0)
+	if wrong < 0 {
+		return errs[0]
 	}
 
-	if wrong >= 0 && other >= 0 {
-		return nil, fmt.Errorf("%w; %s", errs[other], errs[wrong].Error())
+	err := errs[wrong]
+	if other := slices.IndexFunc(errs, func(err error) bool { return !isWrongCluster(err) }); other >= 0 {
+		err = fmt.Errorf("%w; %s", errs[other], err.Error())
 	}
-	return nil, errs[0]
+
+	// The worker never returns to an older key: it cannot distinguish a restored cluster from a host with exposed keys.
+	mayHaveRotated := c.token == nil || c.token.Pin != c.currentIdentity().Welcome.Pin
+	if mayHaveRotated {
+		err = fmt.Errorf("%w; if you have restored a backup from before a key rotation, stop this worker, delete %s, "+
+			"and start it with its token", err, c.cfg.Dir)
+	}
+	return err
 }
 
 func isWrongCluster(err error) bool { return errors.Is(err, tunnel.ErrWrongCluster) }
 
-// nextPin selects the gateway key for the next tunnel, after no URL has shown the failed one. If a server has another key,
-// the cluster may have been restored from a backup that is older than a key rotation. The worker then tries its token's
-// key, at the URLs that identity.allowsOlderKey accepts.
-func (c *Client) nextPin(failed string, sawOtherKey bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	c.pin = c.identity.Welcome.Pin
-	if sawOtherKey && failed == c.pin && c.token != nil {
-		c.pin = c.token.Pin
-	}
-}
-
-func (c *Client) dialURL(ctx context.Context, url, pin string) (net.Conn, error) {
+func (c *Client) dialURL(ctx context.Context, url string) (net.Conn, error) {
 	raw, err := c.upgrade(ctx, url)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", url, err)
 	}
 
 	c.mu.Lock()
-	if !c.identity.allowsOlderKey(url, c.cfg.URLs) {
-		pin = c.identity.Welcome.Pin
-	}
-	conn := tls.Client(raw, tunnel.ClientTLS(pin, c.identity.Key, c.cert))
+	conn := tls.Client(raw, tunnel.ClientTLS(c.identity.Welcome.Pin, c.identity.Key, c.cert))
 	c.mu.Unlock()
 
 	if err := conn.HandshakeContext(ctx); err != nil {

@@ -63,41 +63,33 @@ func serveKey(t *testing.T, apiSecret string) *httptest.Server {
 	return server
 }
 
-func TestDialUsesTheTokensKeyOnlyIfNoURLHasTheCurrentOne(t *testing.T) {
+func TestDialRejectsTheTokensKeyAfterARotation(t *testing.T) {
 	token, _ := tunnel.NewToken([]byte("first"))
-	restored := serveKey(t, "first")
+	exposed := serveKey(t, "first")
 	current := serveKey(t, "rotated")
-	removed := serveKey(t, "first")
-	c, err := NewClient(ClientConfig{URLs: []string{removed.URL, serveKey(t, "foreign").URL}, Token: token})
+	c, err := NewClient(ClientConfig{URLs: []string{exposed.URL}, Token: token, Dir: t.TempDir()})
 	if err == nil {
-		nodes := []string{restored.URL, current.URL}
+		nodes := []string{exposed.URL, current.URL}
 		err = c.setWelcome(tunnel.Welcome{Pin: tunnel.NewKey([]byte("rotated")).Pin(), Cert: c.cert, Nodes: nodes})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	wantDials := func(urls ...string) { // "" is a failure
-		t.Helper()
-		for _, want := range urls {
-			c.preferred = ""
-			conn, err := c.dial(t.Context())
-			if err == nil {
-				_ = conn.Close()
-			}
-			if c.preferred != want || errors.Is(err, tunnel.ErrWrongCluster) { // that error would end a join
-				t.Fatalf("connected to %q, want %q: %v", c.preferred, want, err)
-			}
+	conn, err := c.dial(t.Context())
+	if err != nil || c.preferred != current.URL {
+		t.Fatalf("connected to %q, want %q: %v", c.preferred, current.URL, err)
+	}
+	_ = conn.Close()
+
+	current.Close()
+	for range 3 {
+		_, err := c.dial(t.Context())
+		if err == nil || !strings.Contains(err.Error(), c.cfg.Dir) {
+			t.Errorf("got %v, want an error that names the directory to delete", err)
+		}
+		if errors.Is(err, tunnel.ErrWrongCluster) {
+			t.Errorf("%v would end a join, although a node may return", err)
 		}
 	}
-
-	wantDials(current.URL, current.URL)
-	current.Close()
-	wantDials("", restored.URL)
-	restored.Close()
-	wantDials("", "", "")
-
-	moved := serveKey(t, "first")
-	c.cfg.URLs = []string{removed.URL, moved.URL}
-	wantDials("", moved.URL)
 }

@@ -9,8 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
@@ -27,15 +25,6 @@ type identity struct {
 	HadJob      bool               `json:"had_job,omitempty"` // it is ephemeral, and has been given its job
 	Spent       bool               `json:"spent,omitempty"`   // that job has ended
 	Welcome     tunnel.Welcome     `json:"welcome"`           // has only Pin until the worker has joined
-	JoinURLs    []string           `json:"join,omitempty"`    // --join at the time of Welcome
-}
-
-// allowsOlderKey reports whether the server at url may identify itself with the token's key after a rotation. A removed
-// node has that key too, and can still be in --join. So the cluster must have named the URL in its last welcome, or the
-// operator must have added it since.
-func (id *identity) allowsOlderKey(url string, joinURLs []string) bool {
-	isAdded := id.JoinURLs != nil && slices.Contains(joinURLs, url) && !slices.Contains(id.JoinURLs, url)
-	return isAdded || url == strings.TrimRight(id.Welcome.URL, "/") || slices.Contains(id.Welcome.Nodes, url)
 }
 
 // openIdentity returns the identity for this start. token may be nil if dir has one. If dir is empty, nothing is read.

@@ -104,6 +104,10 @@ func (c *Cluster) generationConflict(generation, startIndex uint64) (string, err
 	if c.members.raftView().Leader != "" && c.startedAt.Before(created.Add(-time.Second)) {
 		return "was still running with a leader", nil
 	}
+	if isFuture(created) {
+		return "cannot date its changes, because that time is in the future", nil
+	}
+
 	for index := r.LastIndex(); index > 0; index-- {
 		var entry raft.Log
 		switch err := c.store.cache.GetLog(index, &entry); {
@@ -111,7 +115,7 @@ func (c *Cluster) generationConflict(generation, startIndex uint64) (string, err
 			return "", nil
 		case err != nil:
 			return "", err
-		case isFuture(entry.AppendedAt) != isFuture(created): // one of the two dates is wrong
+		case isFuture(entry.AppendedAt): // its leader's clock was wrong
 			mayBeLater := index > startIndex || c.store.writtenAt.After(created)
 			if mayBeLater && entry.Type == raft.LogCommand {
 				return "accepted changes that a wrong clock makes impossible to date", nil

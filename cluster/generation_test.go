@@ -99,12 +99,28 @@ func TestVirtualRestartKeepsWritesThatCannotBeDated(t *testing.T) {
 		nodes := restoredAfterGeneration(t, uint64(time.Now().AddDate(200, 0, 0).Unix()))
 		old := []*node{start(t, nodes[1].cfg), start(t, nodes[2].cfg)}
 		waitForLeader(t, time.Minute, old...).mustApply("accepted by the old generation")
+		if err := old[1].stop(); err != nil {
+			t.Fatal(err)
+		}
 		start(t, nodes[0].cfg)
 
+		wantExit(t, ErrSuperseded, old[0])
 		for _, n := range old {
-			wantExit(t, ErrSuperseded, n)
+			wantExit(t, ErrSuperseded, start(t, n.cfg))
 		}
-		wantExit(t, ErrSuperseded, start(t, old[0].cfg))
+	})
+}
+
+func TestVirtualRestoresOfOneBackupGetDifferentGenerations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, saved := range []uint64{1, uint64(time.Now().AddDate(1, 0, 0).Unix())} {
+			first := nextGeneration(saved)
+			time.Sleep(time.Hour)
+
+			if second := nextGeneration(saved); first <= saved || second <= first {
+				t.Errorf("generation %d was restored as %d, and then as %d", saved, first, second)
+			}
+		}
 	})
 }
 

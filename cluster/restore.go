@@ -146,7 +146,15 @@ func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 // nextGeneration returns a generation higher than all known ones. It is based on the time, so that two nodes that
 // were recovered or restored independently get different generations and reject each other.
 func nextGeneration(known ...uint64) uint64 {
-	return max(slices.Max(known), uint64(time.Now().Unix())) + 1
+	latest := slices.Max(known)
+	now := uint64(time.Now().Unix())
+	if !isFuture(generationTime(latest)) {
+		return max(latest, now) + 1
+	}
+
+	// A clock was wrong. The period is about 12 days, and prime so that scheduled restores get different results.
+	const period = 1_000_003
+	return latest + 1 + now%period
 }
 
 // newIdentity creates the identity of a new node in the cluster that keys belongs to.

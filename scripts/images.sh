@@ -167,7 +167,7 @@ prepare_host='
   apt-get -qq update
   cli=$(apt-cache search --names-only "^docker-cli$" | cut -d" " -f1)
   apt-get -qq -y --no-install-recommends --download-only install \
-    amqp-tools apparmor ca-certificates docker.io $cli git iproute2 iptables nftables openssh-server \
+    amqp-tools apparmor ca-certificates docker.io $cli git git-lfs iproute2 iptables nftables openssh-server \
     rabbitmq-server sudo
   echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/unsafe-io
   : >/etc/machine-id
@@ -195,7 +195,7 @@ host_image() {
 # prepare_vagrant runs in the container. Each machine creates its own SSH host keys when it first boots.
 prepare_vagrant='
   DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install \
-    amqp-tools ca-certificates git iproute2 openssh-server rabbitmq-server sudo >/dev/null
+    amqp-tools ca-certificates git git-lfs iproute2 openssh-server rabbitmq-server sudo >/dev/null
   systemctl --quiet disable rabbitmq-server epmd.service epmd.socket
   rm -f /etc/ssh/ssh_host_* /var/lib/rabbitmq/.erlang.cookie
   mkdir /etc/systemd/system/ssh.service.d

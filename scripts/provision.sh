@@ -288,7 +288,7 @@ wait_until_ready() {
 }
 
 provision_node() {
-  if [ "$docker" = 1 ]; then "$here/deps.sh" git docker; else "$here/deps.sh" git dbus; fi
+  if [ "$docker" = 1 ]; then "$here/deps.sh" git git-lfs docker; else "$here/deps.sh" git git-lfs dbus; fi
   # The script prints its errors. Only image builds need the profile.
   if [ "$docker" = 1 ]; then "$here/package/apparmor.sh" install || true; else "$here/package/apparmor.sh" remove; fi
   install_binary

@@ -95,7 +95,7 @@ func (m *mirror) retained(ctx context.Context, refs map[string]string, used []st
 	}
 
 	graph := commitGraph{}
-	if m.parent != nil || m.isPartial() { // git must be told where the history ends
+	if m.parent != nil || m.isPartial() { // the history is incomplete, so git needs its boundary
 		for oid := range tips {
 			if graph.has(oid) {
 				continue

@@ -14,7 +14,7 @@ import (
 // but can no longer begin the job.
 
 // containerTimeout limits the creation or the start of containers in a job's first attempt. Each further attempt adds
-// as much, because some storage drivers copy the whole image.
+// as much, because some storage drivers copy the whole image. Those that have met an outage do not count.
 const containerTimeout = 45 * time.Second
 
 // startWatch follows one call of Start. Its methods accept nil, for an attempt that is being adopted.
@@ -31,7 +31,7 @@ type startWatch struct {
 func (d *Docker) watchStart(ctx context.Context, t Task, start func(context.Context, Task) (Run, error)) (Run, error) {
 	w := &startWatch{abandoned: make(chan error, 1)}
 	if !d.cfg.Standalone { // otherwise the job has no other host
-		w.timeout = containerTimeout * time.Duration(t.Ref.N)
+		w.timeout = containerTimeout * time.Duration(t.Ref.N-t.Work.OutageTries)
 	}
 	t.watch = w
 	defer d.health.whenDown(ctx, func() { w.abandon(errEngineDown) })()

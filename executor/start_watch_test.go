@@ -18,7 +18,10 @@ func TestHungStartIsAbandoned(t *testing.T) {
 				time.AfterFunc(engineGrace, func() { d.health.record(t.Context(), began, errEngineDown) })
 			}
 
-			run, err := d.watchStart(t.Context(), Task{Ref: fsm.AttemptRef{N: 1}}, func(_ context.Context, task Task) (Run, error) {
+			afterOutage := Task{Ref: fsm.AttemptRef{N: 11}}
+			afterOutage.Work.OutageTries = 10
+
+			run, err := d.watchStart(t.Context(), afterOutage, func(_ context.Context, task Task) (Run, error) {
 				if !c.probeFails {
 					defer task.watch.limit()()
 				}

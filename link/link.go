@@ -158,6 +158,8 @@ type Work struct {
 	Pending map[string]pipeline.Changes `json:"pending,omitempty"`
 	// MayWait is true if the job waits when this attempt reports an outage.
 	MayWait bool `json:"may_wait,omitempty"`
+	// OutageTries is the number of earlier attempts that have found a server down.
+	OutageTries int `json:"outage_tries,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.

@@ -101,6 +101,18 @@ func TestBuildsWaitDuringOutage(t *testing.T) {
 	}
 }
 
+func TestWorkCountsOutageTries(t *testing.T) {
+	w := newHostWorld(t, 1, "a")
+	w.breakHosts(fsm.KindPlan, gitDown, "a")
+	w.push(false)
+	w.run(time.Minute)
+
+	next := fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: w.failedStarts + 1}
+	if got := Work(w.state, next).OutageTries; got == 0 || got != w.failedStarts {
+		t.Errorf("got %d after %d failed starts", got, w.failedStarts)
+	}
+}
+
 func TestOutageWaitEnds(t *testing.T) {
 	w := newHostWorld(t, 1, "a")
 	w.apply(fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: []fsm.SettingValue{{Name: "outage-wait", Value: "2m"}}}})

@@ -104,6 +104,15 @@ func (r *round) outages() map[outageKey]*outage {
 	return outages
 }
 
+func outageTries(j *fsm.Job) (n int) {
+	for i := range j.Attempts {
+		if j.Attempts[i].FailedStart.Waits() {
+			n++
+		}
+	}
+	return n
+}
+
 func failedOnOneHost(j *fsm.Job) bool {
 	host := lastAttempt(j).Node
 	return !slices.ContainsFunc(j.Attempts, func(a fsm.Attempt) bool { return a.FailedStart.Waits() && a.Node != host })

@@ -17,7 +17,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		return nil
 	}
 	b, _ := s.Build(ref.Job.Build)
-	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit, MayWait: s.MayWait(j)}
+	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit, MayWait: s.MayWait(j), OutageTries: outageTries(j)}
 	if j.Kind == fsm.KindRun {
 		w.Spec = effectiveSpec(j)
 		w.UnreservedMemory = max(j.MemoryLimit-j.Request().Memory, 0)

@@ -14,7 +14,8 @@ const lastAttempt = 3
 // resolver returns the plan job's resolver of actions.
 func (p *Planner) resolver() *actions.Resolver {
 	if p.actions == nil {
-		p.actions = &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity, LastAttempt: p.attempt >= lastAttempt}
+		p.actions = &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity}
+		p.actions.LastAttempt = p.attempt-p.work.OutageTries >= lastAttempt
 		p.actions.MayWait = p.work.MayWait
 		p.actions.Work = new(p.verifiedWork())
 	}

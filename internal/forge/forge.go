@@ -77,6 +77,8 @@ type Client interface {
 	OpenPullRequests(ctx context.Context, repo string) ([]PullRequest, error)
 	// PullRequestEvent reads a pull request and describes it as a webhook does. The result is nil if it is not open.
 	PullRequestEvent(ctx context.Context, repo string, number int, opened bool) (*PullRequestEvent, error)
+	// Pusher returns the login that has last made a commit the head of a branch, or "" if the forge does not say.
+	Pusher(ctx context.Context, repo, branch, sha string) (string, error)
 	// Comments returns the comments on a pull request, oldest first.
 	Comments(ctx context.Context, repo string, pull int) ([]Comment, error)
 	// SaveComment adds a comment to a pull request, or replaces the body of the one with c.ID.

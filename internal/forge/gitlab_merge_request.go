@@ -99,7 +99,10 @@ func (g *gitLab) PullRequestEvent(ctx context.Context, repo string, number int, 
 		}
 	}
 
-	event := &PullRequestEvent{Type: "Merge Request Hook", Author: hook.User.Username, CommitAuthor: commit.AuthorName}
+	event := &PullRequestEvent{
+		Type: "Merge Request Hook", Author: hook.User.Username,
+		CommitAuthor: commit.AuthorName, Committer: commit.CommitterName,
+	}
 	event.Body, err = json.Marshal(hook)
 	return event, err
 }

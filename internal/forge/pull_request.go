@@ -33,6 +33,7 @@ type PullRequestEvent struct {
 	Body         []byte
 	Author       string // login
 	CommitAuthor string // the name in the head commit
+	Committer    string // likewise
 }
 
 // ErrNoPullRequestAccess is returned by OpenPullRequests for an installation without that permission.
@@ -110,7 +111,11 @@ func (g *giteaClient) OpenPullRequests(ctx context.Context, repo string) ([]Pull
 func (g gitHubRepos) PullRequestEvent(
 	ctx context.Context, repo string, number int, opened bool,
 ) (*PullRequestEvent, error) {
-	return hubPullRequestEvent(number, opened, func(path string) (body json.RawMessage, err error) {
+	return hubPullRequestEvent(number, opened, g.getter(ctx, repo))
+}
+
+func (g gitHubRepos) getter(ctx context.Context, repo string) getFunc {
+	return func(path string) (body json.RawMessage, err error) {
 		err = g.call(ctx, repo, func(api *github.Client, owner, name string) error {
 			req, err := api.NewRequest(ctx, http.MethodGet, "repos/"+owner+"/"+name+path, nil)
 			if err == nil {
@@ -119,17 +124,21 @@ func (g gitHubRepos) PullRequestEvent(
 			return err
 		})
 		return body, err
-	})
+	}
 }
 
 func (g *giteaClient) PullRequestEvent(
 	ctx context.Context, repo string, number int, opened bool,
 ) (*PullRequestEvent, error) {
-	if _, _, err := splitRepo(repo); err != nil {
-		return nil, err
-	}
+	return hubPullRequestEvent(number, opened, g.getter(ctx, repo))
+}
 
-	return hubPullRequestEvent(number, opened, func(path string) (body json.RawMessage, err error) {
+func (g *giteaClient) getter(ctx context.Context, repo string) getFunc {
+	return func(path string) (body json.RawMessage, err error) {
+		if _, _, err := splitRepo(repo); err != nil {
+			return nil, err
+		}
+
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, g.transport.baseURL()+"/repos/"+repo+path, nil)
 		if err != nil {
 			return nil, err
@@ -144,11 +153,19 @@ func (g *giteaClient) PullRequestEvent(
 
 		err = json.NewDecoder(resp.Body).Decode(&body)
 		return body, err
-	})
+	}
 }
 
 // getFunc returns the response for a path below that of a repository.
 type getFunc func(path string) (json.RawMessage, error)
+
+func (get getFunc) decode(path string, v any) error {
+	text, err := get(path)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, v)
+}
 
 type hubWebhook struct {
 	Action      string          `json:"action"`
@@ -180,7 +197,7 @@ func hubPullRequestEvent(number int, opened bool, get getFunc) (*PullRequestEven
 	}
 
 	event := &PullRequestEvent{Type: activity.PullRequest, Author: user.Login}
-	if event.CommitAuthor, err = hubCommitAuthor(pull.Head.SHA, get); err != nil {
+	if event.CommitAuthor, event.Committer, err = hubCommitNames(pull.Head.SHA, get); err != nil {
 		return nil, err
 	}
 
@@ -193,17 +210,14 @@ func hubPullRequestEvent(number int, opened bool, get getFunc) (*PullRequestEven
 	return event, err
 }
 
-func hubCommitAuthor(sha string, get getFunc) (string, error) {
-	text, err := get("/git/commits/" + url.PathEscape(sha))
-	if err != nil {
-		return "", err
-	}
-
-	type author struct{ Name string }
+func hubCommitNames(sha string, get getFunc) (author, committer string, err error) {
+	type users struct{ Author, Committer struct{ Name string } }
 	var commit struct {
-		Author author                  // GitHub
-		Commit struct{ Author author } // Gitea
+		users        // GitHub
+		Commit users // Gitea
 	}
-	err = json.Unmarshal(text, &commit)
-	return cmp.Or(commit.Commit.Author.Name, commit.Author.Name), err
+	err = get.decode("/git/commits/"+url.PathEscape(sha), &commit)
+
+	found := cmp.Or(commit.Commit, commit.users)
+	return found.Author.Name, found.Committer.Name, err
 }

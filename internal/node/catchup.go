@@ -26,6 +26,7 @@ func (n *node) runCatchUp(ctx context.Context, trigger <-chan struct{}) error {
 		LastBuilt: n.lastReportedCommit, CheckIdentity: n.checkIdentity, Back: checkPulls, Pause: 3 * time.Second,
 		Log: n.log.With("part", "pull requests"),
 	}
+	config.Propose = pulls.WithBots(config.Propose)
 
 	loops, ctx := errgroup.WithContext(ctx)
 	loops.Go(func() error { return heads.New(config).Run(ctx) })

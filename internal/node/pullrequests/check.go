@@ -33,9 +33,9 @@ type comparison struct {
 	next   fsm.PullRequestHeads // replaces repo.PullRequests
 }
 
-// check lists the open pull requests of a watched repository, and builds and records their changes. more is true if
+// Check lists the open pull requests of a watched repository, and builds and records their changes. more is true if
 // the next check should follow soon.
-func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Repo) (more bool, err error) {
+func (w *Watcher) Check(ctx context.Context, s *fsm.State, r *fsm.Repo) (more bool, err error) {
 	target, path, _ := s.ConnectedForge(r.CloneURL)
 	client, err := w.Client(s.ForgeCredentials(target))
 	if err != nil {
@@ -174,7 +174,9 @@ func (c *comparison) build(ctx context.Context, p forge.PullRequest) error {
 
 	commit.Action = action
 	commit.Payload = payload.With(commit.Payload, payload.CatchUpKey, expr.Boolean(true))
-	c.setPusher(&commit, event)
+	if err := c.setPusher(ctx, &commit, event); err != nil {
+		return err
+	}
 
 	added, err := c.Propose(ctx, fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit, Missed: true}})
 	if err != nil {
@@ -182,20 +184,6 @@ func (c *comparison) build(ctx context.Context, p forge.PullRequest) error {
 	}
 	c.Log.Info("found a missed pull request", "repo", commit.Repo, "number", p.Number, "build", added.Build)
 	return nil
-}
-
-// setPusher corrects the users of a commit, because no API says who has pushed it. As with a missed push, it counts as
-// a bot's if it has that bot's name as its author.
-func (c *comparison) setPusher(commit *fsm.Commit, event *forge.PullRequestEvent) {
-	if commit.Action != activity.Opened {
-		commit.Pusher = ""
-		commit.Author = event.Author // it becomes github.actor, and anyone can choose the name in a commit
-	}
-
-	s, _ := c.Watch()
-	if bot := s.BotLogin(*commit, event.CommitAuthor); bot != "" {
-		commit.Pusher = bot
-	}
 }
 
 func (c *comparison) record(ctx context.Context) error {

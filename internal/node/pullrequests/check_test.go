@@ -17,7 +17,6 @@ import (
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 	"github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/link"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 const repo = "acme/api"
@@ -109,7 +108,7 @@ func (fx *fixture) lastBuilt(_, ref string) (fsm.Commit, bool) {
 func (fx *fixture) checkNow(open ...forgetest.PullRequest) (more bool, err error) {
 	fx.forge.SetPullRequests(open...)
 	r, _ := fx.state.Repo(repo)
-	return fx.check(fx.t.Context(), fx.state, r)
+	return fx.Check(fx.t.Context(), fx.state, r)
 }
 
 // wantBuilds runs a check, compares the number and the action of each new build, and returns those builds.
@@ -225,8 +224,7 @@ func TestMissedPullRequestKeepsItsTrust(t *testing.T) {
 		pushed := pull(3, 4)
 		pushed.CommitAuthor = "dependabot[bot]"
 		for _, b := range fx.wantBuilds("2 opened, 3 opened", opened, pushed) {
-			job := &fsm.Job{ID: fsm.JobID{Build: b.ID, Seq: 1}, Kind: fsm.KindRun, Repo: repo, Spec: &pipeline.Job{}}
-			if fx.state.JobGrant(b, job).Bot == "" {
+			if !fx.isBots(b) {
 				t.Errorf("pull request %d is not the bot's", b.Commit.PullRequest)
 			}
 		}
@@ -248,8 +246,7 @@ func TestReopeningKeepsTheBot(t *testing.T) {
 		added := fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: hook.Key(), Commit: hook}})
 
 		b, _ := fx.state.Build(added.Build)
-		job := &fsm.Job{ID: fsm.JobID{Build: b.ID, Seq: 1}, Kind: fsm.KindRun, Repo: repo, Spec: &pipeline.Job{}}
-		if added.Known || fx.state.JobGrant(b, job).Bot == "" {
+		if added.Known || !fx.isBots(b) {
 			t.Errorf("build %d is not a new build of the bot", b.ID)
 		}
 	})

@@ -8,7 +8,7 @@
 //     clock is involved, so a comment on an old pull request starts no build.
 //   - A pull request that needs a build is not recorded until it has one.
 //
-// Start reading at Watcher.check (check.go), then Watcher.Run.
+// Start reading at Watcher.Check (check.go), then Watcher.Run.
 package pullrequests
 
 import (
@@ -158,7 +158,7 @@ func watches(s *fsm.State, r *fsm.Repo) bool {
 
 func (w *Watcher) checkWithQuota(ctx context.Context, s *fsm.State, r *fsm.Repo) result {
 	var low atomic.Bool
-	more, err := w.check(forge.WithLowQuota(ctx, func() { low.Store(true) }), s, r)
+	more, err := w.Check(forge.WithLowQuota(ctx, func() { low.Store(true) }), s, r)
 	return result{repo: r, more: more, lowQuota: low.Load(), err: err}
 }
 

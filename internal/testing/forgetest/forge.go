@@ -55,7 +55,9 @@ type Forge struct {
 	disabled   []int64           // IDs of users
 	lfsObjects map[string]string // contents by ID
 
-	pullRequests []PullRequest // newest first
+	pullRequests   []PullRequest // newest first
+	pushLog        []loggedPush
+	pushLogFailure int // see FailPushLog
 }
 
 // Start serves the forge on loopback until the test ends, and returns f.
@@ -130,6 +132,9 @@ var routes = []route{
 	{"github", "GET REPO/commits", readCode, func(c *call) { c.send(http.StatusOK, []object{}) }},
 	{"github gitea", "GET REPO/git/commits/{sha}", readCode, (*call).getCommit},
 	{"gitlab", "GET REPO/repository/commits/{sha}", readCode, (*call).getCommit},
+	{"github", "GET REPO/activity", readCode, (*call).listPushes},
+	{"gitlab", "GET REPO/events", readRepos, (*call).listPushes},
+	{"gitea", "GET REPO/activities/feeds", readRepos, (*call).listPushes},
 	{"github gitea", "GET REPO/pulls", readPulls, (*call).listPullRequests},
 	{"github gitea", "GET REPO/pulls/{pull}", readPulls, (*call).getPullRequest},
 	{"gitlab", "GET REPO/merge_requests", readPulls, (*call).listPullRequests},

@@ -14,6 +14,7 @@ type PullRequest struct {
 	Number               int
 	Branch, Base, SHA    string
 	Author, CommitAuthor string
+	Committer            string
 	Labels               []string
 	Draft                bool
 }
@@ -72,9 +73,10 @@ func (c *call) pullRequestHead(sha string) (_ object, ok bool) {
 	}
 
 	author := object{"name": c.pullRequests[i].CommitAuthor}
+	committer := object{"name": c.pullRequests[i].Committer}
 	return map[string]object{
-		"github": {"sha": sha, "author": author},
-		"gitea":  {"sha": sha, "commit": object{"author": author}},
-		"gitlab": {"id": sha, "author_name": author["name"]},
+		"github": {"sha": sha, "author": author, "committer": committer},
+		"gitea":  {"sha": sha, "commit": object{"author": author, "committer": committer}},
+		"gitlab": {"id": sha, "author_name": author["name"], "committer_name": committer["name"]},
 	}[c.Kind], true
 }

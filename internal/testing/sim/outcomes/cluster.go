@@ -30,7 +30,7 @@ type cluster struct {
 	worker   *compromisedWorker     // nil unless a scenario of the trust model has one
 	bug      plantedBug             // nil unless a test checks the model itself
 
-	// failStart may end a job's first attempt before it starts, and reports whether it has.
+	// failStart may end an attempt before it starts, and reports whether it has.
 	failStart func(*cluster, *attempt) bool
 }
 
@@ -48,9 +48,13 @@ func newEmptyCluster(ctx context.Context, git *remote, now time.Time) *cluster {
 
 // addNode connects a node with unlimited capacity. Its label "node" is its ID.
 func (c *cluster) addNode(id fsm.NodeID, reservedFor ...string) {
+	c.addLabeledNode(id, string(id), reservedFor...)
+}
+
+func (c *cluster) addLabeledNode(id fsm.NodeID, label string, reservedFor ...string) {
 	c.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
 		ID: id, Name: string(id), Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 30, Memory: 1 << 50},
-		Labels: map[string]string{"node": string(id)}, Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: reservedFor,
+		Labels: map[string]string{"node": label}, Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: reservedFor,
 	}}})
 	c.fleet[id] = sched.Presence{Incarnation: 1, Connected: true}
 }
@@ -122,7 +126,11 @@ func (c *cluster) submit(e *event, w *webhook) error {
 	switch {
 	case w != nil:
 		commit := w.fsmCommit(key)
-		return c.propose(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit}})
+		if e.CatchUp {
+			commit.Delivery = ""
+			commit.Previous = ""
+		}
+		return c.propose(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit, Missed: e.CatchUp}})
 	case e.isActivity():
 		commit := c.activityCommit(e, key)
 		return c.propose(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit}})

@@ -15,7 +15,8 @@ var failedStart = fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Fai
 
 // failSomeStarts is a value of cluster.failStart.
 func (c *cluster) failSomeStarts(a *attempt) bool {
-	if id := a.ref.Job; (uint32(id.Build)+id.Seq)%7 != 0 || c.state.Version() < stateversion.SafeDefaults {
+	id := a.ref.Job
+	if a.ref.N > 1 || (uint32(id.Build)+id.Seq)%7 != 0 || c.state.Version() < stateversion.SafeDefaults {
 		return false
 	}
 
@@ -23,12 +24,12 @@ func (c *cluster) failSomeStarts(a *attempt) bool {
 	return true
 }
 
-// failStartsOfForks is a value of cluster.failStart. A fork chooses what its jobs need, so its failures must not count
+// failStartOfFork ends a fork's first attempts. A fork chooses what its jobs need, so its failures must not count
 // against a host, which the owner's builds use too.
-func (w *world) failStartsOfForks(_ *cluster, a *attempt) bool {
+func (w *world) failStartOfFork(a *attempt) bool {
 	forkers := []actor{reader, forker, stranger}
 	i := slices.IndexFunc(forkers, func(name actor) bool { return a.work.Commit.Ref == w.pullRef(name) })
-	if i < 0 || !a.work.FromFork() || w.isOnWorker(a) {
+	if i < 0 || a.ref.N > 1 || !a.work.FromFork() || w.isOnWorker(a) {
 		return false
 	}
 

@@ -79,7 +79,7 @@ func (c *cluster) begin(id fsm.JobID) {
 	if current.Node.IsWorker() {
 		c.sendToWorker(a)
 	}
-	if current.N == 1 && c.failStart(c, a) {
+	if c.failStart(c, a) {
 		return
 	}
 	if j.Kind == fsm.KindPlan {

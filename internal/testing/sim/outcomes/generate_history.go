@@ -98,7 +98,7 @@ func (g *generator) newBuild(m *model) event {
 	case g.use("tags", 0.1):
 		return event{Do: doTag, Back: g.IntN(3)}
 	case g.use("pull requests", 0.25):
-		e = event{Do: doPullRequest, Ref: pick(g, "1", "2")}
+		e = event{Do: doPullRequest, Ref: pick(g, "1", "2"), CatchUp: g.use("missed pushes", 0.3)}
 	}
 	if g.use("forced pushes", 0.2) {
 		if e.Back = 1 + g.IntN(2); g.chance(0.5) {

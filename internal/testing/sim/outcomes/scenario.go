@@ -121,6 +121,7 @@ type event struct {
 	Touch      string `yaml:"touch,omitempty"`      // the directories that a new commit changes, one letter each
 	Edit       string `yaml:"edit,omitempty"`       // what else it changes
 	Missed     bool   `yaml:"missed,omitempty"`     // no webhook reports the push
+	CatchUp    bool   `yaml:"catch_up,omitempty"`   // catch-up reports the pull request, instead of a webhook
 
 	Event    string `yaml:"event,omitempty"`    // start --event
 	Workflow string `yaml:"workflow,omitempty"` // start --workflow, without the file's extension

@@ -62,14 +62,18 @@ func (w *world) withSender(d delivery, a actor) delivery {
 		return d
 	}
 
-	login := string(a)
-	if a == bot {
-		login = w.scenario.Bot
-	}
+	login := w.login(a)
 	d.body["sender"] = object{"login": login}
 	d.body["user"] = object{"username": login}
 	d.body["user_username"] = login
 	return d
+}
+
+func (w *world) login(a actor) string {
+	if a == bot {
+		return w.scenario.Bot
+	}
+	return string(a)
 }
 
 // takeBranch replaces the commits of the bot's branch with a person's.

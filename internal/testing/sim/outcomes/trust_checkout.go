@@ -63,7 +63,7 @@ func (co *trustCheckout) ReadFile(_ context.Context, c fsm.Commit, path string) 
 
 func (co *trustCheckout) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
 	message, author, err = co.checkout.Describe(ctx, c)
-	if co.sources[c.SHA].author == bot {
+	if s := co.sources[c.SHA]; s.author == bot && !s.hasOtherName {
 		author = co.botName
 	}
 	return message, author, err

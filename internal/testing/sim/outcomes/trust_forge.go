@@ -21,12 +21,14 @@ type object = map[string]any
 type source struct {
 	author actor
 	files  map[string]string
+
+	hasOtherName bool // the commit does not name its author
 }
 
 // addCommit creates a commit that changes the directory that the job "test" covers.
 func (w *world) addCommit(parent *commit, author actor, jobs []string) *commit {
 	c := w.git.commitOn(parent, &event{Touch: "a"})
-	w.sources[c.sha], w.lastCommit[author] = source{author, trustFiles(jobs)}, c
+	w.sources[c.sha], w.lastCommit[author] = source{author: author, files: trustFiles(jobs)}, c
 	return c
 }
 
@@ -123,19 +125,30 @@ func (w *world) openPullRequest(a *action) {
 	if a.Name.level(appRepo) == levelNone {
 		return
 	}
-	pull, branch := ref{appRepo, w.pullRef(a.Name)}, ref{appRepo, branchPrefix + string(a.Name)}
+
+	w.pushToPullRequest(a, a.Name)
+	w.deliver(w.withSender(w.pulls[a.Name](), a.Name))
+}
+
+// pushToPullRequest moves the pull request of author, and returns its source and its new head.
+func (w *world) pushToPullRequest(a *action, author actor) (ref, *commit) {
+	pull, branch := ref{appRepo, w.pullRef(author)}, ref{appRepo, branchPrefix + string(author)}
 	head := w.pushedCommit(a, cmp.Or(w.git.heads[branch], w.git.heads[pull], w.mainHead(appRepo)), a.Wants)
 	w.git.heads[pull] = head
 	switch {
 	case a.Name.level(appRepo) == levelRepository:
 		w.git.heads[branch] = head
+		if w.forge != nil {
+			w.forge.LogPush(appRepo, branch.branch(), head.sha, w.login(a.Name))
+		}
 	case a.Name == reader && w.scenario.Forge == "gitea":
 		branch = pull
 	default:
 		branch = ref{"copy/" + string(a.Name), mainRef}
 	}
-	w.pulls[a.Name] = func() delivery { return w.pullWebhook(pullNumber(a.Name), branch, head) }
-	w.deliver(w.withSender(w.pulls[a.Name](), a.Name))
+
+	w.pulls[author] = func() delivery { return w.pullWebhook(pullNumber(author), branch, head) }
+	return branch, head
 }
 
 // delivery is a webhook without its signature.

@@ -45,6 +45,10 @@ func generateTrust(seed uint64) *trustScenario {
 		g.addActivities(s)
 	case n < 62:
 		g.addBot(s)
+	case n < 68:
+		g.addMissedPulls(s)
+	case n < 78:
+		g.addStartFaults(s)
 	case n >= 92:
 		g.addApp(s, cast)
 	}

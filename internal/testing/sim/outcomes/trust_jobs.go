@@ -96,6 +96,9 @@ func trustPipeline(jobs []string) string {
 	text := basePipeline
 	for _, name := range jobs {
 		keys := strings.ReplaceAll(jobCatalog[name]+activityJobs[name]+workerJobs[name], "\n\t\t", " ")
+		if _, isBad := badJobs[name]; isBad {
+			keys = "needs: [build]"
+		}
 		if !strings.Contains(keys, "steps:") && !strings.Contains(keys, "trigger:") {
 			keys += ", steps: [{command: make}]"
 		}
@@ -144,6 +147,7 @@ func (w *world) startProcess(a *attempt) {
 	p := &process{attempt: a, targets: w.targetsOf(j, a.work)}
 	w.processes[a.ref.Job] = p
 	w.checkConfirmed(j)
+	w.checkMissedSecrets(j, a)
 	w.checkNewcomer(j, a.work.Commit.SHA)
 	received := b.marks.with(findMarks(encodeJSON(a.work))...).with(w.marksOfNeeds(j)...)
 	for _, name := range slices.Sorted(maps.Keys(a.work.Secrets)) {

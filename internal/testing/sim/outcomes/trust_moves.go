@@ -141,6 +141,10 @@ func (w *world) findMissedPushes(a *action) {
 		Propose: func(_ context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 			mu.Lock()
 			defer mu.Unlock()
+
+			if a.Do != doPoll {
+				return w.pullWatcher().WithBots(w.node.ProposeAll)(w.ctx, commands)
+			}
 			return w.node.ProposeAll(w.ctx, commands)
 		},
 		Look: func(_ context.Context, url string) ([]heads.Head, error) {

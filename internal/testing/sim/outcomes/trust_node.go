@@ -49,6 +49,7 @@ type apiNode struct {
 
 	t        *testing.T
 	forges   *connector.Connector
+	clients  *forge.Pool
 	forgeURL string   // of the loopback server for the world's forge and its sign-in provider
 	mounts   sync.Map // that server's handlers, by path prefix
 }
@@ -100,6 +101,7 @@ func (n *apiNode) startForge() {
 	n.t.Cleanup(server.Close)
 	noAddresses := func(context.Context, string, string) ([]netip.Addr, error) { return nil, nil }
 	n.forgeURL, n.forges = server.URL, connector.New(pool, noAddresses)
+	n.clients = pool
 	n.leader.Proposer = activities.Guard{State: n.State, Client: pool.Client, Log: n, Pushes: n}
 }
 

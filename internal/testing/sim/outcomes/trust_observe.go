@@ -62,6 +62,7 @@ func (w *world) observe(before *fsm.State, a *action) {
 	}
 	w.checkBranchStatuses()
 	w.checkCommitStatuses()
+	w.checkHealth()
 }
 
 func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
@@ -87,6 +88,9 @@ func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 	}
 	if b.Missed && (a.Do == doCatchUp || a.Do == doPoll) {
 		w.seen[a.Do] = true
+	}
+	if b.Missed && a.Do == doMissPull {
+		w.seen[fmt.Sprintf("a missed %s of %s", b.Commit.Event, tb.author)] = true
 	}
 	tb.target = target{name: fmt.Sprint("build ", b.ID), repo: b.Commit.Repo, level: w.levelOf(&b.Commit, tb.author)}
 	w.recordActivity(b, tb)

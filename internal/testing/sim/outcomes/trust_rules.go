@@ -87,6 +87,7 @@ const (
 	viaDeploy   channel = "deploy"   // a deployment that makes an older one need a rollback
 	viaRestore  channel = "restore"  // a job that starts without a new approval; no user has decided that
 	viaWorker   channel = "worker"   // the host of a job, or a worker's message
+	viaFault    channel = "fault"    // a bad pipeline, or an outage that all hosts share
 	viaRead     channel = "read"     // a response
 )
 

@@ -49,7 +49,7 @@ type action struct {
 	Commit actor    `yaml:"commit,omitempty"` // it names this actor's last commit; empty means the head of main
 	Remote string   `yaml:"remote,omitempty"` // the repository of its clone URL, or ownRemote; empty means Repo
 	Wants  []string `yaml:"wants,omitempty"`  // the jobs of a new commit
-	Change string   `yaml:"change,omitempty"` // a key of settingValues
+	Change string   `yaml:"change,omitempty"` // a key of settingValues or outages
 	Nth    int      `yaml:"nth,omitempty"`    // selects a build, job, secret or delivery, counted from the newest
 
 	Workflow string `yaml:"workflow,omitempty"` // the file that it dispatches

@@ -47,6 +47,9 @@ type world struct {
 	opened    bool                   // see flow
 	writes    int                    // the number of commands that requests have added
 
+	outage     string // a key of outages, or ""
+	addedHosts int
+
 	log       []string
 	violation flow            // the first flow that breaks the rule; zero if there is none
 	seen      map[string]bool // the routes, assets, actions and exceptions that have had an effect
@@ -82,7 +85,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 	}
 	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity, s.Bot}
 	w.checkout = w.files
-	w.failStart = w.failStartsOfForks
+	w.failStart = w.failStarts
 	w.trigger = func(j *fsm.Job) fsm.TriggerBuild { return node.server.ResolveTrigger(ctx, w.state, j) }
 	node.world, node.values = w, map[string]string{}
 	return w
@@ -91,7 +94,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 // setUp makes the owner configure the cluster through the API.
 func (w *world) setUp() {
 	first := w.mainHead(appRepo)
-	w.sources[first.sha] = source{owner, trustFiles(nil)}
+	w.sources[first.sha] = source{author: owner, files: trustFiles(nil)}
 	w.git.heads[ref{downstreamRepo, mainRef}] = w.addCommit(first, owner, nil)
 	w.git.heads[ref{otherRepo, mainRef}] = w.addCommit(first, otherAdmin, nil)
 	w.git.heads[ref{appRepo, mainRef}] = w.addCommit(first, owner, w.scenario.Main)
@@ -222,6 +225,14 @@ func (w *world) step(a *action) {
 		w.push(a)
 	case doPullRequest:
 		w.openPullRequest(a)
+	case doMissPull:
+		w.missPullRequest(a)
+	case doAddHost:
+		w.addHost()
+	case doOutage:
+		w.outage = a.Change
+	case doWait:
+		w.wait()
 	case doTakeBranch:
 		w.takeBranch(a)
 	case doMergeGroup:

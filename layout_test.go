@@ -224,7 +224,7 @@ var mayImport = map[string]string{
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
-		internal/lib/backoff internal/lib/cgroupmem internal/lib/textfile internal/remoteexec
+		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
@@ -239,7 +239,7 @@ var mayImport = map[string]string{
 		internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `executor/internal/netns fsm internal/lib/atomicfile internal/lib/backoff pipeline
 		supervise`,
-	"runner/internal/failure": "fsm",
+	"runner/internal/failure": "fsm internal/lib/diskusage",
 	"runner/internal/planner": `fsm internal/workflow internal/workflow/actions
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec`,
 	"runner/internal/reuse":   "archive link pipeline",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/lib/diskusage"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -41,12 +42,12 @@ func configError(format string, args ...any) exitResult {
 	return exitResult{status: fsm.Errored, cause: fsm.CauseConfig, message: fmt.Sprintf(format, args...)}
 }
 
-// internalError returns the result for an error that is not the job's fault. If the node's disk is full, the cause
-// is CauseNodeLost, so that the job is retried on another node.
+// internalError returns the result for an error that is not the job's fault. If the node's disk is full or broken,
+// the cause is CauseNodeLost, so that the job is retried on another node.
 func internalError(format string, args ...any) exitResult {
 	res := exitResult{status: fsm.Errored, message: fmt.Sprintf(format, args...)}
 	for _, arg := range args {
-		if err, ok := arg.(error); ok && errors.Is(err, syscall.ENOSPC) {
+		if err, ok := arg.(error); ok && diskusage.IsFailure(err) {
 			res.cause = fsm.CauseNodeLost
 		}
 	}

@@ -5,10 +5,9 @@ package failure
 
 import (
 	"errors"
-	"slices"
-	"syscall"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/diskusage"
 )
 
 // causeError is an error that determines the attempt's failure cause, such as a failed image pull.
@@ -23,13 +22,10 @@ type permanentError interface {
 	Permanent() bool
 }
 
-// diskErrors are failures of this node's disk. The job can still succeed on another node.
-var diskErrors = []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS}
-
 // Outcome returns the outcome of an attempt that ended with err. cause applies unless err specifies its own. A failure
 // of the disk is never a configuration error, because those are not retried.
 func Outcome(err error, cause fsm.Cause) fsm.Outcome {
-	if errno, ok := errors.AsType[syscall.Errno](err); ok && cause == fsm.CauseConfig && slices.Contains(diskErrors, errno) {
+	if cause == fsm.CauseConfig && diskusage.IsFailure(err) {
 		cause = fsm.CauseNodeLost
 	}
 	if c, ok := errors.AsType[causeError](err); ok {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // populateAttemptDir creates every kind of entry that an attempt directory can contain.
@@ -151,4 +153,32 @@ func TestLogEpochInADirectoryThatLooksLikeAPattern(t *testing.T) {
 	if got := r.Logs().Epoch(restored.Job, restored.N); got != 3 {
 		t.Errorf("the epoch is %d, want 3", got)
 	}
+}
+
+func TestAttemptDirIsCleanedWhenDiskIsWritableAgain(t *testing.T) {
+	needs.Root(t)
+	synctest.Test(t, func(t *testing.T) {
+		n, a := newTestNode(t), ref(1, 1, 7)
+		n.start()
+		defer n.shutdown()
+		n.leader.assign(job(a))
+		n.exec.awaitRun(t, a)
+
+		dir := populateAttemptDir(t, n, a)
+		repair, err := testcluster.MountReadOnly(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		n.exec.exit(a, passed())
+		time.Sleep(time.Minute)
+		if err := repair(); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(30 * time.Second)
+		if got := namesIn(t, dir); !slices.Equal(got, []string{"journal", "log"}) {
+			t.Errorf("the directory contains %v", got)
+		}
+	})
 }

@@ -15,7 +15,10 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -86,7 +89,10 @@ func (l Logs) Done(job fsm.JobID, n int) <-chan struct{} {
 	return done
 }
 
-const cleanupInterval = 10 * time.Minute
+const (
+	cleanupInterval   = 10 * time.Minute
+	cleanupRetryDelay = 15 * time.Second
+)
 
 // cleanupLoop periodically removes the files that a crash left in attempt directories, and the logs that exceed the
 // retention limits. It never touches a running attempt, or the log of an attempt whose outcome is not yet
@@ -100,6 +106,17 @@ func (r *Runner) cleanupLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
+		case <-r.removalFailed:
+			r.awaitWritable(ctx)
+		}
+	}
+}
+
+// awaitWritable waits for at least cleanupRetryDelay, until the data directory can be written or ctx is done.
+func (r *Runner) awaitWritable(ctx context.Context) {
+	for backoff.Sleep(ctx, cleanupRetryDelay) {
+		if unix.Access(r.cfg.Dir, unix.W_OK) == nil {
+			return
 		}
 	}
 }
@@ -169,6 +186,9 @@ func (r *Runner) remove(ctx context.Context, path string) {
 	}
 	if err != nil {
 		r.log.Warn("cannot remove leftover files", "path", path, "error", err)
+	}
+	if errors.Is(err, syscall.EROFS) {
+		signal(r.removalFailed)
 	}
 }
 

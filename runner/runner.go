@@ -56,6 +56,7 @@ type Runner struct {
 	resync         chan struct{} // signaled when the stream should reconnect
 	attemptEnded   chan struct{} // signaled when an attempt has ended
 	sweepNeeded    chan struct{} // signaled when an attempt may have left an orphan
+	removalFailed  chan struct{} // signaled when a read-only disk has left files behind
 	refusalChanged chan struct{} // signaled when the result of refusesJobs may have changed
 
 	reservationConfirmed atomic.Bool // by the leader of the current stream
@@ -121,12 +122,13 @@ func New(cfg Config) (*Runner, error) {
 			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads),
 		},
 		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), refusalChanged: make(chan struct{}, 1),
-		images:    newImageInventory(cfg.Executor, cfg.Log.Warn),
-		retained:  loadRetained(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
-		actions:   actions.NewStore(filepath.Join(cfg.Dir, "actions")),
-		releasing: map[fsm.AttemptRef]bool{},
-		saved:     map[fsm.AttemptRef]fsm.Outcome{},
-		attempts:  map[fsm.AttemptRef]*attempt{}, tombstones: map[fsm.JobID][]tombstone{}, works: map[fsm.AttemptRef]*link.Work{},
+		removalFailed: make(chan struct{}, 1),
+		images:        newImageInventory(cfg.Executor, cfg.Log.Warn),
+		retained:      loadRetained(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
+		actions:       actions.NewStore(filepath.Join(cfg.Dir, "actions")),
+		releasing:     map[fsm.AttemptRef]bool{},
+		saved:         map[fsm.AttemptRef]fsm.Outcome{},
+		attempts:      map[fsm.AttemptRef]*attempt{}, tombstones: map[fsm.JobID][]tombstone{}, works: map[fsm.AttemptRef]*link.Work{},
 	}
 	r.disk = &diskMonitor{
 		marks: cfg.Marks, filesystems: r.filesystems, measure: diskusage.Measure, running: r.Running, log: cfg.Log,

@@ -62,6 +62,12 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
+
+	if config.Pool != nil {
+		stop := config.Pool.Serve(ctx, cluster)
+		defer func() { err = errors.Join(err, stop()) }()
+	}
+
 	config.Cluster = cluster
 	report, err := chaos.Run(ctx, config)
 	if err != nil {
@@ -74,11 +80,18 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 	return nil
 }
 
-// prepareHosts gives each node its own network namespace, clock and disk.
-func prepareHosts(ctx context.Context, opts *testcluster.Options, _ *chaos.Config) (cleanup func() error, err error) {
+// prepareHosts gives each node its own network namespace, clock and disk, and adds a pool.
+func prepareHosts(ctx context.Context, opts *testcluster.Options, config *chaos.Config) (cleanup func() error, err error) {
 	if err := testcluster.BuildWithClock(ctx, ".", opts.Binary); err != nil {
 		return nil, err
 	}
+
+	poolDir := filepath.Join(filepath.Dir(opts.Dir), "pool")
+	if config.Pool, err = testcluster.NewPool(poolDir, chaos.MinMachines, chaos.MaxMachines); err != nil {
+		return nil, err
+	}
+	opts.Args = append(opts.Args, "--pools-file", config.Pool.File)
+
 	if opts.Network, err = testcluster.NewNetwork(ctx, opts.Nodes); err != nil {
 		return nil, err
 	}
@@ -99,7 +112,14 @@ func prepareServices(ctx context.Context, opts *testcluster.Options, config *cha
 	if err != nil {
 		return nil, err
 	}
+
+	proxy, err := testcluster.NewBreakableEngine(filepath.Join(filepath.Dir(opts.Dir), "engine"), engine.Socket())
+	if err != nil {
+		return nil, errors.Join(err, engine.Close())
+	}
+
 	cleanup = func() error {
+		proxy.Close()
 		_, err := broker.Run("kill")
 		return errors.Join(err, engine.Close())
 	}
@@ -107,9 +127,9 @@ func prepareServices(ctx context.Context, opts *testcluster.Options, config *cha
 	if err != nil {
 		return nil, errors.Join(err, cleanup())
 	}
-	config.Services = &chaos.Services{Engine: engine, Broker: broker}
+	config.Services = &chaos.Services{Engine: engine, Proxy: proxy, Broker: broker}
 	opts.Executor = "docker"
-	opts.Args = append(opts.Args, "--docker-socket", engine.Socket(), "--default-image", chaos.Image, "--amqp", url,
+	opts.Args = append(opts.Args, "--docker-socket", proxy.Socket, "--default-image", chaos.Image, "--amqp", url,
 		"--job-firewall=false", // the containers are in the engine's network namespace
 		"--catch-up=false",     // it would hide a commit that the broker lost
 	)
@@ -136,6 +156,7 @@ func printChaos(report *chaos.Report) {
 	printMetric("reused_results", float64(report.Reused))
 	printMetric("pushed_trees", float64(report.Pushed))
 	printMetric("worker_attempts", float64(report.OnWorkers))
+	printMetric("pool_attempts", float64(report.OnMachines))
 	printMetric("archived_builds", float64(report.Archived))
 	printMetric("compacted_segments", float64(report.Compacted))
 	printMetric("lost", float64(report.Lost))

@@ -78,8 +78,8 @@ func (s *healSite) host(ctx context.Context, role string) (healHost, error) {
 	case "worker":
 		return healHost{pid: s.worker.PID(), dir: s.worker.Dir}, nil
 	case "machine":
-		if machines := s.machines(); len(machines) > 0 {
-			return machines[0], nil
+		if machines := s.pool.Machines(); len(machines) > 0 {
+			return healHost{pid: machines[0].PID(), dir: machines[0].Dir}, nil
 		}
 		return healHost{}, errors.New("the pool has no machine")
 	}

@@ -7,12 +7,9 @@ import (
 	"io"
 	"log"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -45,26 +42,6 @@ const healPipeline = `jobs:
     steps: [{command: sleep 1}]
 `
 
-// healPool has one machine, which is a process in a directory. Its arguments are that directory's parent and the binary.
-const healPool = `pools:
-  spare:
-    trust: [repository]
-    labels: {kind: pool}
-    size: {cpu: 2, memory: 1Gi}
-    min: 1
-    max: 1
-    executor: process
-    worker_flags: [--disk-high, 99%%, --disk-low, 98%%]
-    list: ls %[1]s
-    create: |
-      mkdir %[1]s/$NARWHAL_MACHINE && cd %[1]s/$NARWHAL_MACHINE && cp $NARWHAL_TOKEN_FILE token
-      setsid -f sh -c 'echo $$ >pid; exec %[2]s '"${NARWHAL_WORKER_COMMAND#* } --token-file token --data-dir $PWD/data" >log 2>&1
-    destroy: |
-      cd %[1]s/$NARWHAL_MACHINE
-      if [ /proc/$(cat pid)/cwd -ef . ]; then kill -9 $(cat pid); fi
-      rm -rf "$PWD"
-`
-
 // healSite is three nodes, a worker and a pool, with the servers that their builds need.
 type healSite struct {
 	*bench
@@ -72,6 +49,7 @@ type healSite struct {
 	git            *testcluster.BreakableGit
 	engine         *testcluster.BreakableEngine
 	worker         *testcluster.Worker
+	pool           *testcluster.Pool
 	registryOutage outage
 
 	pushes   int
@@ -155,30 +133,23 @@ func (s *healSite) startEngine(ctx context.Context) error {
 }
 
 func (s *healSite) startNodes(ctx context.Context) (err error) {
-	machines, pools := filepath.Join(s.dir, "machines"), filepath.Join(s.dir, "pools.yml")
-	err = errors.Join(os.Mkdir(machines, 0o700), os.WriteFile(pools, fmt.Appendf(nil, healPool, machines, s.binary()), 0o600))
-	if err != nil {
+	if s.pool, err = testcluster.NewPool(filepath.Join(s.dir, "pool"), 1, 1); err != nil {
 		return err
 	}
-	s.onClose(func() {
-		for _, m := range s.machines() {
-			_ = syscall.Kill(m.pid, syscall.SIGKILL)
-		}
-	})
 
 	host := s.forge.server.Listener.Addr().String()
 	s.cluster, err = testcluster.Start(ctx, testcluster.Options{
 		Binary: s.binary(), Dir: filepath.Join(s.dir, "nodes"), Executor: "docker", Protocol: "http",
 		Clocks: make([]time.Duration, 3), Env: []string{s.git.Env()},
 		Args: []string{
-			"--github-host", host, "--webhook-secret", webhookSecret, "--pools-file", pools,
+			"--github-host", host, "--webhook-secret", webhookSecret, "--pools-file", s.pool.File,
 			"--cpu", "2", "--catch-up=false", "--docker-socket", s.engine.Socket, "--job-firewall=false",
 		},
 	})
 	if err != nil {
 		return err
 	}
-	s.cleanups = append(s.cleanups, s.cluster.Close)
+	s.cleanups = append(s.cleanups, s.cluster.Close, s.pool.Serve(ctx, s.cluster))
 
 	if s.client, err = s.cluster.Client(); err != nil {
 		return err
@@ -197,19 +168,6 @@ func (s *healSite) startWorker(ctx context.Context) error {
 		return err
 	}
 	return s.worker.Start(ctx)
-}
-
-// machines returns the running machines of the pool.
-func (s *healSite) machines() (hosts []healHost) {
-	dirs, _ := filepath.Glob(filepath.Join(s.dir, "machines", "*"))
-	for _, dir := range dirs {
-		text, _ := os.ReadFile(filepath.Join(dir, "pid"))
-		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-		if cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid)); cwd == dir {
-			hosts = append(hosts, healHost{pid: pid, dir: filepath.Join(dir, "data")})
-		}
-	}
-	return hosts
 }
 
 // commit creates a commit on a new branch, so that no build replaces another.

@@ -8,6 +8,7 @@
 //   - Checkpoints, reused results, pushed trees and archived builds have the right contents.
 //   - All voters have the same state.
 //   - Finished attempts leave no processes or files.
+//   - The pool replaces its lost and broken machines.
 //
 // Invariant: the seed determines the sequence of faults. It does not determine the affected nodes, because they
 // depend on which node is the leader.
@@ -36,6 +37,7 @@ type Config struct {
 	Cluster  *testcluster.Cluster      // must have a Network, Clocks and Disks, unless Services is set
 	Services *Services                 // if set, jobs run in Docker and commits arrive through RabbitMQ
 	Git      *testcluster.BreakableGit // the git of all nodes and workers
+	Pool     *testcluster.Pool         // serves Cluster; nil if Services is set
 	Dir      string                    // an empty directory for the repository and the ledger
 	Seed     uint64                    // seeds the faults and the load
 	Duration time.Duration             // how long faults are injected
@@ -62,7 +64,7 @@ func (c Config) selects(kind string) bool {
 
 // availableFaults returns the faults that the cluster supports.
 func (c Config) availableFaults() []fault {
-	unavailable := needsBroker
+	unavailable := needsServices
 	if c.Services != nil {
 		unavailable = needsHosts
 	}
@@ -105,6 +107,7 @@ type Report struct {
 	Reused                 int // reused results whose artifacts were checked
 	Pushed                 int // pushed builds that returned the pushed file
 	OnWorkers              int // attempts whose step ran on a worker
+	OnMachines             int // those of them on a machine of the pool
 	Archived               int // checked builds that were in a segment
 	Compacted              int // segments that were replaced during the run
 
@@ -115,7 +118,7 @@ type Report struct {
 	BrokenArtifacts int // artifacts of passed jobs that are unreadable or wrong
 	NotLinearizable int // builds whose client history is not linearizable
 	Diverged        int // voters whose state differs from the leader's
-	Leftovers       int // processes and files of finished attempts
+	Leftovers       int // processes and files of finished attempts, and a pool that has not recovered
 	Crashed         int // narwhal processes that exited unexpectedly
 
 	Findings []string // descriptions of the violations
@@ -131,7 +134,7 @@ func (r *Report) Passed() bool {
 func (r *Report) NotExercised() (names []string) {
 	for name, count := range map[string]int{
 		"checkpoints": r.RestoredCheckpoints, "reuse": r.Reused, "pushes": r.Pushed, "archiving": r.Archived,
-		"compaction": r.Compacted, "workers": r.OnWorkers,
+		"compaction": r.Compacted, "workers": r.OnWorkers - r.OnMachines, "pools": r.OnMachines,
 	} {
 		if count == 0 {
 			names = append(names, name)

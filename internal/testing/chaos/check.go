@@ -41,6 +41,7 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	if err := c.checkLeftovers(ctx); err != nil {
 		return err
 	}
+	c.checkPool(ctx)
 	if c.executions, err = c.config.readLedger(); err != nil {
 		return err
 	}
@@ -70,7 +71,9 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	}
 	for _, n := range c.config.Cluster.Processes() {
 		for _, exit := range n.UnexpectedExits() {
-			r.addFinding(&r.Crashed, "%s", exit)
+			if !c.wasRetired(n.ID, exit) {
+				r.addFinding(&r.Crashed, "%s", exit)
+			}
 		}
 	}
 	return nil
@@ -155,6 +158,9 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 		started += min(runs, 1)
 		if runs > 0 && a.Node.IsWorker() {
 			r.OnWorkers++
+		}
+		if runs > 0 && c.config.isMachine(a.Node) {
+			r.OnMachines++
 		}
 		if runs > 1 {
 			r.addFinding(&r.Duplicated, "attempt %d of job %s ran its step %d times", a.N, job.ID, runs)

@@ -3,11 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
@@ -21,7 +17,8 @@ const (
 	leader   role = "leader"
 	voter    role = "voter" // other than the leader
 	runner   role = "runner"
-	worker   role = "worker" // a process of `narwhal worker`, not a node
+	worker   role = "worker"  // a process of `narwhal worker`, not a node
+	machine  role = "machine" // a worker of the pool
 	allNodes role = "all"
 	noNode   role = "service" // the fault affects the broker or the git server
 )
@@ -34,9 +31,10 @@ type category int
 const (
 	processFaults category = iota
 	networkFaults          // healed all at once
-	hostFaults             // clock, disk and git; may overlap with other faults on the same node
+	hostFaults             // clock, disk, git and engine; may overlap with other faults on the same node
 	brokerFaults
 	workerFaults
+	machineFaults
 	numCategories
 )
 
@@ -44,8 +42,8 @@ const (
 type requirement int
 
 const (
-	needsHosts  requirement = iota // a Network, Clocks and Disks
-	needsBroker                    // Services
+	needsHosts    requirement = iota // a Network, Clocks and Disks
+	needsServices                    // Services
 	needsNothing
 )
 
@@ -54,10 +52,14 @@ type target struct {
 	*testcluster.Cluster
 	services *Services
 	git      *testcluster.BreakableGit
-	node     *testcluster.Node // nil for noNode and worker
+	node     *testcluster.Node   // nil for noNode, worker and machine
+	worker   *testcluster.Worker // for worker and machine
+	pool     *testcluster.Pool
+	launcher *launcher
 	fleet    *fleet
 	slot     int        // for worker, its index in fleet.current
 	random   *rand.Rand // for random choices during the injection
+	endEarly func()     // ends the fault before its duration has passed
 }
 
 // injectFunc injects a fault and returns a function that undoes it.
@@ -138,11 +140,44 @@ var faults = []fault{
 		roles: []role{leader, runner, noNode}, maxDuration: 20 * time.Second, weight: 2,
 	},
 	{
+		kind: "read_only", effect: diskReadOnly, category: hostFaults, inject: readOnlyNode,
+		roles: anyRole, maxDuration: 25 * time.Second, weight: 3,
+	},
+	{ // shorter than the time for which jobs wait for their engine, and therefore harmless
+		kind: "engine_hangs", needs: needsServices, category: hostFaults, inject: breakEngine(testcluster.EngineHangs),
+		roles: anyRole, maxDuration: 25 * time.Second, weight: 2,
+	},
+	{
+		kind: "create_hangs", needs: needsServices, category: hostFaults,
+		inject: breakEngine(testcluster.EngineHangsInCreate),
+		roles:  anyRole, maxDuration: 25 * time.Second, weight: 2,
+	},
+	{
+		kind: "engine_refuses", needs: needsServices, category: hostFaults, inject: breakEngine(testcluster.EngineRefuses),
+		roles: anyRole, maxDuration: 25 * time.Second, weight: 2,
+	},
+	{
+		kind: "broken_machine", category: machineFaults, inject: breakGit(testcluster.GitCrashes),
+		roles: []role{machine}, maxDuration: 30 * time.Second, weight: 2,
+	},
+	{
+		kind: "read_only_machine", effect: diskReadOnly, category: machineFaults, inject: readOnlyWorker,
+		roles: []role{machine}, maxDuration: 30 * time.Second, weight: 2,
+	},
+	{
+		kind: "vanish_machine", effect: diskLost, category: machineFaults, inject: vanishMachine,
+		roles: []role{machine}, maxDuration: time.Second, weight: 1,
+	},
+	{
+		kind: "read_only_worker", effect: diskReadOnly, category: workerFaults, inject: readOnlyWorker,
+		roles: []role{worker}, maxDuration: 25 * time.Second, weight: 1,
+	},
+	{
 		kind: "broken_worker", category: workerFaults, inject: breakGit(testcluster.GitCrashes),
 		roles: []role{worker}, maxDuration: 25 * time.Second, weight: 1,
 	},
 	{
-		kind: "kill_broker", needs: needsBroker, category: brokerFaults, inject: killBroker,
+		kind: "kill_broker", needs: needsServices, category: brokerFaults, inject: killBroker,
 		roles: []role{noNode}, maxDuration: 10 * time.Second, weight: 1,
 	},
 	{
@@ -157,13 +192,13 @@ var faults = []fault{
 
 func kill(stop func(*testcluster.Node) error) injectFunc {
 	return func(_ context.Context, t target) (func(context.Context) error, error) {
-		return func(context.Context) error { return t.node.Launch() }, stop(t.node)
+		return func(context.Context) error { return t.launcher.launch(t.node) }, stop(t.node)
 	}
 }
 
 // crash simulates a power loss on one host, which loses some of its unsynced writes.
 func crash(_ context.Context, t target) (func(context.Context) error, error) {
-	return func(context.Context) error { return t.node.Launch() }, t.cutPower(t.node)
+	return func(context.Context) error { return t.launcher.launch(t.node) }, t.cutPower(t.node)
 }
 
 // blackout simulates a power loss on all hosts at once.
@@ -172,7 +207,7 @@ func blackout(_ context.Context, t target) (func(context.Context) error, error) 
 		var errs []error
 		for _, n := range t.Nodes {
 			if !n.Running() {
-				errs = append(errs, n.Launch())
+				errs = append(errs, t.launcher.launch(n))
 			}
 		}
 		return errors.Join(errs...)
@@ -235,36 +270,4 @@ func slowDisk(_ context.Context, t target) (func(context.Context) error, error) 
 // fillDisk fills a node's disk completely.
 func fillDisk(_ context.Context, t target) (func(context.Context) error, error) {
 	return func(context.Context) error { return t.node.Disk.Free() }, t.node.Disk.Fill()
-}
-
-// breakGit gives a fault to the git of a node, of a worker, or else of all.
-func breakGit(fault testcluster.GitFault) injectFunc {
-	return func(_ context.Context, t target) (func(context.Context) error, error) {
-		pid := testcluster.AllProcesses
-		if t.node != nil {
-			pid = t.node.PID()
-		} else if t.fleet != nil {
-			pid = t.fleet.current[t.slot].PID()
-		}
-
-		if pid != testcluster.AllProcesses && !hasOpenedLedger(pid) {
-			return nil, errNotApplicable
-		}
-
-		repair, err := t.git.Break(pid, fault)
-		return func(context.Context) error { return repair() }, err
-	}
-}
-
-// errNotApplicable is returned by an injectFunc that has changed nothing.
-var errNotApplicable = errors.New("the fault does not apply now")
-
-// hasOpenedLedger reports whether a node or worker has started. Until then, it exits if git is broken, and leaves the
-// retry to its service manager.
-func hasOpenedLedger(pid int) bool {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
-	return slices.ContainsFunc(files, func(file string) bool {
-		path, _ := os.Readlink(file)
-		return filepath.Base(path) == "ledger"
-	})
 }

@@ -23,6 +23,7 @@ type injector struct {
 	fleet  *fleet // nil if the run has no workers
 	// exclusive is locked for reading while a fault is active, and for writing during an operator's action.
 	exclusive sync.RWMutex
+	launcher  launcher
 
 	mu       sync.Mutex
 	counts   map[string]int
@@ -103,37 +104,66 @@ func (inj *injector) inject(ctx context.Context, f fault, targetRole role, choic
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the run ended during an action
 	}
-	t := target{Cluster: inj.config.Cluster, services: inj.config.Services, git: inj.config.Git}
+
+	t := target{
+		Cluster: inj.config.Cluster, services: inj.config.Services, git: inj.config.Git, pool: inj.config.Pool,
+		launcher: &inj.launcher,
+	}
 	t.random = rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
+
+	var affected []fsm.NodeID
 	name := string(targetRole)
 	switch targetRole {
 	case noNode:
 	case worker:
 		t.fleet, t.slot = inj.fleet, choice%workerCount
-		w := t.fleet.current[t.slot]
-		defer inj.record(f.effect, []fsm.NodeID{w.ID}, time.Now())
-		name += " (" + w.Name + ")"
+		t.worker = t.fleet.current[t.slot]
+	case machine:
+		machines := inj.config.machines()
+		if len(machines) == 0 {
+			return nil
+		}
+		t.worker = machines[choice%len(machines)]
 	default:
 		targets := inj.claim(ctx, f.category, targetRole, choice)
 		if targets == nil {
 			return nil // another fault has claimed the nodes
 		}
 		defer inj.release(f.category, targets)
-		defer inj.record(f.effect, nodeIDs(targets...), time.Now())
+		affected = nodeIDs(targets...)
 		if t.node = targets[0]; targetRole != allNodes {
 			name += " (" + t.node.Name + ")"
 		}
 	}
+
+	if t.worker != nil {
+		affected = []fsm.NodeID{t.worker.ID}
+		name += " (" + t.worker.Name + ")"
+	}
+
 	inj.config.Logf("%s %s for %s", f.kind, name, duration.Round(100*time.Millisecond))
+	return inj.apply(ctx, f, t, affected, duration)
+}
+
+// apply injects a fault, undoes it after a duration, and adds it to the timeline.
+func (inj *injector) apply(ctx context.Context, f fault, t target, nodes []fsm.NodeID, duration time.Duration) error {
+	active, end := context.WithCancel(ctx)
+	defer end()
+	t.endEarly = end
+
+	from := time.Now()
 	heal, err := f.inject(ctx, t)
 	if errors.Is(err, errNotApplicable) {
+		inj.config.Logf("skipped %s: %s", f.kind, err)
 		return nil
 	}
-	if ctx.Err() == nil && err != nil {
+	if err != nil && (ctx.Err() == nil || heal == nil) {
 		return err
 	}
+
+	defer inj.record(f.effect, nodes, from)
 	inj.count(f.kind)
-	backoff.Sleep(ctx, duration)
+	backoff.Sleep(active, duration)
 	return heal(context.WithoutCancel(ctx))
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,15 +28,17 @@ const (
 	requestTimeout           = 5 * time.Second
 )
 
+// placements holds the labels that builds require, in their proportions.
+var placements = []string{"", "", "", workerLabels, workerLabels, poolLabels}
+
 // load creates builds, polls them and cancels some.
 type load struct {
-	config     Config
-	repo       *testcluster.Repository
-	shas       []string   // by pipeline
-	workerSHAs []string   // the same with workerLabels
-	random     *rand.Rand // used only by run
-	addrs      []string   // the API addresses of Config.Cluster.Nodes, which never change
-	token      string     // unlike the admin token, it outlasts a key rotation
+	config Config
+	repo   *testcluster.Repository
+	shas   map[string][]string // by labels and pipeline
+	random *rand.Rand          // used only by run
+	addrs  []string            // the API addresses of Config.Cluster.Nodes, which never change
+	token  string              // unlike the admin token, it outlasts a key rotation
 
 	tree     *workingTree
 	segments segmentWatcher
@@ -51,14 +54,14 @@ type load struct {
 
 // buildRequest is a client's request for one build.
 type buildRequest struct {
-	key       string
-	index     int // in load.requests
-	pipeline  int
-	onWorkers bool         // its jobs require workers; other jobs may also run there
-	build     fsm.BuildID  // 0 until it is accepted
-	canceled  bool         // the client tried to cancel the build
-	lifetime  span         // from the first request until a client saw the build finished
-	follower  *logFollower // follows the first job's log; may be nil
+	key      string
+	index    int // in load.requests
+	pipeline int
+	labels   string       // one of placements; a job without labels may run anywhere
+	build    fsm.BuildID  // 0 until it is accepted
+	canceled bool         // the client tried to cancel the build
+	lifetime span         // from the first request until a client saw the build finished
+	follower *logFollower // follows the first job's log; may be nil
 
 	retryOf    *fsm.JobID // the job whose checkpoint this build starts from, or nil
 	rejected   error      // why the retry from this build's checkpoint was rejected
@@ -89,17 +92,17 @@ func newLoad(ctx context.Context, config Config) (*load, error) {
 	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, repoName+".git"), repoName); err != nil {
 		return nil, err
 	}
-	for i, pipeline := range pipelines {
-		sha, err := l.repo.Commit(fmt.Sprintf("kind %d", i), map[string]string{"narwhal.yml": config.pipelineFile(pipeline)})
-		if err != nil {
-			return nil, err
+
+	l.shas = make(map[string][]string)
+	for _, labels := range slices.Compact(slices.Clone(placements)) {
+		for i, pipeline := range pipelines {
+			files := map[string]string{"narwhal.yml": labels + config.pipelineFile(pipeline)}
+			sha, err := l.repo.Commit(fmt.Sprintf("kind %d %s", i, labels), files)
+			if err != nil {
+				return nil, err
+			}
+			l.shas[labels] = append(l.shas[labels], sha)
 		}
-		l.shas = append(l.shas, sha)
-		file := map[string]string{"narwhal.yml": workerLabels + config.pipelineFile(pipeline)}
-		if sha, err = l.repo.Commit(fmt.Sprintf("kind %d on workers", i), file); err != nil {
-			return nil, err
-		}
-		l.workerSHAs = append(l.workerSHAs, sha)
 	}
 	return l, nil
 }
@@ -116,7 +119,9 @@ func (l *load) run(loadCtx, sendCtx context.Context) error {
 	for limit.Wait(loadCtx) == nil {
 		req := &buildRequest{key: client.NewKey(), pipeline: l.random.IntN(len(pipelines)), lifetime: span{from: time.Now()}}
 		cancels, follows := l.random.IntN(20) == 0, l.random.IntN(5) == 0
-		req.onWorkers = l.random.IntN(3) == 0 && l.config.hasWorkers()
+		if l.config.hasWorkers() {
+			req.labels = placements[l.random.IntN(len(placements))]
+		}
 		l.add(req)
 		clients.Go(func() error { return l.runClient(loadCtx, sendCtx, req, cancels, follows) })
 	}

@@ -28,8 +28,13 @@ const fullDiskNotice = " bytes, because the disk of node "
 
 // checkLosses checks a job that errored after node loss. An injected fault must explain each of its lost attempts.
 func (c *checker) checkLosses(req *buildRequest, job api.Job) {
-	affected := c.faults.during(req.lifetime).affected()
-	members := slices.DeleteFunc(slices.Clone(affected), fsm.NodeID.IsWorker)
+	faults := c.faults.during(req.lifetime)
+	affected := faults.affected()
+
+	// A node with a read-only disk still votes and serves its files, and workers upload to another node.
+	outages := slices.DeleteFunc(slices.Clone(faults), func(i incident) bool { return i.effect == diskReadOnly })
+	members := slices.DeleteFunc(outages.affected(), fsm.NodeID.IsWorker)
+
 	for _, a := range job.Attempts {
 		switch {
 		case a.Cause != fsm.CauseNodeLost:

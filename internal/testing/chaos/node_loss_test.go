@@ -196,6 +196,7 @@ func TestGivenUpBuildNeedsFault(t *testing.T) {
 	dependent.Needs = []string{"one"}
 	plan := lostJob("a", "a")
 	plan.Kind = fsm.KindPlan
+	readOnlyB := injected(diskReadOnly, 101, 102, "b")
 	onA, onB, onC := injected(exited, 101, 102, "a"), injected(unreachable, 101, 109, "b"), injected(paused, 101, 109, "c")
 	for _, tt := range []struct {
 		name        string
@@ -219,6 +220,10 @@ func TestGivenUpBuildNeedsFault(t *testing.T) {
 		{"another worker vanished", 1, lostJob("worker_a", "worker_a"), timeline{injected(diskLost, 101, 102, "worker_b")}, 2},
 		{"a node of its worker's tunnels", exclusivePipeline, lostJob("worker_a"), timeline{onC}, 0},
 		{"workers hold no artifacts", 1, dependent, timeline{injected(diskLost, 101, 102, "worker_b")}, 2},
+		{"its disk was read-only", exclusivePipeline, lostJob("a"), timeline{injected(diskReadOnly, 101, 102, "a")}, 0},
+		{"a read-only node votes", exclusivePipeline, lostJob("a"), timeline{readOnlyB, onC}, 1},
+		{"a read-only node serves artifacts", 1, dependent, timeline{readOnlyB}, 2},
+		{"a read-only node loses no worker", exclusivePipeline, lostJob("worker_a"), timeline{readOnlyB}, 1},
 		{"plan lost without a fault", 0, plan, nil, 2},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -263,8 +263,16 @@ func (o *operator) recover(ctx context.Context, _ *testcluster.Node) error {
 	return o.restartFrom(ctx, n, "recover")
 }
 
-// restartFrom kills all nodes, n last, and runs a command on the data directory of n. It then starts them, n first.
+// restartFrom starts a new generation of the cluster from n, and confirms it, which resumes the pool.
 func (o *operator) restartFrom(ctx context.Context, n *testcluster.Node, command ...string) error {
+	if err := o.restartAll(ctx, n, command); err != nil {
+		return err
+	}
+	return o.command(ctx, n, "snapshot", "confirm", "--yes")
+}
+
+// restartAll kills all nodes, n last, and runs a command on the data directory of n. It then starts them, n first.
+func (o *operator) restartAll(ctx context.Context, n *testcluster.Node, command []string) error {
 	cluster := o.config.Cluster
 	defer o.record(exited, nodeIDs(cluster.Nodes...), time.Now())
 	var errs []error

@@ -34,10 +34,11 @@ const step = `
           i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done
           PRINTED`
 
-// The parts of pipelines that write and check the artifact. Writing is retried while the disk is full.
+// The parts of pipelines that write and check the artifact. Writing is retried while the disk is full or read-only.
+// It uses an absolute path, because testcluster.MountReadOnly and its repair do not affect a working directory.
 const (
 	keepArtifact  = "\n    artifacts: {paths: [made]}\n    steps:"
-	writeArtifact = "\n      - command: until echo $NARWHAL_JOB $NARWHAL_ATTEMPT > made && seq 9999 >> made; do sleep 0.1; done"
+	writeArtifact = "\n      - command: until (echo $NARWHAL_JOB $NARWHAL_ATTEMPT && seq 9999) > $PWD/made; do sleep 0.1; done"
 	checkArtifact = "\n      - command: test \"$(tail -n +2 made)\" = \"$(seq 9999)\""
 	passArtifact  = keepArtifact + writeArtifact + step + "\n  two:\n    needs: [one]\n    steps:" + checkArtifact + step
 )
@@ -53,7 +54,7 @@ var pipelines = []string{
 		"\n      - command: read job attempt < made; test $job != $NARWHAL_JOB || exit " + strconv.Itoa(retryCode),
 	reusePipeline: "inputs: {round: {default: '0'}}\njobs:\n  one:\n    reuse: {paths: [narwhal.yml]}" + passArtifact,
 	pushPipeline: "jobs:\n  one:" + keepArtifact +
-		"\n      - command: until cp pushed made; do test -e pushed; sleep 0.1; done" + step,
+		"\n      - command: until cp pushed $PWD/made; do test -e pushed; sleep 0.1; done" + step,
 }
 
 // pipelineFile completes one of the pipelines.

@@ -25,10 +25,9 @@ type sendFunc func(context.Context, *client.Client) (api.Build, error)
 func (l *load) create(ctx context.Context, req *buildRequest) error {
 	l.paused.RLock()
 	defer l.paused.RUnlock()
-	build := api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(), SHA: l.shas[req.pipeline], Ref: "refs/heads/main"}
-	if req.onWorkers {
-		build.SHA = l.workerSHAs[req.pipeline]
-	}
+
+	sha := l.shas[req.labels][req.pipeline]
+	build := api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(), SHA: sha, Ref: "refs/heads/main"}
 	switch {
 	case req.pipeline == pushPipeline:
 		return l.upload(ctx, req)

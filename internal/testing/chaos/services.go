@@ -24,6 +24,7 @@ const Image = "narwhal/busybox:test"
 // Services are the Docker engine that runs all nodes' jobs, and the broker through which the commits arrive.
 type Services struct {
 	Engine *testcluster.Engine
+	Proxy  *testcluster.BreakableEngine // between the nodes and Engine
 	Broker *rabbittest.Broker
 }
 

@@ -11,13 +11,14 @@ import (
 type effect int
 
 const (
-	harmless    effect = iota // wrong clocks, slow disks, a broken git and a killed broker must not affect a result
-	unreachable               // the node's lease may expire
-	paused                    // like unreachable, and the node does not read its steps' output
-	exited                    // narwhal exits, and the process executor's attempts end with it
-	powerLost                 // like exited, and unsynced writes are lost
-	diskLost                  // like exited, and the node never returns
-	diskFull                  // writes fail
+	harmless     effect = iota // wrong clocks, slow disks, a broken git or engine and a killed broker affect no result
+	unreachable                // the node's lease may expire
+	paused                     // like unreachable, and the node does not read its steps' output
+	exited                     // narwhal exits, and the process executor's attempts end with it
+	powerLost                  // like exited, and unsynced writes are lost
+	diskLost                   // like exited, and the node never returns
+	diskFull                   // writes fail
+	diskReadOnly               // files cannot be created, so attempts may be lost; open logs stay writable
 )
 
 // span is an interval on this host's clock. The times in a build cannot be used instead: they come from the leader's

@@ -14,7 +14,7 @@ import (
 // pushBranch creates a branch for the request, reports it to one node after another until one accepts it, and waits for its
 // build. It never reports the commit again after that, so the run fails if an accepted commit is lost.
 func (l *load) pushBranch(ctx context.Context, req *buildRequest) error {
-	call, branch, sha := now(), fmt.Sprintf("load-%d", req.index), l.shas[req.pipeline]
+	call, branch, sha := now(), fmt.Sprintf("load-%d", req.index), l.shas[req.labels][req.pipeline]
 	if _, err := l.repo.Git("branch", branch, sha); err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ type fleet struct {
 	cluster *testcluster.Cluster
 	urls    []string // of all nodes
 	token   string
+	started int
 	current [workerCount]*testcluster.Worker
 }
 
@@ -52,7 +53,9 @@ func startFleet(ctx context.Context, cluster *testcluster.Cluster) (*fleet, erro
 // replace starts a new worker in a slot. It does not wait for the cluster, which may be down. Each worker gets the
 // URL of one node, in turn, so every node must accept the first token and name the others.
 func (f *fleet) replace(ctx context.Context, slot int) (err error) {
-	url := f.urls[len(f.cluster.Workers())%len(f.urls)]
+	url := f.urls[f.started%len(f.urls)]
+	f.started++
+
 	if f.current[slot], err = f.cluster.NewWorker(url, f.token); err != nil {
 		return err
 	}
@@ -61,11 +64,10 @@ func (f *fleet) replace(ctx context.Context, slot int) (err error) {
 
 // vanish deletes a worker's machine. Undoing the fault creates another.
 func vanish(_ context.Context, t target) (func(context.Context) error, error) {
-	return func(ctx context.Context) error { return t.fleet.replace(ctx, t.slot) }, t.fleet.current[t.slot].Vanish()
+	return func(ctx context.Context) error { return t.fleet.replace(ctx, t.slot) }, t.worker.Vanish()
 }
 
 // terminateWorker sends SIGTERM, on which a worker returns its jobs to the queue.
 func terminateWorker(_ context.Context, t target) (func(context.Context) error, error) {
-	w := t.fleet.current[t.slot]
-	return w.Start, w.Stop()
+	return t.worker.Start, t.worker.Stop()
 }

@@ -1,7 +1,9 @@
 package testcluster
 
 import (
-	"syscall"
+	"fmt"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/internal/localcluster"
 )
@@ -21,12 +23,22 @@ func (n *Node) Crash() error {
 	return n.reboot()
 }
 
-// MountReadOnly makes a directory read-only. Files that are already open stay writable. It requires root.
+// MountReadOnly makes a directory read-only. Open files and working directories are affected neither by that nor by the
+// repair. It requires root.
 func MountReadOnly(dir string) (repair func() error, err error) {
-	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
-		return nil, err
+	mount, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("create a mount of %s: %w", dir, err)
 	}
+	defer func() { _ = unix.Close(mount) }()
 
-	repair = func() error { return syscall.Unmount(dir, syscall.MNT_DETACH) }
-	return repair, syscall.Mount("", dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, "")
+	// The flag is set first, because a later change would not reach the mount namespace of a node with a Disk.
+	err = unix.MountSetattr(mount, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+	if err == nil {
+		err = unix.MoveMount(mount, "", unix.AT_FDCWD, dir, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("make %s read-only: %w", dir, err)
+	}
+	return func() error { return unix.Unmount(dir, unix.MNT_DETACH) }, nil
 }

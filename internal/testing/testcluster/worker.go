@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/codepr/narwhal/internal/localcluster"
@@ -16,22 +17,32 @@ import (
 )
 
 // Worker is a process of `narwhal worker`. It has no API, so the methods of Node that need one do not work.
-type Worker struct{ *localcluster.Node }
+type Worker struct {
+	*localcluster.Node
+
+	InPool bool // it is a machine of a Pool
+}
 
 // NewWorker adds a worker that joins at a URL with a token, but does not start it. It has the nodes' executor, and none
 // of Options.Args.
 func (c *Cluster) NewWorker(url, token string, args ...string) (*Worker, error) {
+	return c.addWorker("w", token, append([]string{"--join", url, "--cpu", "2", "--memory", "2Gi"}, args...))
+}
+
+func (c *Cluster) addWorker(prefix, token string, args []string) (*Worker, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	name := fmt.Sprint("w", len(c.workers)+1)
+
+	name := fmt.Sprint(prefix, len(c.workers)+1)
 	tokenFile := filepath.Join(c.opts.Dir, name+".token")
-	flags := []string{"--join", url, "--token-file", tokenFile, "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}
-	w := &Worker{c.local.NewWorker(name, append(flags, args...)...)}
+	flags := slices.Concat([]string{"--stop-grace", "1s"}, args, []string{"--token-file", tokenFile})
+
+	w := &Worker{Node: c.local.NewWorker(name, flags...)}
 	c.workers = append(c.workers, w)
 	return w, os.WriteFile(tokenFile, []byte(token+"\n"), 0o600)
 }
 
-// Workers returns all workers from NewWorker, also those that have exited.
+// Workers returns all workers from NewWorker and of a Pool, also those that have exited.
 func (c *Cluster) Workers() []*Worker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,6 +96,7 @@ func (w *Worker) Vanish() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return Await(ctx, "the directory of "+w.Name+" to be deleted", func(context.Context) (bool, error) {
+		_ = syscall.Unmount(w.Dir, syscall.MNT_DETACH) // in case of MountReadOnly
 		err := os.RemoveAll(w.Dir)
 		return err == nil, err
 	})

@@ -49,6 +49,7 @@ var outagePhrases = []string{
 
 	"early eof", "unexpected eof", ": eof", "empty reply", "hung up unexpectedly", "non-properly terminated",
 	"could not read from remote repository", "error in the pull function", "ssl_error_syscall", "not closed cleanly",
+	"transfer closed with",
 
 	"rate limit", "too many requests", "toomanyrequests",
 
@@ -59,7 +60,7 @@ var outagePhrases = []string{
 // statusPhrases name the HTTP status of an outage, so the rest of the response does not matter.
 var statusPhrases = []string{
 	"returned error: 429", "returned error: 5", "http status: 5", "tunnel failed, response 5", "received http code 5",
-	"500 internal server error", "502 bad gateway", "503 service unavailable",
+	"500 internal server error", "502 bad gateway", "503 service unavailable", "returned error: 408",
 }
 
 // refusalPhrases can accompany one of outagePhrases, although the server is up.

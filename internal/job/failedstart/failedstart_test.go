@@ -16,6 +16,8 @@ func TestIsOutage(t *testing.T) {
 		"fatal: unable to access 'https://git.test/a/b/': SSL connection timeout":                  true,
 		"fatal: unable to access 'https://git.test/a/b/': CONNECT tunnel failed, response 503":     true,
 		"gnutls_handshake() failed: Error in the pull function.":                                   true,
+		"error: RPC failed; curl 18 transfer closed with 60 bytes remaining to read":               true,
+		"fatal: unable to access 'https://git.test/a/b/': The requested URL returned error: 408":   true,
 
 		"fatal: unable to access 'https://git.test/a/timeout/': The requested URL returned error: 403": false,
 		"git@git.test: Permission denied (publickey). fatal: Could not read from remote repository.":   false,

@@ -87,7 +87,8 @@ type round struct {
 
 	noRoom, noReservation map[*jobClass]bool
 	retries               map[retryKey]*jobClass
-	waiting               map[fsm.JobID]bool // see holdForOutages
+	waiting               map[fsm.JobID]bool        // see holdForOutages
+	behind                map[fsm.JobID]fsm.BuildID // see holdLaterPushes
 }
 
 func newRound(sel *selector, fleet Fleet, now time.Time) *round {
@@ -96,6 +97,7 @@ func newRound(sel *selector, fleet Fleet, now time.Time) *round {
 		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool),
 	}
 	r.queue, r.due = readQueue(sel, now)
+	r.holdLaterPushes()
 	r.holdForOutages()
 
 	for _, c := range r.nodes {

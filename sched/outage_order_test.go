@@ -1,0 +1,73 @@
+package sched
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+func (w *hostWorld) pushMain(unverified bool) {
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://git.test/acme/api", Event: fsm.EventPush, Ref: "refs/heads/main",
+		SHA: fmt.Sprint("c", w.state.BuildCount()), Unverified: unverified,
+	}
+	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+}
+
+func TestPushesArePlannedInOrderAfterOutage(t *testing.T) {
+	w := newHostWorld(t, 1, "a", "b")
+	w.breakHosts(fsm.KindPlan, gitDown, "a", "b")
+	for range 3 {
+		w.pushMain(false)
+		w.run(12 * time.Second)
+	}
+
+	w.repair()
+	w.pushMain(false)
+	if r := w.why(fsm.JobID{Build: 4}); r.Code != fsm.ReasonBackoff {
+		t.Errorf("reason = %+v", r)
+	}
+	w.run(15 * time.Second)
+	w.wantBuilds(fsm.Passed)
+
+	for id := fsm.BuildID(2); id <= 4; id++ {
+		older, _ := w.state.Job(fsm.JobID{Build: id - 1})
+		newer, _ := w.state.Job(fsm.JobID{Build: id})
+		if lastAttempt(newer).Token.Index < older.EndIndex {
+			t.Errorf("the plan of build %d did not wait for that of build %d", id, id-1)
+		}
+	}
+
+	w.pushMain(false)
+	w.pushMain(false)
+	if place, _ := Plan(w.state, w.fleet, w.now); len(place) != 2 {
+		t.Errorf("placed %v, want both later pushes at once", place)
+	}
+}
+
+func TestWaitsOfPushesDoNotAddUp(t *testing.T) {
+	w := newHostWorld(t, 1, "a")
+	w.apply(fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: []fsm.SettingValue{{Name: "outage-wait", Value: "1m"}}}})
+	w.breakHosts(fsm.KindPlan, gitDown, "a")
+	for range 5 {
+		w.pushMain(false)
+		w.run(time.Second)
+	}
+
+	w.run(2 * time.Minute)
+	w.wantBuilds(fsm.Errored)
+}
+
+func TestUnverifiedPushDoesNotDelayVerifiedOne(t *testing.T) {
+	w := newHostWorld(t, 1, "a")
+	w.breakHosts(fsm.KindPlan, gitDown, "a")
+	w.pushMain(true)
+	w.run(time.Second)
+
+	w.pushMain(false)
+	if place, _ := Plan(w.state, w.fleet, w.now); len(place) != 1 || place[0].Job.Build != 2 {
+		t.Errorf("placed %v", place)
+	}
+}

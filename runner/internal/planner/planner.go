@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/actions"
 	workflows "github.com/codepr/narwhal/internal/workflow/plan"
@@ -113,6 +114,9 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 	if err = cmp.Or(fetchErr, err); err != nil {
 		o := failure.Outcome(err, fsm.CauseCheckout)
 		o.Ref = found.check
+		if fetchErr == nil && failedstart.IsOutage(o.Message) { // the caller classifies a failed fetch
+			o.FailedStart = failedstart.Origin
+		}
 		return o
 	}
 	p.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/link"
 )
@@ -30,7 +31,7 @@ type refLookup struct {
 //
 // If the remote does not respond, the commit is built as if it were not on the ref. lookUpRef returns an error instead
 // if that could give a webhook's build a wrong result: a newer push may already have been built, and a pull request
-// would run as a fork's.
+// would run as a fork's. It also does while such a build may wait for the end of an outage.
 func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup, err error) {
 	c, build := p.work.Commit, p.build
 	check, verify := p.work.CheckRef && (fetched || !c.Unverified), p.work.VerifyRef && fetched
@@ -50,6 +51,9 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 		result, err = git.Verify(ctx, c, head, build)
 	}
 	if err != nil && (ctx.Err() != nil || c.Event == fsm.EventPullRequest && !c.Unverified) {
+		return found, err
+	}
+	if err != nil && !c.Unverified && p.work.MayWait && failedstart.IsOutage(err.Error()) {
 		return found, err
 	}
 	if err != nil {

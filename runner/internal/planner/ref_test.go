@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -73,6 +74,20 @@ func TestPlanChecksTheRef(t *testing.T) {
 				t.Errorf("NoPipeline is %v, want %v", o.NoPipeline, want)
 			}
 		})
+	}
+}
+
+// The mirror already has the commit of a tag, a schedule or a fast-forward, so only the lookup meets the outage.
+func TestPlanWaitsForVerificationDuringOutage(t *testing.T) {
+	down := fakeRemote{err: errors.New("connection refused")}
+	work := link.Work{Commit: commit(), VerifyRef: true, MayWait: true}
+	if o := planWith(t, down, work); o.Status != fsm.Errored || o.FailedStart != failedstart.Origin {
+		t.Errorf("got %s with the failed start %q, want a wait", o.Status, o.FailedStart)
+	}
+
+	work.MayWait = false
+	if o := planWith(t, down, work); o.Status != fsm.Passed || o.Verification.Result != fsm.RemoteFailed {
+		t.Errorf("after the wait: got %s with %+v", o.Status, o.Verification)
 	}
 }
 

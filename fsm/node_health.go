@@ -106,9 +106,13 @@ func (tx *txn) recordGoodStart(j *Job, a *Attempt) {
 		return // the failure was not confined to the other hosts
 	}
 
+	// A job that has failed on several hosts may have met a shared outage. Hosts do not share an engine.
+	onSeveralHosts := slices.ContainsFunc(earlier, func(e Attempt) bool { return e.Node != earlier[0].Node })
 	for i := range slices.Backward(earlier) {
-		if tx.maySuspectHost(j, &earlier[i]) {
-			tx.confirmFailedStart(j, &earlier[i])
+		failed := &earlier[i]
+		mayBeShared := onSeveralHosts && failed.Cause != CauseEngine
+		if !mayBeShared && tx.maySuspectHost(j, failed) {
+			tx.confirmFailedStart(j, failed)
 		}
 	}
 }

@@ -73,12 +73,7 @@ func (g *generator) addStartFaults(s *trustScenario) {
 	}
 
 	outage := action{Do: doOutage, Name: owner, Change: pick(g, outageNames...)}
-	times := 1 + g.IntN(3)
-	if strings.HasPrefix(outage.Change, "git") {
-		times = min(times, 2) // a known fault: three outages of git can pause a host that starts no job between them
-	}
-
-	for range times {
+	for range 1 + g.IntN(3) {
 		s.Events = append(s.Events, outage)
 		for range 1 + g.IntN(4) {
 			push()

@@ -29,9 +29,9 @@ type refLookup struct {
 // lookUpRef asks the remote whether the build's commit is on its ref. fetched reports whether the commit is in the
 // mirror.
 //
-// If the remote does not respond, the commit is built as if it were not on the ref. lookUpRef returns an error instead
+// If the lookup fails, the commit is built as if it were not on the ref. lookUpRef returns an error instead
 // if that could give a webhook's build a wrong result: a newer push may already have been built, and a pull request
-// would run as a fork's. It also does while such a build may wait for the end of an outage.
+// would run as a fork's. It also does during an outage, so that the build waits instead of running without its secrets.
 func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup, err error) {
 	c, build := p.work.Commit, p.build
 	check, verify := p.work.CheckRef && (fetched || !c.Unverified), p.work.VerifyRef && fetched
@@ -53,7 +53,9 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 	if err != nil && (ctx.Err() != nil || c.Event == fsm.EventPullRequest && !c.Unverified) {
 		return found, err
 	}
-	if err != nil && !c.Unverified && p.work.MayWait && failedstart.IsOutage(err.Error()) {
+
+	leaderHandlesOutages := p.work.MayWait || p.work.OutageTries > 0
+	if err != nil && leaderHandlesOutages && failedstart.IsOutage(err.Error()) {
 		return found, err
 	}
 	if err != nil {

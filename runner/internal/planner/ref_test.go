@@ -80,14 +80,17 @@ func TestPlanChecksTheRef(t *testing.T) {
 // The mirror already has the commit of a tag, a schedule or a fast-forward, so only the lookup meets the outage.
 func TestPlanWaitsForVerificationDuringOutage(t *testing.T) {
 	down := fakeRemote{err: errors.New("connection refused")}
-	work := link.Work{Commit: commit(), VerifyRef: true, MayWait: true}
-	if o := planWith(t, down, work); o.Status != fsm.Errored || o.FailedStart != failedstart.Origin {
-		t.Errorf("got %s with the failed start %q, want a wait", o.Status, o.FailedStart)
-	}
+	requested := commit()
+	requested.Unverified = true
 
-	work.MayWait = false
-	if o := planWith(t, down, work); o.Status != fsm.Passed || o.Verification.Result != fsm.RemoteFailed {
-		t.Errorf("after the wait: got %s with %+v", o.Status, o.Verification)
+	for name, work := range map[string]link.Work{
+		"a webhook":      {Commit: commit(), VerifyRef: true, MayWait: true},
+		"an API request": {Commit: requested, VerifyRef: true, MayWait: true},
+		"the last try":   {Commit: commit(), VerifyRef: true, OutageTries: 5},
+	} {
+		if o := planWith(t, down, work); o.Status != fsm.Errored || o.FailedStart != failedstart.Origin {
+			t.Errorf("%s: got %s with the failed start %q, want an outage", name, o.Status, o.FailedStart)
+		}
 	}
 }
 

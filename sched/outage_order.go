@@ -10,22 +10,23 @@ import (
 	"github.com/codepr/narwhal/internal/settings"
 )
 
-// This file plans the pushes of a branch in order after an outage of its git server. A build enters its concurrency
-// groups when it is planned, so an older commit could otherwise deploy last.
+// This file plans the pushes of a branch in order after an outage. A build enters its concurrency groups when it is
+// planned, so an older commit could otherwise deploy last. All tags of a repository count as one branch.
 
 // maxOutageSearch limits the builds that are searched for a push that has met an outage.
 const maxOutageSearch = 1000
 
 // branchKey identifies the pushes that wait for each other. An unverified one cannot delay a verified one.
 type branchKey struct {
-	repo, cloneURL, ref string
-	unverified          bool
+	repo, cloneURL, name string
+	unverified           bool
 }
 
 // pushedBranch returns the branch of a build. ok is false unless a push has started the build.
 func pushedBranch(b *fsm.Build) (key branchKey, ok bool) {
 	c := &b.Commit
-	return branchKey{c.Repo, c.CloneURL, c.Ref, c.Unverified}, c.Event == fsm.EventPush && b.RetryOf == 0
+	isPush := c.Event == fsm.EventPush || c.Event == fsm.EventTag
+	return branchKey{c.Repo, c.CloneURL, c.Branch(), c.Unverified}, isPush && b.RetryOf == 0
 }
 
 // holdLaterPushes removes the plan jobs that wait for an earlier push from the queue, and records them in r.behind.
@@ -86,7 +87,7 @@ func (r *round) plansByBranch() map[branchKey][]*fsm.Job {
 	return plans
 }
 
-// queuedDuringOutage reports whether a plan job has found its git server down, or was queued behind one that has.
+// queuedDuringOutage reports whether a plan job has found a server down, or was queued behind one that has.
 func queuedDuringOutage(s *fsm.State, branch branchKey, j *fsm.Job) bool {
 	for b := range s.Builds(j.ID.Build + 1) {
 		if j.ID.Build-b.ID > maxOutageSearch {
@@ -103,7 +104,7 @@ func queuedDuringOutage(s *fsm.State, branch branchKey, j *fsm.Job) bool {
 		if plan.Status == fsm.Passed && plan.EndedAt.Before(j.QueuedAt) {
 			break
 		}
-		if slices.ContainsFunc(plan.Attempts, func(a fsm.Attempt) bool { return a.FailedStart == failedstart.Origin }) {
+		if slices.ContainsFunc(plan.Attempts, func(a fsm.Attempt) bool { return a.FailedStart.Waits() }) {
 			return true
 		}
 	}

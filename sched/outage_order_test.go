@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 )
 
 func (w *hostWorld) pushMain(unverified bool) {
@@ -16,16 +17,34 @@ func (w *hostWorld) pushMain(unverified bool) {
 	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 }
 
+func (w *hostWorld) pushTag() {
+	name := fmt.Sprint("v", w.state.BuildCount())
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://git.test/acme/api", Event: fsm.EventTag, Ref: "refs/tags/" + name, SHA: name,
+	}
+	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+}
+
 func TestPushesArePlannedInOrderAfterOutage(t *testing.T) {
+	pushMain := func(w *hostWorld) { w.pushMain(false) }
+	actionsDown := *gitDown
+	actionsDown.FailedStart = failedstart.Remote
+
+	t.Run("branch", func(t *testing.T) { checkOrderAfterOutage(t, gitDown, pushMain) })
+	t.Run("tags", func(t *testing.T) { checkOrderAfterOutage(t, gitDown, (*hostWorld).pushTag) })
+	t.Run("another server", func(t *testing.T) { checkOrderAfterOutage(t, &actionsDown, pushMain) })
+}
+
+func checkOrderAfterOutage(t *testing.T, outage *fsm.Outcome, push func(*hostWorld)) {
 	w := newHostWorld(t, 1, "a", "b")
-	w.breakHosts(fsm.KindPlan, gitDown, "a", "b")
+	w.breakHosts(fsm.KindPlan, outage, "a", "b")
 	for range 3 {
-		w.pushMain(false)
+		push(w)
 		w.run(12 * time.Second)
 	}
 
 	w.repair()
-	w.pushMain(false)
+	push(w)
 	if r := w.why(fsm.JobID{Build: 4}); r.Code != fsm.ReasonBackoff {
 		t.Errorf("reason = %+v", r)
 	}
@@ -40,8 +59,8 @@ func TestPushesArePlannedInOrderAfterOutage(t *testing.T) {
 		}
 	}
 
-	w.pushMain(false)
-	w.pushMain(false)
+	push(w)
+	push(w)
 	if place, _ := Plan(w.state, w.fleet, w.now); len(place) != 2 {
 		t.Errorf("placed %v, want both later pushes at once", place)
 	}

@@ -33,7 +33,7 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed 
 		return []fsm.Reason{r}
 	}
 	if j.Kind == fsm.KindPlan && replayed().behind[j.ID] != 0 {
-		const format = "waiting for the plan of build %d, an earlier push that an outage of the git server has delayed"
+		const format = "waiting for the plan of build %d, an earlier push that an outage has delayed"
 		return []fsm.Reason{{Code: fsm.ReasonBackoff, Message: fmt.Sprintf(format, replayed().behind[j.ID])}}
 	}
 	if message := s.OrderWait(j); message != "" {

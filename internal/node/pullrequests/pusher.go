@@ -21,11 +21,12 @@ func (c *comparison) setPusher(ctx context.Context, commit *fsm.Commit, event *f
 		commit.Pusher = ""
 		commit.Author = event.Author // it can become github.actor, and anyone can choose the name in a commit
 	}
-	if commit.Fork {
+
+	s, _ := c.Watch()
+	if s.Trust(&fsm.Build{Commit: *commit}) == fsm.TrustFork {
 		return nil
 	}
 
-	s, _ := c.Watch()
 	pusher, bot, err := c.findPusher(ctx, s, commit, commit.SourceBranch)
 	if err != nil {
 		return err

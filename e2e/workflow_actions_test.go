@@ -58,6 +58,7 @@ func (s *workflowSuite) testActionHostDown(t *testing.T, r workflowRepo) {
 	r.wantLines(b, "ci/test", "known")
 	wantOutput(t, logText(t, s.c, b.Jobs[0].ID), "warning: acme/known@v1: using commit "+sha)
 
+	r.set("outage-wait", "2s")
 	b = r.run(using(s.tc.Nodes[1], "acme/unknown"), fsm.Errored)
 	wantOutput(t, job(t, b, "ci/test").Reason, "acme/unknown@v1.*503")
 	s.actions.setDown("acme/unknown", false)

@@ -14,8 +14,10 @@ const lastAttempt = 3
 // resolver returns the plan job's resolver of actions.
 func (p *Planner) resolver() *actions.Resolver {
 	if p.actions == nil {
+		waitHasEnded := p.work.OutageTries > 0 && !p.work.MayWait
+
 		p.actions = &actions.Resolver{Client: p.cfg.Actions, CheckIdentity: p.checkIdentity}
-		p.actions.LastAttempt = p.attempt-p.work.OutageTries >= lastAttempt
+		p.actions.LastAttempt = p.attempt-p.work.OutageTries >= lastAttempt || waitHasEnded
 		p.actions.MayWait = p.work.MayWait
 		p.actions.Work = new(p.verifiedWork())
 	}

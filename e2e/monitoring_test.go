@@ -55,7 +55,10 @@ func TestMonitoring(t *testing.T) {
 	alerts, rules := fastRules(t)
 	deadBroker := testcluster.Loopback() + ":5672" // nothing listens there
 	spans := newSpanCollector(t)
-	tc := cluster(t, testcluster.Options{Args: []string{
+	git, err := testcluster.NewBreakableGit(filepath.Join(t.TempDir(), "git"))
+	must(t, err)
+
+	tc := cluster(t, testcluster.Options{Env: []string{git.Env()}, Args: []string{
 		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + deadBroker + "/", "--otlp", spans.url,
 	}})
 	full, err := tc.Add(deadline(t, waitTimeout), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
@@ -88,6 +91,10 @@ func TestMonitoring(t *testing.T) {
 	wantAlert("NarwhalBackupFailed")
 	wantAlert("NarwhalBackupOverdue")
 	t.Run("dashboard", func(t *testing.T) { checkDashboard(t, p) })
+
+	_, err = git.Break(full.PID(), testcluster.GitCrashes)
+	must(t, err)
+	wantAlert("NarwhalHostPaused")
 
 	long := trigger(t, c, r, commit(t, r, "steps: [{command: sleep 600}]\n"))
 	victim := nodeByID(t, tc, awaitRunning(t, c, long.ID, "build").Node)

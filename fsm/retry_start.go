@@ -51,6 +51,8 @@ func (tx *txn) retryStart(j *Job, a *Attempt) (wait time.Duration, shouldRetry b
 	switch {
 	case a.FailedStart == failedstart.Host:
 		return 0, n <= maxHostFailures
+	case j.declinesRetry(a.Cause):
+		return 0, false
 	case a.FailedStart.Waits():
 		return 0, !tx.outageWait(j).IsZero()
 	}
@@ -72,6 +74,12 @@ func (tx *txn) retryStart(j *Job, a *Attempt) (wait time.Duration, shouldRetry b
 
 	isNewHost := slices.Index(hosts, a.Node) == n-1
 	return wait, n <= maxRetries || isNewHost && n < maxHostsTried && hasUntriedNode(j, tx.nodesAdmitting(j), false)
+}
+
+// declinesRetry reports whether the job's retry policy names a failed pull or checkout, and allows no retry for it.
+func (j *Job) declinesRetry(cause Cause) bool {
+	needsServer := cause == CauseImagePull || cause == CauseCheckout
+	return needsServer && j.Spec != nil && policyApplies(j.Spec.Retry, cause) && j.Spec.Retry.Max == 0
 }
 
 // outageWait returns Job.WaitsUntil for a job whose current attempt has ended.

@@ -265,7 +265,10 @@ func TestGivenUpLimit(t *testing.T) {
 
 func TestHarmlessFaults(t *testing.T) {
 	for _, f := range faults {
-		others := []string{"slow_disk", "kill_broker", "broken_git", "git_offline", "broken_worker"}
+		others := []string{
+			"slow_disk", "kill_broker", "broken_git", "git_offline", "broken_worker", "broken_machine",
+			"engine_hangs", "create_hangs", "engine_refuses",
+		}
 		if want := strings.HasPrefix(f.kind, "clock_") || slices.Contains(others, f.kind); (f.effect == harmless) != want {
 			t.Errorf("fault %s has effect %d", f.kind, f.effect)
 		}

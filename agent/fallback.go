@@ -23,8 +23,8 @@ const (
 type FallbackQueue struct {
 	Broker *Publisher
 	Leader LeaderQueue
-	// Relay, if not nil, tells whether the leader consumes from Broker. If it does not, messages go to the leader
-	// first, because in the queue they would depend on this node alone.
+	// Relay, if not nil, tells whether the leader consumes from Broker. If it does not and the queue is empty, messages
+	// go to the leader first, because in the queue they would depend on this node alone.
 	Relay *Relay
 	// State returns this node's state, which a request's clone URL is checked against if no leader responds.
 	State func() *fsm.State
@@ -74,13 +74,14 @@ func (q FallbackQueue) submit(ctx context.Context, request LeaderRequest) (Recei
 }
 
 func (q FallbackQueue) store(ctx context.Context, m message) (Receipt, error) {
-	if q.Relay != nil && q.Relay.leaderIgnoresBroker() {
-		directCtx, cancel := context.WithTimeout(ctx, checkTimeout)
-		defer cancel()
+	directCtx, cancelDirect := context.WithTimeout(ctx, checkTimeout)
+	defer cancelDirect()
+	if q.Relay != nil && q.Relay.mayBypassBroker(directCtx) {
 		if receipt, err := q.Leader.submit(directCtx, LeaderRequest{message: m}); !errors.Is(err, ErrUnavailable) {
 			return receipt, err
 		}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var publishing sync.WaitGroup
 	defer publishing.Wait()

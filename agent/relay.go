@@ -7,13 +7,13 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (
@@ -30,9 +30,16 @@ const (
 type Relay struct {
 	cfg     RelayConfig
 	brokers []Broker
+	queues  []watchedQueue // parallel to brokers
 
 	mu     sync.Mutex
 	status []BrokerStatus // parallel to brokers
+}
+
+// watchedQueue tells whether a broker's commit queue is unused: it has neither consumers nor messages.
+type watchedQueue struct {
+	wasUnused atomic.Bool      // at the last inspection
+	inspect   chan chan<- bool // requests an inspection, whose result is sent to the given channel
 }
 
 // RelayConfig configures a Relay. All fields are required.
@@ -58,7 +65,9 @@ type BrokerStatus struct {
 // NewRelay returns a relay, which connects in Run.
 func NewRelay(cfg RelayConfig) *Relay {
 	r := &Relay{cfg: cfg, brokers: cfg.Publisher.broker.split()}
-	for _, b := range r.brokers {
+	r.queues = make([]watchedQueue, len(r.brokers))
+	for i, b := range r.brokers {
+		r.queues[i].inspect = make(chan chan<- bool)
 		r.status = append(r.status, BrokerStatus{Address: brokerAddress(b.URL)})
 	}
 	cfg.Publisher.alarmChanged = &cfg.Changed
@@ -102,10 +111,28 @@ func (r *Relay) brokerInUse() (index int, alarm string) {
 	return slices.IndexFunc(r.brokers, func(b Broker) bool { return b.URL == current.url }), current.alarm
 }
 
-// leaderIgnoresBroker reports whether there is a leader that does not consume from the publisher's broker.
-func (r *Relay) leaderIgnoresBroker() bool {
+// mayBypassBroker reports whether there is a leader that does not consume from the publisher's broker, and no queued
+// message that a new one would overtake. A push that is overtaken on its branch gets no build.
+func (r *Relay) mayBypassBroker(ctx context.Context) bool {
 	i, _ := r.brokerInUse()
-	return i >= 0 && !r.Status()[i].Consumed && r.cfg.HasLeader()
+	if i < 0 || !r.cfg.HasLeader() || !r.queues[i].wasUnused.Load() {
+		return false
+	}
+
+	// Any node may have published since the last inspection.
+	unused := make(chan bool, 1)
+	select {
+	case r.queues[i].inspect <- unused:
+	case <-ctx.Done():
+		return false
+	}
+
+	select {
+	case isUnused := <-unused:
+		return isUnused
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func (r *Relay) setStatus(i int, s BrokerStatus) {
@@ -129,13 +156,24 @@ func (r *Relay) watch(ctx context.Context, i int, conn *amqp.Connection, ready f
 		return err
 	}
 	ready()
+	defer r.queues[i].wasUnused.Store(false)
+
 	var stuck *message // the last message, if the leader could not store it
+	var request chan<- bool
 	for {
 		q, err := ch.QueueDeclarePassive(r.cfg.Publisher.names.commits, true, false, false, false, nil)
 		if err != nil {
 			return fmt.Errorf("inspect the commit queue: %w", err)
 		}
+
+		isUnused := q.Consumers == 0 && q.Messages == 0
+		r.queues[i].wasUnused.Store(isUnused)
 		r.setStatus(i, BrokerStatus{Connected: true, Consumed: q.Consumers > 0})
+		if request != nil {
+			request <- isUnused
+			request = nil
+		}
+
 		wait := unconsumedInterval
 		switch {
 		case q.Consumers > 0:
@@ -149,7 +187,11 @@ func (r *Relay) watch(ctx context.Context, i int, conn *amqp.Connection, ready f
 				return err
 			}
 		}
-		if !backoff.Sleep(ctx, wait) {
+
+		select {
+		case request = <-r.queues[i].inspect:
+		case <-time.After(wait):
+		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}

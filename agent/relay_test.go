@@ -69,15 +69,37 @@ func testRelay(t *testing.T, url string) {
 	if d := f.deadLetter(t); string(d.Body) != "junk" {
 		t.Errorf("dead-lettered %q", d.Body)
 	}
+	node.await(t, "the end of the drain", func([]BrokerStatus) bool { return node.queue.Relay.queues[0].wasUnused.Load() })
 	if receipt, err := node.queue.Publish(t.Context(), testCommit(4), ""); err != nil || receipt.Build != 4 {
 		t.Errorf("a new commit got %+v, %v; want the leader to store it before the response", receipt, err)
 	}
 	f.consume(t, f.raftLog)
 	node.await(t, "the leader's consumer", func(s []BrokerStatus) bool { return s[0].Consumed })
-	if _, err := node.queue.Publish(t.Context(), testCommit(5), ""); err != nil || node.queue.Relay.leaderIgnoresBroker() {
+	if _, err := node.queue.Publish(t.Context(), testCommit(5), ""); err != nil || node.queue.Relay.mayBypassBroker(t.Context()) {
 		t.Errorf("error %v; want the commit to go through the broker", err)
 	}
 	f.raftLog.mustWaitFor(t, "the last commit is built", hasBuild(5))
+}
+
+// testRelayKeepsOrder sends a commit to a follower just after another node has queued one, as happens in a failover.
+func testRelayKeepsOrder(t *testing.T, url string) {
+	f := newBrokerFixture(t, url, "order")
+	node := startFollower(t, f.broker, f.raftLog)
+	node.hasLeader.Store(true)
+
+	for n := 1; n <= 5; n += 2 {
+		f.publish(t, n)
+		if _, err := node.queue.Publish(t.Context(), testCommit(n+1), ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for n := 1; n <= 6; n++ {
+		f.raftLog.mustWaitFor(t, "the commit is built", hasBuild(n))
+		if b, _ := f.raftLog.current().BuildByKey(testCommit(n).Key()); b.ID != fsm.BuildID(n) {
+			t.Errorf("commit %d has build %d", n, b.ID)
+		}
+	}
 }
 
 // unreachableLeader is a LeaderClient that always fails.

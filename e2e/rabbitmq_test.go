@@ -418,38 +418,32 @@ func (b *brokerCluster) wantBuiltOnce(t *testing.T, shas []string) {
 	}
 }
 
-// leaderDiesWithUnacked freezes the leader, so that the messages sent to it stay unacknowledged, and then kills it.
+// leaderDiesWithUnacked freezes the leader, so that the messages sent to it stay unacknowledged until the broker drops
+// it. Pushes to one branch continue throughout the failover, and none may overtake another.
 func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
+	leaderNode := leader(t, b.Cluster)
+	shas := b.commits(t, 12)
 	ch := b.channel(t)
-	// After its heartbeat timeout the broker drops the stopped leader and redelivers the messages.
-	// The test is repeated only if the leader was stopped for that long.
-	const brokerTimeout = 10 * time.Second
-	for range 3 {
-		leaderNode, other := leader(t, b.Cluster), follower(t, b.Cluster)
-		shas := b.commits(t, 12)
-		stopped := time.Now()
-		must(t, leaderNode.Signal(syscall.SIGSTOP))
-		must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas))
-		await(t, "the broker to deliver all messages to the leader", func(context.Context) (bool, error) {
-			q, err := ch.QueueDeclarePassive("narwhal.commits.v1", true, false, false, false, nil)
-			return err == nil && q.Messages == 0, fmt.Errorf("%d messages remain, %w", q.Messages, err)
-		})
-		list, err := nodeClient(t, other).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
-		must(t, err)
-		unread := !slices.ContainsFunc(list.Builds, func(build api.Build) bool { return slices.Contains(shas, build.SHA) })
-		pause := time.Since(stopped)
-		must(t, leaderNode.Kill())
-		b.wantBuiltOnce(t, shas)
-		must(t, leaderNode.Start(deadline(t, waitTimeout)))
-		settle(t, b.Cluster)
-		if unread {
-			return
-		}
-		if pause <= brokerTimeout {
-			t.Fatalf("messages sent to the stopped leader were built although it was stopped for only %s", pause)
-		}
+	must(t, ch.Confirm(false))
+
+	// A webhook would first wait for the frozen leader's settings, so the first push is published directly.
+	ctx := deadline(t, waitTimeout)
+	body := fmt.Appendf(nil, `{"v":1,"commit":{"repo":%q,"clone_url":%q,"sha":%q,"ref":"refs/heads/main","event":"push"}}`,
+		forgeRepo, b.clone, shas[0])
+	must(t, leaderNode.Signal(syscall.SIGSTOP))
+	confirmation, err := ch.PublishWithDeferredConfirmWithContext(ctx, "narwhal.ingest", "commit", true, false,
+		amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body})
+	must(t, err)
+	if !confirmation.Wait() {
+		t.Fatal("the broker rejected the message")
 	}
-	t.Error("in each of three runs, the broker redelivered the messages before the leader was killed")
+
+	must(t, b.redeliver(ctx, b.urlsExcept(leaderNode), shas[1:]))
+	must(t, leaderNode.Kill())
+	b.wantBuiltOnce(t, shas)
+
+	must(t, leaderNode.Start(deadline(t, waitTimeout)))
+	settle(t, b.Cluster)
 }
 
 // leaderDiesWhileConsuming kills the leader while it consumes commits from the queue.

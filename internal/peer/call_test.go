@@ -132,6 +132,47 @@ func TestOnLeaderRetries(t *testing.T) {
 	}
 }
 
+// electingCluster has the leader "b" once elected is closed.
+type electingCluster struct {
+	*peertest.Cluster
+	elected chan struct{}
+}
+
+func (c electingCluster) Leader() (fsm.NodeID, bool) {
+	select {
+	case <-c.elected:
+		return "b", true
+	default:
+		return "a", true
+	}
+}
+
+func (c electingCluster) Changed() <-chan struct{} {
+	if leader, _ := c.Leader(); leader == "b" {
+		return nil
+	}
+	return c.elected
+}
+
+func TestOnLeaderLeavesAHungLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		working := http.NewServeMux()
+		greet.Handle(working, func(_ context.Context, g greeting) (*greeting, error) { return &g, nil })
+		hung := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+
+		nodes := &peertest.Cluster{Handlers: map[fsm.NodeID]http.Handler{"a": hung, "b": working}}
+		cluster := electingCluster{nodes, make(chan struct{})}
+		client := peer.New(cluster)
+		defer client.Close()
+
+		start := time.Now()
+		time.AfterFunc(time.Second, func() { close(cluster.elected) })
+		if _, err := greet.OnLeader(t.Context(), client, greeting{}); err != nil || time.Since(start) != time.Second {
+			t.Errorf("got %v after %s, want a response at the election", err, time.Since(start))
+		}
+	})
+}
+
 func TestOnLeaderWaitsForTheTimeout(t *testing.T) {
 	for leader, want := range map[fsm.NodeID]error{"": context.DeadlineExceeded, "down": peer.ErrNoResponse} {
 		synctest.Test(t, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -46,11 +47,15 @@ func retryOnLeader[Response any](ctx context.Context, c *Client, timeout time.Du
 	for {
 		changed := c.cluster.Changed()
 		if leader, ok := c.cluster.Leader(); ok {
-			if response, err = attempt(ctx, leader); err == nil {
+			attemptCtx, stop := c.untilReplaced(ctx, leader)
+			response, err = attempt(attemptCtx, leader)
+			wasReplaced := stop()
+			if err == nil {
 				return response, nil
 			}
+
 			err = fmt.Errorf("call the leader: %w", err)
-			if !retry(err) {
+			if !wasReplaced && !retry(err) {
 				return response, err
 			}
 		}
@@ -60,5 +65,34 @@ func retryOnLeader[Response any](ctx context.Context, c *Client, timeout time.Du
 		case <-ctx.Done():
 			return response, cmp.Or(err, fmt.Errorf("the cluster has no leader: %w", ctx.Err()))
 		}
+	}
+}
+
+// untilReplaced returns a context that ends when another node leads, because a leader that hangs or is cut off never
+// responds. stop reports whether that has happened.
+func (c *Client) untilReplaced(ctx context.Context, leader fsm.NodeID) (_ context.Context, stop func() bool) {
+	ctx, cancel := context.WithCancel(ctx)
+
+	var replaced bool
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for ctx.Err() == nil {
+			changed := c.cluster.Changed()
+			if current, ok := c.cluster.Leader(); ok && current != leader {
+				replaced = true
+				cancel()
+			}
+
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	})
+
+	return ctx, func() bool {
+		cancel()
+		watching.Wait()
+		return replaced
 	}
 }

@@ -4,9 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/events"
+	"github.com/docker/docker/api/types/filters"
+
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -17,10 +22,19 @@ import (
 // as much, because some storage drivers copy the whole image. Those that have met an outage do not count.
 const containerTimeout = 45 * time.Second
 
+// An engine that still starts other containers is busy, not hung, and moving its jobs would only add load. It gets
+// more time while it has started one within busyWindow. defaultResponseTimeout still limits each request.
+const (
+	busyWindow       = 30 * time.Second
+	busyCheckTimeout = 10 * time.Second
+	busyRecheck      = 15 * time.Second
+)
+
 // startWatch follows one call of Start. Its methods accept nil, for an attempt that is being adopted.
 type startWatch struct {
 	timeout   time.Duration // 0 means none
 	abandoned chan error    // receives the first reason
+	isBusy    func() bool
 
 	mu       sync.Mutex
 	reason   error
@@ -38,6 +52,7 @@ func (d *Docker) watchStart(ctx context.Context, t Task, start func(context.Cont
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	w.isBusy = func() bool { return d.startedRecently(ctx) }
 
 	var run Run
 	var err error
@@ -67,10 +82,47 @@ func (w *startWatch) limit() (stop func()) {
 		return func() {}
 	}
 
+	stopped := make(chan struct{})
 	timer := time.AfterFunc(w.timeout, func() {
-		w.abandon(errors.New("the container engine did not create or start a container within " + w.timeout.String()))
+		for w.isBusy() {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(busyRecheck):
+			}
+		}
+
+		select {
+		case <-stopped:
+		default:
+			w.abandon(errors.New("the container engine did not create or start a container within " + w.timeout.String()))
+		}
 	})
-	return func() { timer.Stop() }
+
+	return sync.OnceFunc(func() {
+		timer.Stop()
+		close(stopped)
+	})
+}
+
+// startedRecently reports whether the engine has started a container of any narwhal process within busyWindow.
+func (d *Docker) startedRecently(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, busyCheckTimeout)
+	defer cancel()
+
+	now := time.Now()
+	started, ended := d.api.Events(ctx, events.ListOptions{
+		Since:   strconv.FormatInt(now.Add(-busyWindow).Unix(), 10),
+		Until:   strconv.FormatInt(now.Unix(), 10),
+		Filters: filters.NewArgs(filters.Arg("event", string(events.ActionStart)), filters.Arg("label", label.Cluster)),
+	})
+
+	select {
+	case <-started:
+		return true
+	case <-ended:
+		return false
+	}
 }
 
 func (w *startWatch) abandon(reason error) {

@@ -3,17 +3,67 @@ package executor
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/docker/docker/client"
+
 	"github.com/codepr/narwhal/fsm"
 )
+
+// busyEngine serves the events of an engine that starts containers until a given time.
+type busyEngine struct{ until time.Time }
+
+func (e busyEngine) RoundTrip(r *http.Request) (*http.Response, error) {
+	response := httptest.NewRecorder()
+	since, err := strconv.ParseInt(r.URL.Query().Get("since"), 10, 64)
+	if since <= e.until.Unix() {
+		_, _ = response.WriteString(`{"Type":"container","Action":"start"}`)
+	}
+	return response.Result(), err
+}
+
+func withEngineBusyFor(t *testing.T, d time.Duration) *Docker {
+	api, err := client.NewClientWithOpts(client.WithHTTPClient(&http.Client{Transport: busyEngine{time.Now().Add(d)}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Docker{api: api}
+}
+
+func TestBusyEngineGetsMoreTime(t *testing.T) {
+	const startTakes = 4 * time.Minute
+
+	for busyFor, want := range map[time.Duration]fsm.Status{startTakes: fsm.Passed, 2 * time.Minute: fsm.Errored} {
+		synctest.Test(t, func(t *testing.T) {
+			d, began := withEngineBusyFor(t, busyFor), time.Now()
+			defer d.starts.Wait()
+
+			run, err := d.watchStart(t.Context(), Task{Ref: fsm.AttemptRef{N: 1}}, func(_ context.Context, task Task) (Run, error) {
+				defer task.watch.limit()()
+				time.Sleep(startTakes)
+				return finishedRun{fsm.Outcome{Status: fsm.Passed}}, nil
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			outcome, _ := run.Wait(t.Context())
+			if held := time.Since(began); outcome.Status != want || held > busyFor+time.Minute {
+				t.Errorf("busy for %s: %s after %s, want %s", busyFor, outcome.Status, held, want)
+			}
+		})
+	}
+}
 
 func TestHungStartIsAbandoned(t *testing.T) {
 	for _, c := range []struct{ probeFails, begun bool }{{true, false}, {true, true}, {false, false}, {false, true}} {
 		synctest.Test(t, func(t *testing.T) {
-			d, began := &Docker{}, time.Now()
+			d, began := withEngineBusyFor(t, 0), time.Now()
 			if c.probeFails {
 				time.AfterFunc(engineGrace, func() { d.health.record(t.Context(), began, errEngineDown) })
 			}

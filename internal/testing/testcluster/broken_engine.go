@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"regexp"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -91,6 +92,8 @@ func (e *BreakableEngine) serve(w http.ResponseWriter, r *http.Request) {
 	e.mu.Unlock()
 
 	switch {
+	case broken && strings.HasSuffix(r.URL.Path, "/events") && strings.Contains(r.URL.Query().Get("filters"), `"start"`):
+		return // an engine with this fault would not have started the containers of the other processes
 	case !broken || !fault.paths.MatchString(r.URL.Path):
 	case fault.hangs:
 		<-fault.repaired

@@ -91,6 +91,7 @@ func clocksJumpDuringJobs(t *testing.T, tc *testcluster.Cluster) {
 // scheduleAfterClockJump moves the clocks past a scheduled time twice. That time must create exactly one build.
 func scheduleAfterClockJump(t *testing.T, tc *testcluster.Cluster) {
 	c, r := anyNode(t, tc), repository(t)
+	r.Name += "-scheduled" // a build of the test's other repositories would replace the schedule
 	due := time.Now().UTC().Add(30 * time.Minute)
 	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, fmt.Sprintf(smallJob+`
 schedule: [{cron: "%d * * * *", branch: main}]
@@ -109,7 +110,12 @@ steps: [{command: 'true'}]
 		for _, n := range tc.Nodes {
 			setClock(t, n, ahead)
 		}
-		runPassingBuild(t, leader(t, tc)) // makes the leader read its clock
+		await(t, "the cluster to follow the clocks", func(context.Context) (bool, error) {
+			other := repository(t)
+			b := awaitEnd(t, c, trigger(t, c, other, commit(t, other, smallJob+"steps: [{command: 'true'}]\n")).ID)
+			wantStatus(t, b, fsm.Passed)
+			return (time.Until(b.EndedAt) - ahead).Abs() < 10*time.Minute, nil
+		})
 		await(t, "the scheduled build", func(ctx context.Context) (bool, error) {
 			found, err := builds(ctx)
 			return len(found) > 0, err

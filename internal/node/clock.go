@@ -36,8 +36,8 @@ func (n *node) watchClock(ctx context.Context) error {
 	for backoff.Sleep(ctx, clockCheckInterval) {
 		sources := n.clockSources()
 		isDue := time.Since(comparedAt) >= clockCompareInterval || !slices.Equal(sources, compared)
-		isWrong := func(s clockSource) bool { return n.clock.Offset(s.id) != 0 }
-		disagrees := n.clockFault(n.peers.Self()) != "" || n.cluster.HasLog() && slices.ContainsFunc(sources, isWrong)
+		differs := func(s clockSource) bool { return n.clock.Differs(s.id) }
+		disagrees := n.clockFault(n.peers.Self()) != "" || n.cluster.HasLog() && slices.ContainsFunc(sources, differs)
 		if (isDue || disagrees) && n.compareClocks(ctx, sources) {
 			compared = sources
 			comparedAt = time.Now()

@@ -86,6 +86,16 @@ func (c *Clock) Offset(id string) time.Duration {
 	return c.offset(id, c.wall())
 }
 
+// Differs reports whether a node's clock is known to disagree with this host's, even if no majority decides.
+func (c *Clock) Differs(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	own := c.wall()
+	shown, ok := c.read(id, own)
+	return ok && shown.Sub(own).Abs() > tolerance
+}
+
 func (c *Clock) offset(id string, own time.Time) time.Duration {
 	shown, ok := c.read(id, own)
 	if !ok || c.hasMajority(shown, own) {

@@ -48,6 +48,19 @@ func TestMajority(t *testing.T) {
 	}
 }
 
+func TestClocksDifferWithoutMajority(t *testing.T) {
+	c := Open("", "a").setError(-year)
+	c.SetVoters([]string{"a", "b", "c", "down"})
+	c.Observe("b", time.Now().Add(year))
+	c.Observe("c", time.Now())
+
+	for id, want := range map[string]bool{"a": false, "b": true, "c": true, "down": false} {
+		if c.Differs(id) != want {
+			t.Errorf("Differs(%s) = %t", id, !want)
+		}
+	}
+}
+
 func TestSettledFollowsOnlyALastingJump(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "clock.json")

@@ -61,3 +61,13 @@ func TestResultDoesNotWaitForReadOnlyDisk(t *testing.T) {
 		t.Errorf("outcome = %+v", o)
 	}
 }
+
+func TestEngineThatStartsContainersIsBusy(t *testing.T) {
+	t.Parallel()
+	h := newDocker(t)
+	h.start(t, h.task(t, "true"))
+
+	if !h.dockerExecutor().IsBusy(t.Context()) {
+		t.Error("the engine's events do not show the start")
+	}
+}

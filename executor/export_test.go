@@ -29,3 +29,6 @@ func (d *Docker) SetEngineDown(ctx context.Context, err error) {
 	d.health.record(ctx, time.Now(), nil)
 	d.health.record(ctx, time.Now().Add(-engineGrace), err)
 }
+
+// IsBusy reports whether a slow start would get more time.
+func (d *Docker) IsBusy(ctx context.Context) bool { return d.startedRecently(ctx) }

@@ -113,7 +113,7 @@ func (d *Docker) startedRecently(ctx context.Context) bool {
 	now := time.Now()
 	started, ended := d.api.Events(ctx, events.ListOptions{
 		Since:   strconv.FormatInt(now.Add(-busyWindow).Unix(), 10),
-		Until:   strconv.FormatInt(now.Unix(), 10),
+		Until:   now.Format(time.RFC3339Nano),
 		Filters: filters.NewArgs(filters.Arg("event", string(events.ActionStart)), filters.Arg("label", label.Cluster)),
 	})
 

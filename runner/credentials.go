@@ -111,9 +111,10 @@ func (r *Runner) withIssued(t executor.Task) executor.Task {
 }
 
 // prepareForgeToken has the leader issue the job's token before the job starts. The job's own request then gets the same
-// token. It returns only an outage that the job may wait for; after other errors, the job runs without a token.
+// token. It returns only an outage, which fails the job when its wait ends. After a refusal, the job runs without a token.
 func (r *Runner) prepareForgeToken(ctx context.Context, t executor.Task) error {
-	if !t.Work.ForgeToken || !t.Work.MayWait {
+	leaderHandlesOutages := t.Work.MayWait || t.Work.OutageTries > 0
+	if !t.Work.ForgeToken || !leaderHandlesOutages {
 		return nil
 	}
 

@@ -96,6 +96,7 @@ func TestJobWaitsForItsForgeToken(t *testing.T) {
 	}{
 		{link.Work{ForgeToken: true, MayWait: true}, down, true},
 		{link.Work{ForgeToken: true, MayWait: true}, "Forbidden: the installation is suspended", false},
+		{link.Work{ForgeToken: true, OutageTries: 180}, down, true},
 		{link.Work{ForgeToken: true}, down, false},
 		{link.Work{MayWait: true}, down, false},
 	} {

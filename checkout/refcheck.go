@@ -22,8 +22,13 @@ func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) 
 	switch {
 	case c.Branch() == "" && c.Tag() == "":
 	case m.usesShallow(ctx):
-		if m.shallow.refreshListing(ctx, build) == nil {
-			return m.shallow.listing.target(c.Ref), nil
+		if m.shallow.refreshListing(ctx, build) != nil {
+			break
+		}
+
+		// The listing of a server that lagged can predate the push.
+		if head := m.shallow.listing.target(c.Ref); head == "" || head != c.Previous {
+			return head, nil
 		}
 	case isRepository(m.dir) && m.refresh(ctx, build) == nil && !m.isPartial():
 		return m.fetchedHead(ctx, c)

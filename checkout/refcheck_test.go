@@ -96,3 +96,16 @@ func TestVerifyPullRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestRefHeadAfterServerLagged(t *testing.T) {
+	o, s := newHTTPOrigin(t), open(t)
+	const ref = "refs/heads/lagging"
+	previous := o.commit(ref, files{"a": "1"})
+	runJob(t, s, o.at(previous, ref), 1, Scope{Depth: 1}) // lists the refs for this build
+
+	pushed := o.at(o.commit(ref, files{"a": "2"}, previous), ref)
+	pushed.Previous = previous
+	if got, err := s.RefHead(startPlan(t, s, pushed, 1), pushed, 1); err != nil || got != pushed.SHA {
+		t.Errorf("got %q, %v; want the pushed commit", got, err)
+	}
+}

@@ -51,6 +51,9 @@ var outagePhrases = []string{
 	"could not read from remote repository", "error in the pull function", "ssl_error_syscall", "not closed cleanly",
 	"transfer closed with",
 
+	"corruption on the remote side", // the server's pack process has failed for any reason
+	"info/refs not valid",           // a maintenance page
+
 	"rate limit", "too many requests", "toomanyrequests",
 
 	"internal server error", "bad gateway", "service unavailable", "service temporarily unavailable",

@@ -18,6 +18,8 @@ func TestIsOutage(t *testing.T) {
 		"gnutls_handshake() failed: Error in the pull function.":                                   true,
 		"error: RPC failed; curl 18 transfer closed with 60 bytes remaining to read":               true,
 		"fatal: unable to access 'https://git.test/a/b/': The requested URL returned error: 408":   true,
+		"remote: aborting due to possible repository corruption on the remote side.":               true,
+		"fatal: https://git.test/a/b/info/refs not valid: is this a git repository?":               true,
 
 		"fatal: unable to access 'https://git.test/a/timeout/': The requested URL returned error: 403": false,
 		"git@git.test: Permission denied (publickey). fatal: Could not read from remote repository.":   false,

@@ -104,6 +104,13 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 	}
 	startTime := time.Now()
 	fetchErr := p.fetch()
+	if fetchErr != nil && p.serverLags(ctx, fetchErr) {
+		return fsm.Outcome{
+			Status: fsm.Errored, Cause: fsm.CauseCheckout, FailedStart: failedstart.Remote,
+			Message: "the git server does not have the pushed commit yet",
+		}
+	}
+
 	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
 	found, err := p.lookUpRef(ctx, fetchErr == nil)
 	if p.needsIdentityCheck(found, fetchErr == nil) {

@@ -7,6 +7,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/runner/internal/failure"
 )
 
 // refInspector is a Checkout that can look up refs and commit messages. If the Checkout does not implement it, no
@@ -69,6 +70,24 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 	}
 	logLookup(p.logf, c, result, head, err)
 	return found, nil
+}
+
+// maxLagTries limits the wait for a git server that lags to about a minute, because an undone push looks the same.
+const maxLagTries = 6
+
+// serverLags reports whether a fetch has failed because the remote still has the ref from before the push, as a replica
+// can when the webhook arrives.
+func (p *Planner) serverLags(ctx context.Context, fetchErr error) bool {
+	c := p.work.Commit
+	git, ok := p.cfg.Checkout.(refInspector)
+	continuesRef := c.Event == fsm.EventPush && c.Previous != "" && !p.work.CheckRef && !c.Unverified
+	mayWait := p.work.MayWait && p.work.OutageTries < maxLagTries
+	if !ok || !continuesRef || !mayWait || !failure.Outcome(fetchErr, fsm.CauseCheckout).Permanent {
+		return false
+	}
+
+	head, err := git.RefHead(ctx, c, p.build)
+	return err == nil && head == c.Previous
 }
 
 func logLookup(logf Logf, c fsm.Commit, result fsm.Verification, head string, err error) {

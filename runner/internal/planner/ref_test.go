@@ -94,6 +94,29 @@ func TestPlanWaitsForVerificationDuringOutage(t *testing.T) {
 	}
 }
 
+type missingCommitError struct{}
+
+func (missingCommitError) Error() string   { return "no such commit" }
+func (missingCommitError) Permanent() bool { return true }
+
+func TestPlanWaitsForServerThatLags(t *testing.T) {
+	pushed := commit()
+	pushed.Event = fsm.EventPush
+	pushed.Previous = "previous"
+
+	for _, tt := range []struct {
+		head  string
+		tries int
+		waits bool
+	}{{"previous", 0, true}, {"previous", maxLagTries, false}, {"rewritten", 0, false}} {
+		remote := fakeRemote{fakeCheckout: &fakeCheckout{fetchErr: missingCommitError{}}, head: tt.head}
+		o := planWith(t, remote, link.Work{Commit: pushed, VerifyRef: true, MayWait: true, OutageTries: tt.tries})
+		if o.FailedStart.Waits() != tt.waits || o.Permanent == tt.waits {
+			t.Errorf("%+v: got %+v", tt, o)
+		}
+	}
+}
+
 // The plan job itself finds that a pull request is a fork's, so its plan must already be that of a fork.
 func TestPlanOfAPullRequestOnNoBranch(t *testing.T) {
 	c := commit()

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -82,6 +81,7 @@ func (w *startWatch) limit() (stop func()) {
 		return func() {}
 	}
 
+	began := time.Now()
 	stopped := make(chan struct{})
 	timer := time.AfterFunc(w.timeout, func() {
 		for w.isBusy() {
@@ -95,7 +95,8 @@ func (w *startWatch) limit() (stop func()) {
 		select {
 		case <-stopped:
 		default:
-			w.abandon(errors.New("the container engine did not create or start a container within " + w.timeout.String()))
+			waited := time.Since(began).Round(time.Second)
+			w.abandon(fmt.Errorf("the container engine did not create or start a container within %s", waited))
 		}
 	})
 

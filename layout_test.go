@@ -208,7 +208,7 @@ var mayImport = map[string]string{
 
 	// Jobs
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
-		internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
+		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
 		joblog junit link pipeline runner/internal/failure internal/job/grant

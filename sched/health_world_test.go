@@ -20,6 +20,7 @@ type hostWorld struct {
 
 	jobs    []pipeline.Job // the plan of each build
 	runTime time.Duration
+	hung    fsm.JobID // makes no progress on its host
 	// fault returns the outcome of an attempt that does not start, or nil.
 	fault func(host fsm.NodeID, j *fsm.Job) *fsm.Outcome
 
@@ -118,6 +119,7 @@ func (w *hostWorld) advance(j *fsm.Job) {
 	}
 
 	switch failure := w.fault(a.Node, j); {
+	case j.ID == w.hung:
 	case a.Status == fsm.Running:
 		if w.now.Sub(a.StartedAt) >= w.runTime {
 			finish(fsm.Outcome{Status: fsm.Passed})

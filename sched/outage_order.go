@@ -2,16 +2,19 @@ package sched
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
 // This file plans the pushes of a branch in order after an outage. A build enters its concurrency groups when it is
-// planned, so an older commit could otherwise deploy last. All tags of a repository count as one branch.
+// planned, so an older commit could otherwise deploy last. A pull request counts as a branch, and so do all tags of a
+// repository, and all its releases.
 
 // maxOutageSearch limits the builds that are searched for a push that has met an outage.
 const maxOutageSearch = 1000
@@ -19,43 +22,72 @@ const maxOutageSearch = 1000
 // branchKey identifies the pushes that wait for each other. An unverified one cannot delay a verified one.
 type branchKey struct {
 	repo, cloneURL, name string
+	event                fsm.Event
+	pullRequest          int
 	unverified           bool
 }
 
-// pushedBranch returns the branch of a build. ok is false unless a push has started the build.
+// pushedBranch returns the branch of a build. ok is false unless a push, a release or a user has started the build.
 func pushedBranch(b *fsm.Build) (key branchKey, ok bool) {
 	c := &b.Commit
-	isPush := c.Event == fsm.EventPush || c.Event == fsm.EventTag
-	return branchKey{c.Repo, c.CloneURL, c.Branch(), c.Unverified}, isPush && b.RetryOf == 0
+	key = branchKey{c.Repo, c.CloneURL, c.Ref, c.Event, c.PullRequest, c.Unverified}
+
+	switch c.Event {
+	case fsm.EventPush, fsm.EventPullRequest, fsm.EventManual:
+	case fsm.EventTag, activity.Release:
+		key.name = ""
+	default:
+		return key, false
+	}
+	return key, b.RetryOf == 0 && c.Bundle == ""
 }
 
-// holdLaterPushes removes the plan jobs that wait for an earlier push from the queue, and records them in r.behind.
+// holdLaterPushes removes the jobs that wait for an earlier push from the queue, and records them in r.behind.
 func (r *round) holdLaterPushes() {
+	r.behind = make(map[fsm.JobID]fsm.BuildID)
+	r.holdLaterPlans()
+	r.holdLaterGroupJobs()
+
+	if len(r.behind) > 0 {
+		r.queue.jobs = slices.DeleteFunc(r.queue.jobs, func(j *fsm.Job) bool { return r.behind[j.ID] != 0 })
+	}
+}
+
+func (r *round) holdLaterPlans() {
 	if !r.queue.hasPlans {
 		return
 	}
 
 	s := r.sel.state
-	r.behind = make(map[fsm.JobID]fsm.BuildID)
 	for branch, plans := range r.plansByBranch() {
 		first := slices.MinFunc(plans, func(a, b *fsm.Job) int { return cmp.Compare(a.ID.Build, b.ID.Build) })
 		if len(plans) == 1 || !queuedDuringOutage(s, branch, first) {
 			continue
 		}
 
-		limit, _ := settings.For(s, branch.repo).Duration(failedstart.WaitSetting)
 		for _, j := range plans {
-			if end := endOfHold(j, limit); j != first && j.Status == fsm.Queued && end.After(r.now) {
-				r.behind[j.ID] = first.ID.Build
-				r.due = earliest(r.due, end)
+			if j != first && j.Status == fsm.Queued {
+				r.holdBehind(j, first.ID.Build)
 			}
 		}
 	}
-
-	r.queue.jobs = slices.DeleteFunc(r.queue.jobs, func(j *fsm.Job) bool { return r.behind[j.ID] != 0 })
 }
 
-// endOfHold returns when a plan job tries the server itself, so that the waits of a branch's pushes do not add up.
+// holdBehind makes a job wait for an earlier build, unless it has waited long enough.
+func (r *round) holdBehind(j *fsm.Job, earlier fsm.BuildID) {
+	limit, _ := settings.For(r.sel.state, j.Repo).Duration(failedstart.WaitSetting)
+	if end := endOfHold(j, limit); end.After(r.now) {
+		r.behind[j.ID] = earlier
+		r.due = earliest(r.due, end)
+	}
+}
+
+func behindReason(earlier fsm.BuildID) fsm.Reason {
+	message := fmt.Sprintf("waiting for the earlier build %d, which a server has delayed", earlier)
+	return fsm.Reason{Code: fsm.ReasonBackoff, Message: message}
+}
+
+// endOfHold returns when a job tries the server itself, so that the waits of a branch's pushes do not add up.
 func endOfHold(j *fsm.Job, limit time.Duration) time.Time {
 	if !j.WaitsUntil.IsZero() {
 		return j.WaitsUntil
@@ -104,7 +136,7 @@ func queuedDuringOutage(s *fsm.State, branch branchKey, j *fsm.Job) bool {
 		if plan.Status == fsm.Passed && plan.EndedAt.Before(j.QueuedAt) {
 			break
 		}
-		if slices.ContainsFunc(plan.Attempts, func(a fsm.Attempt) bool { return a.FailedStart.Waits() }) {
+		if outageTries(plan) > 0 {
 			return true
 		}
 	}

@@ -25,6 +25,14 @@ func (w *hostWorld) pushTag() {
 	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 }
 
+func (w *hostWorld) pushPullRequest() {
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://git.test/acme/api", Event: fsm.EventPullRequest, Ref: "refs/pull/1/head",
+		PullRequest: 1, SHA: fmt.Sprint("c", w.state.BuildCount()),
+	}
+	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+}
+
 func TestPushesArePlannedInOrderAfterOutage(t *testing.T) {
 	pushMain := func(w *hostWorld) { w.pushMain(false) }
 	actionsDown := *gitDown
@@ -32,6 +40,7 @@ func TestPushesArePlannedInOrderAfterOutage(t *testing.T) {
 
 	t.Run("branch", func(t *testing.T) { checkOrderAfterOutage(t, gitDown, pushMain) })
 	t.Run("tags", func(t *testing.T) { checkOrderAfterOutage(t, gitDown, (*hostWorld).pushTag) })
+	t.Run("pull request", func(t *testing.T) { checkOrderAfterOutage(t, gitDown, (*hostWorld).pushPullRequest) })
 	t.Run("another server", func(t *testing.T) { checkOrderAfterOutage(t, &actionsDown, pushMain) })
 }
 

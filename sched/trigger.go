@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -17,15 +18,23 @@ func Triggers(s *fsm.State) (jobs []*fsm.Job) {
 	if len(jobs) == 0 {
 		return nil
 	}
-	jobs = jobs[:0]
+
+	return slices.DeleteFunc(roundWithTriggers(s).queue.jobs, func(j *fsm.Job) bool { return !j.IsTrigger() })
+}
+
+// roundWithTriggers returns a round without nodes, whose queue includes the trigger jobs.
+func roundWithTriggers(s *fsm.State) *round {
+	r := &round{sel: newSelector(s), now: s.Now()}
+
 	var groups groupSlots
-	sel := newSelector(s)
 	for j := range s.Queued() {
-		if !inBackoff(j, s.Now()) && groups.admit(sel, j) && j.IsTrigger() {
-			jobs = append(jobs, j)
+		if !inBackoff(j, r.now) && groups.admit(r.sel, j) {
+			r.queue.jobs = append(r.queue.jobs, j)
 		}
 	}
-	return jobs
+
+	r.holdLaterPushes()
+	return r
 }
 
 // triggerReason returns the reason for a trigger job that is starting its build or waiting for it.
@@ -37,6 +46,9 @@ func triggerReason(s *fsm.State, j *fsm.Job) fsm.Reason {
 			message += ", which awaits approval"
 		}
 		return fsm.Reason{Code: fsm.ReasonDownstream, Message: message}
+	}
+	if earlier := roundWithTriggers(s).behind[j.ID]; earlier != 0 {
+		return behindReason(earlier)
 	}
 	return fsm.Reason{Code: fsm.ReasonDownstream, Message: "starting a build of " + repo + ": waiting for its git server"}
 }

@@ -32,9 +32,8 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed 
 		r.Message += silentNodeNote(s, fleet, j)
 		return []fsm.Reason{r}
 	}
-	if j.Kind == fsm.KindPlan && replayed().behind[j.ID] != 0 {
-		const format = "waiting for the plan of build %d, an earlier push that an outage has delayed"
-		return []fsm.Reason{{Code: fsm.ReasonBackoff, Message: fmt.Sprintf(format, replayed().behind[j.ID])}}
+	if (j.Kind == fsm.KindPlan || keepsPushOrder(j)) && replayed().behind[j.ID] != 0 {
+		return []fsm.Reason{behindReason(replayed().behind[j.ID])}
 	}
 	if message := s.OrderWait(j); message != "" {
 		return []fsm.Reason{{Code: fsm.ReasonGroup, Message: message}}

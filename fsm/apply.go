@@ -22,6 +22,7 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 	results := make([]Result, len(commands))
 	for i := range commands {
 		tx.unsettled = commands[i].Unsettled
+		tx.newHolders = nil
 		tx.setTime(commands[i].At)
 		results[i] = tx.apply(&commands[i])
 		results[i].Index = index
@@ -76,6 +77,7 @@ type txn struct {
 	dirtyTimelines map[BuildID]*timeline // copies made by this entry, safe to modify in place
 
 	dirtyBuilds []BuildID // builds that updateAwaitingApproval must check
+	newHolders  []BuildID // builds whose wait for a workflow's group has ended in this command
 	dirtyRepos  []string  // repositories that checkDeployments must check
 	dirtyRuns   []runID   // runs that startWorkflowRuns must check
 	endedJobs   []JobID   // jobs that updateBranch must record

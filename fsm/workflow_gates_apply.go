@@ -72,6 +72,7 @@ func (tx *txn) grantWaiting(repo, name string) {
 			claims := slices.Clone(b.Claims)
 			claims[b.claimIndex(c.gate())].Granted = true
 			tx.setClaims(b, claims)
+			tx.newHolders = append(tx.newHolders, b.ID)
 			tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 		}
 	}
@@ -140,43 +141,6 @@ func (tx *txn) enterGroup(j *Job, g gate) {
 	own.Granted = len(blockers) == 0
 	b = tx.buildOf(j)
 	tx.setClaims(b, append(slices.Clip(b.Claims), own.groupClaim))
-}
-
-// takeUnusedGrant makes a later build of own's ref wait for own, if it alone has the group and has not started. All tags
-// count as one ref.
-func (tx *txn) takeUnusedGrant(own contender) {
-	earlier := &own.build.Commit
-	blockers := own.blockers(tx.contenders(earlier.Repo, own.Name))
-	if tx.version < stateversion.SafeDefaults || own.build.RetryOf != 0 || len(blockers) != 1 {
-		return
-	}
-
-	c := blockers[0]
-	later := &c.build.Commit
-	sameRef := later.Ref == earlier.Ref || later.Tag() != "" && earlier.Tag() != ""
-	follows := c.build.ID > own.build.ID && sameRef && later.Event == earlier.Event
-	if !follows || !own.affects(c) || !tx.isUnused(c) {
-		return
-	}
-
-	claims := slices.Clone(c.build.Claims)
-	claims[c.build.claimIndex(c.gate())].Granted = false
-	tx.setClaims(c.build, claims)
-}
-
-// isUnused reports whether no job of a claim's holder has run, or has gone on to another group or to an approval.
-func (tx *txn) isUnused(c contender) bool {
-	return !slices.ContainsFunc(collect(tx.jobs, c.build.ID.key()), func(j *Job) bool {
-		gates := j.gates()
-		i := slices.IndexFunc(gates, c.isFor)
-		if i < 0 || j.Kind == KindPlan {
-			return false
-		}
-
-		hasRun := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.FailedStart == "" })
-		hasInnerGroup := slices.ContainsFunc(gates[i+1:], func(g gate) bool { return g.limit == 0 })
-		return hasRun || j.Status == Held || j.competes() && hasInnerGroup
-	})
 }
 
 // members returns the open jobs of a claim's holder.

@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -14,30 +15,40 @@ import (
 // maxEarlierPushes limits the builds that are compared with one job. Each of them waits for those before it.
 const maxEarlierPushes = 8
 
+// delayedPush is a build that is not planned yet, was planned late, or has met an outage.
+type delayedPush struct {
+	id        fsm.BuildID
+	unplanned bool // neither its groups nor its trust level are known
+	level     fsm.TrustLevel
+	coming    []*fsm.Job // the jobs that may still enter a group, or add one that does
+}
+
 // holdLaterGroupJobs holds the jobs that would use their group before an earlier push.
 func (r *round) holdLaterGroupJobs() {
 	s := r.sel.state
-	var delayed map[branchKey][]fsm.BuildID
+	var delayed map[branchKey][]delayedPush
 
 	for _, j := range r.queue.jobs {
 		if !keepsPushOrder(j) {
 			continue
 		}
-
-		b, _ := s.Build(j.ID.Build)
-		branch, ok := pushedBranch(b)
-		if !ok {
-			continue
-		}
-
 		if delayed == nil {
 			delayed = r.delayedPushes()
 		}
 
-		n, _ := slices.BinarySearch(delayed[branch], b.ID)
-		for _, id := range delayed[branch][max(0, n-maxEarlierPushes):n] {
-			if mayNeedGroup(s, id, j) {
-				r.holdBehind(j, id)
+		b, _ := s.Build(j.ID.Build)
+		branch, ok := pushedBranch(s, b)
+		pushes := delayed[branch]
+		n, _ := slices.BinarySearchFunc(pushes, b.ID, func(p delayedPush, id fsm.BuildID) int { return cmp.Compare(p.id, id) })
+		if !ok || n == 0 {
+			continue
+		}
+
+		level := s.Trust(b)
+		precedes := func(other *fsm.Job) bool { return addsJobLike(other, j) || s.SharesGroup(other, j) }
+		for _, p := range pushes[max(0, n-maxEarlierPushes):n] {
+			if p.unplanned || p.level == level && slices.ContainsFunc(p.coming, precedes) {
+				r.holdBehind(j, p.id)
 				break
 			}
 		}
@@ -47,65 +58,82 @@ func (r *round) holdLaterGroupJobs() {
 // keepsPushOrder reports whether only its group orders a job. An environment refuses an older commit by itself, and users
 // choose the order of approvals.
 func keepsPushOrder(j *fsm.Job) bool {
+	if c, ok := j.Group(); ok && c.Limit > 1 {
+		return false
+	}
 	return j.Kind == fsm.KindRun && hasGroup(j) && j.Environment() == "" && j.ApprovedBy == ""
 }
 
-// delayedPushes returns the delayed builds that have a job in the queue or on a node, oldest first.
-func (r *round) delayedPushes() map[branchKey][]fsm.BuildID {
+// delayedPushes returns the active builds that are delayed, oldest first.
+func (r *round) delayedPushes() map[branchKey][]delayedPush {
 	s := r.sel.state
-	var ids []fsm.BuildID
-	for _, j := range r.queue.jobs {
-		ids = append(ids, j.ID.Build)
-	}
-	for j := range s.AllPlaced() {
-		ids = append(ids, j.ID.Build)
-	}
-	slices.Sort(ids)
+	delayed := make(map[branchKey][]delayedPush)
 
-	delayed := make(map[branchKey][]fsm.BuildID)
-	for _, id := range slices.Compact(ids) {
+	for _, id := range r.activeBuilds() {
 		b, _ := s.Build(id)
-		if branch, ok := pushedBranch(b); ok && isDelayed(s, id) {
-			delayed[branch] = append(delayed[branch], id)
+		branch, ok := pushedBranch(s, b)
+		if !ok {
+			continue
+		}
+
+		p := delayedPush{id: id}
+		isLate := false
+		for j := range s.Jobs(id) {
+			isLate = isLate || outageTries(j) > 0
+
+			switch {
+			case j.ID.Seq == 0:
+				p.unplanned = !j.Status.Terminal()
+				isLate = isLate || j.EndedAt.Sub(j.QueuedAt) > planStallsAfter
+			case mayEnterGroup(j, r.now):
+				p.coming = append(p.coming, j)
+			}
+		}
+
+		if p.unplanned || isLate && len(p.coming) > 0 {
+			p.level = s.Trust(b)
+			delayed[branch] = append(delayed[branch], p)
 		}
 	}
 	return delayed
 }
 
-// isDelayed reports whether a build is not planned yet, was planned late, or has met an outage.
-func isDelayed(s *fsm.State, id fsm.BuildID) bool {
-	for j := range s.Jobs(id) {
-		isLatePlan := j.ID.Seq == 0 && (!j.Status.Terminal() || j.EndedAt.Sub(j.QueuedAt) > planStallsAfter)
-		if isLatePlan || outageTries(j) > 0 {
-			return true
+// activeBuilds returns the sorted IDs of the builds that have a job which is placed, or will start without a further group.
+func (r *round) activeBuilds() (ids []fsm.BuildID) {
+	s := r.sel.state
+	for _, j := range r.queue.jobs {
+		if j.Kind == fsm.KindPlan || r.sel.fitsSomeNode(j) {
+			ids = append(ids, j.ID.Build)
 		}
 	}
-	return false
-}
-
-// mayNeedGroup reports whether a build may still queue a job in a group of j.
-func mayNeedGroup(s *fsm.State, id fsm.BuildID, j *fsm.Job) bool {
-	earlier, _ := s.Build(id)
-	later, _ := s.Build(j.ID.Build)
-
-	for other := range s.Jobs(id) {
-		switch {
-		case other.Status.Terminal():
-		case other.ID.Seq == 0: // neither its groups nor its trust level are known yet
-			return true
-		case s.Trust(earlier) != s.Trust(later):
-			return false
-		case isPlaceholderOf(other, j):
-			return true
-		case other.Status == fsm.Blocked && s.SharesGroup(other, j):
-			return true
+	for j := range s.Queued() {
+		if inBackoff(j, r.now) || j.IsTrigger() && !hasGroup(j) {
+			ids = append(ids, j.ID.Build)
 		}
 	}
-	return false
+	for j := range s.AllPlaced() {
+		ids = append(ids, j.ID.Build)
+	}
+
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
-// isPlaceholderOf reports whether a follow-up plan will replace other with a job like j.
-func isPlaceholderOf(other, j *fsm.Job) bool {
+func mayEnterGroup(j *fsm.Job, now time.Time) bool {
+	spec := cmp.Or(j.Placeholder, j.Spec)
+	if spec == nil || j.Status.Terminal() {
+		return false
+	}
+
+	addsJobs := spec.Deferred != nil || spec.Generate != nil
+	return addsJobs || hasGroup(j) && (j.Status == fsm.Blocked || inBackoff(j, now))
+}
+
+// addsJobLike reports whether other leads to a follow-up plan like the one that has added j to its build.
+func addsJobLike(other, j *fsm.Job) bool {
 	spec := cmp.Or(other.Placeholder, other.Spec)
-	return spec != nil && spec.Deferred != nil && (spec.Name == j.Name || spec.Name == j.Spec.Of)
+	if spec.Generate != nil || spec.Deferred != nil && spec.Deferred.File != "" {
+		return j.Spec.GeneratedBy != ""
+	}
+	return spec.Deferred != nil && (spec.Name == j.Name || spec.Name == j.Spec.Of)
 }

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -65,17 +66,18 @@ func TestOutageKeepsOrderInGroup(t *testing.T) {
 	})
 }
 
-func TestGroupWaitsForEarlierPlan(t *testing.T) {
-	inBothFormats(t, func(_ *testing.T, w *hostWorld) {
-		w.hung = fsm.JobID{Build: 1}
-		w.pushMain(false)
-		w.pushMain(false)
-		w.run(20 * time.Second)
+func TestGroupWaitsForEarlierPlan(t *testing.T) { inBothFormats(t, checkWaitForEarlierPlan) }
 
-		w.hung = fsm.JobID{}
-		w.run(5 * time.Second)
-		w.wantDeploymentsInOrder()
-	})
+func checkWaitForEarlierPlan(_ *testing.T, w *hostWorld) {
+	w.hung = fsm.JobID{Build: 1}
+	w.pushMain(false)
+	w.pushMain(false)
+	w.run(20 * time.Second)
+
+	w.hung = fsm.JobID{}
+	w.run(time.Second) // verifies the state while both builds have claims
+	w.run(5 * time.Second)
+	w.wantDeploymentsInOrder()
 }
 
 func TestGroupDoesNotWaitForSlowTests(t *testing.T) {
@@ -89,6 +91,50 @@ func TestGroupDoesNotWaitForSlowTests(t *testing.T) {
 			t.Errorf("the newer deployment is %s", got)
 		}
 	})
+}
+
+func TestGroupWaitsForPlanInBackoff(t *testing.T) {
+	inBothFormats(t, func(_ *testing.T, w *hostWorld) {
+		w.breakHosts(fsm.KindPlan, gitError, "a")
+		w.pushMain(false)
+		for w.failedStarts < 2 {
+			w.run(time.Second)
+		}
+
+		w.repair()
+		w.pushMain(false)
+		w.run(time.Minute)
+		w.wantDeploymentsInOrder()
+	})
+}
+
+func TestGroupDoesNotWaitForJobThatFitsNoNode(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, w *hostWorld) {
+		corrected := slices.Clone(w.jobs)
+		w.jobs[0].Resources.CPU = 1e6
+		w.pushMain(false)
+		w.now = w.now.Add(time.Minute)
+		w.run(time.Second)
+
+		w.jobs = corrected
+		w.pushMain(false)
+		w.run(5 * time.Second)
+		if got := w.deployment(2).Status; got != fsm.Passed {
+			t.Errorf("the newer deployment is %s", got)
+		}
+	})
+}
+
+func TestNestedGroupsWaitForEarlierPlan(t *testing.T) {
+	w := newHostWorld(t, 0, "a")
+	for _, name := range []string{"migrate", "deploy"} {
+		groups := []jobspec.Group{{Name: "outer", Holder: "w.yml"}, {Name: name, Holder: name}}
+		spec := &jobspec.Spec{File: "w.yml", Key: name, RunsIf: jobspec.Succeeded, Groups: groups}
+		w.jobs = append(w.jobs, pipeline.Job{Name: name, Workflow: spec})
+	}
+	w.repair()
+
+	checkWaitForEarlierPlan(t, w)
 }
 
 func TestTriggerInGroupWaitsForEarlierPlan(t *testing.T) {

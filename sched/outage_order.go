@@ -19,23 +19,27 @@ import (
 // maxOutageSearch limits the builds that are searched for a push that has met an outage.
 const maxOutageSearch = 1000
 
-// branchKey identifies the pushes that wait for each other. An unverified one cannot delay a verified one.
+// branchKey identifies the pushes that wait for each other. An unverified one cannot delay a verified one, nor can an
+// unprotected tag delay a protected one.
 type branchKey struct {
-	repo, cloneURL, name string
-	event                fsm.Event
-	pullRequest          int
-	unverified           bool
+	repo, cloneURL, name  string
+	event                 fsm.Event
+	pullRequest           int
+	unverified, protected bool
 }
 
 // pushedBranch returns the branch of a build. ok is false unless a push, a release or a user has started the build.
-func pushedBranch(b *fsm.Build) (key branchKey, ok bool) {
+func pushedBranch(s *fsm.State, b *fsm.Build) (key branchKey, ok bool) {
 	c := &b.Commit
-	key = branchKey{c.Repo, c.CloneURL, c.Ref, c.Event, c.PullRequest, c.Unverified}
+	key = branchKey{
+		repo: c.Repo, cloneURL: c.CloneURL, name: c.Ref, event: c.Event, pullRequest: c.PullRequest, unverified: c.Unverified,
+	}
 
 	switch c.Event {
 	case fsm.EventPush, fsm.EventPullRequest, fsm.EventManual:
 	case fsm.EventTag, activity.Release:
 		key.name = ""
+		key.protected = s.OnProtectedRef(*c)
 	default:
 		return key, false
 	}
@@ -105,7 +109,7 @@ func (r *round) plansByBranch() map[branchKey][]*fsm.Job {
 		}
 
 		b, _ := s.Build(j.ID.Build)
-		if branch, ok := pushedBranch(b); ok {
+		if branch, ok := pushedBranch(s, b); ok {
 			plans[branch] = append(plans[branch], j)
 		}
 	}
@@ -125,7 +129,7 @@ func queuedDuringOutage(s *fsm.State, branch branchKey, j *fsm.Job) bool {
 		if j.ID.Build-b.ID > maxOutageSearch {
 			break
 		}
-		if other, ok := pushedBranch(b); !ok || other != branch {
+		if other, ok := pushedBranch(s, b); !ok || other != branch {
 			continue
 		}
 

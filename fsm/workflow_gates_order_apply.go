@@ -1,0 +1,66 @@
+package fsm
+
+// This file gives a workflow's concurrency group to the earlier of two builds, while the later one has not started. The
+// scheduler relies on it to keep the order of pushes after an outage.
+
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
+// takeUnusedGrant makes a later build of own's ref wait for own, if it alone has the group and has not started. That build
+// leaves its inner groups, which own may need too.
+func (tx *txn) takeUnusedGrant(own contender) {
+	repo := own.build.Commit.Repo
+	blockers := own.blockers(tx.contenders(repo, own.Name))
+	if tx.version < stateversion.SafeDefaults || len(blockers) != 1 {
+		return
+	}
+
+	c := blockers[0]
+	isNext := slices.Contains(tx.newHolders, c.build.ID) // as on GitHub, a holder that has waited comes first
+	if isNext || !c.build.succeeds(own.build) || !own.affects(c) {
+		return
+	}
+	inner, unused := tx.unusedInnerGroups(c)
+	if !unused {
+		return
+	}
+
+	claims := slices.Clone(c.build.Claims)
+	claims[c.build.claimIndex(c.gate())].Granted = false
+	claims = slices.DeleteFunc(claims, func(claim groupClaim) bool { return slices.ContainsFunc(inner, claim.isFor) })
+	tx.setClaims(c.build, claims)
+
+	for _, g := range inner {
+		tx.grantWaiting(repo, g.name)
+	}
+}
+
+// succeeds reports whether b is a later build of the same ref and event, and not of an old commit. All tags count as one ref.
+func (b *Build) succeeds(earlier *Build) bool {
+	c, other := &b.Commit, &earlier.Commit
+	sameRef := c.Ref == other.Ref || c.Tag() != "" && other.Tag() != ""
+	areNew := b.RetryOf == 0 && earlier.RetryOf == 0 && b.RefState == RefCurrent
+	return b.ID > earlier.ID && sameRef && c.Event == other.Event && areNew
+}
+
+// unusedInnerGroups returns the groups that the jobs of a claim's holder enter after that claim's. unused is false if one
+// of those jobs has run, or has reached an approval.
+func (tx *txn) unusedInnerGroups(c contender) (inner []gate, unused bool) {
+	for _, j := range collect(tx.jobs, c.build.ID.key()) {
+		gates := j.gates()
+		i := slices.IndexFunc(gates, c.isFor)
+		if i < 0 || j.Kind == KindPlan {
+			continue
+		}
+
+		hasRun := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.FailedStart == "" })
+		if hasRun || j.Status == Held || j.ApprovedBy != "" {
+			return nil, false
+		}
+		inner = append(inner, slices.DeleteFunc(gates[i+1:], func(g gate) bool { return g.limit > 0 })...)
+	}
+	return inner, true
+}

@@ -165,6 +165,9 @@ func (e engine) stopNodes(ctx context.Context, tc *testcluster.Cluster) error {
 		if err := e.awaitRemoved(ctx, left); err != nil {
 			return err
 		}
+		if err := forEachNode(nodes, func(n *testcluster.Node) error { return e.awaitHolderImageRemoved(ctx, n) }); err != nil {
+			return err
+		}
 	}
 	return forEachNode(nodes, (*testcluster.Node).Stop)
 }
@@ -178,6 +181,16 @@ func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary
 			}
 		}
 		return true, nil
+	})
+}
+
+// awaitHolderImageRemoved waits for the last step of a node's cleanup, which a busy engine can delay beyond a shutdown.
+func (e engine) awaitHolderImageRemoved(ctx context.Context, n *testcluster.Node) error {
+	options := image.ListOptions{Filters: e.labelFilter("narwhal.node="+string(n.ID), "narwhal.role=netns")}
+
+	return testcluster.Await(ctx, n.Name+" to remove the image of its namespace holders", func(ctx context.Context) (bool, error) {
+		found, err := e.api.ImageList(ctx, options)
+		return err == nil && len(found) == 0, err
 	})
 }
 

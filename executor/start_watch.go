@@ -2,7 +2,9 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"sync"
 	"time"
@@ -121,7 +123,10 @@ func (d *Docker) startedRecently(ctx context.Context) bool {
 	select {
 	case <-started:
 		return true
-	case <-ended:
+	case err := <-ended:
+		if !errors.Is(err, io.EOF) {
+			d.log.Debug("cannot read the engine's events", "error", err)
+		}
 		return false
 	}
 }

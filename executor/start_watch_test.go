@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -32,7 +33,7 @@ func withEngineBusyFor(t *testing.T, d time.Duration) *Docker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Docker{api: api}
+	return &Docker{api: api, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestBusyEngineGetsMoreTime(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 // maxEarlierPushes limits the builds that are compared with one job. Each of them waits for those before it.
 const maxEarlierPushes = 8
 
-// delayedPush is a build that is not planned yet, was planned late, or has met an outage.
+// delayedPush is a build that is not planned yet, or whose chain is delayed.
 type delayedPush struct {
 	id        fsm.BuildID
 	unplanned bool // neither its groups nor its trust level are known
@@ -48,7 +48,7 @@ func (r *round) holdLaterGroupJobs() {
 		precedes := func(other *fsm.Job) bool { return addsJobLike(other, j) || s.SharesGroup(other, j) }
 		for _, p := range pushes[max(0, n-maxEarlierPushes):n] {
 			if p.unplanned || p.level == level && slices.ContainsFunc(p.coming, precedes) {
-				r.holdBehind(j, p.id)
+				r.holdBehind(j, p.id, j.QueuedAt)
 				break
 			}
 		}
@@ -77,20 +77,16 @@ func (r *round) delayedPushes() map[branchKey][]delayedPush {
 		}
 
 		p := delayedPush{id: id}
-		isLate := false
 		for j := range s.Jobs(id) {
-			isLate = isLate || outageTries(j) > 0
-
 			switch {
 			case j.ID.Seq == 0:
 				p.unplanned = !j.Status.Terminal()
-				isLate = isLate || j.EndedAt.Sub(j.QueuedAt) > planStallsAfter
 			case mayEnterGroup(j, r.now):
 				p.coming = append(p.coming, j)
 			}
 		}
 
-		if p.unplanned || isLate && len(p.coming) > 0 {
+		if p.unplanned || len(p.coming) > 0 && chainTo(s, b).isDelayed(s, r.now, planStallsAfter) {
 			p.level = s.Trust(b)
 			delayed[branch] = append(delayed[branch], p)
 		}
@@ -99,6 +95,7 @@ func (r *round) delayedPushes() map[branchKey][]delayedPush {
 }
 
 // activeBuilds returns the sorted IDs of the builds that have a job which is placed, or will start without a further group.
+// A build that waits for one of those through a trigger is active too.
 func (r *round) activeBuilds() (ids []fsm.BuildID) {
 	s := r.sel.state
 	for _, j := range r.queue.jobs {
@@ -113,6 +110,14 @@ func (r *round) activeBuilds() (ids []fsm.BuildID) {
 	}
 	for j := range s.AllPlaced() {
 		ids = append(ids, j.ID.Build)
+	}
+
+	ids = slices.Compact(ids)
+	for i := 0; i < len(ids); i++ {
+		b, _ := s.Build(ids[i])
+		if j, ok := waitingTrigger(s, b); ok {
+			ids = append(ids, j.ID.Build)
+		}
 	}
 
 	slices.Sort(ids)

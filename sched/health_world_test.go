@@ -24,6 +24,10 @@ type hostWorld struct {
 	// fault returns the outcome of an attempt that does not start, or nil.
 	fault func(host fsm.NodeID, j *fsm.Job) *fsm.Outcome
 
+	plan      func(*fsm.Job) *pipeline.Pipeline // by default, it returns jobs
+	runTimeOf func(*fsm.Job) time.Duration      // by default, it returns runTime
+	trigger   func(repo string) fsm.Commit      // if nil, trigger jobs stay queued
+
 	failedStarts int
 	everPaused   map[fsm.NodeID]bool
 }
@@ -42,6 +46,8 @@ func newHostWorld(t *testing.T, jobs int, hosts ...string) *hostWorld {
 		t: t, state: fsm.New(), fleet: Fleet{}, now: time.Unix(1e9, 0), runTime: time.Second,
 		everPaused: make(map[fsm.NodeID]bool),
 	}
+	w.plan = func(*fsm.Job) *pipeline.Pipeline { return &pipeline.Pipeline{Jobs: w.jobs} }
+	w.runTimeOf = func(*fsm.Job) time.Duration { return w.runTime }
 	w.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 
 	for _, host := range hosts {
@@ -104,11 +110,21 @@ func (w *hostWorld) run(d time.Duration) {
 			for j := range w.state.AllPlaced() {
 				w.advance(j)
 			}
+			w.startTriggers()
 		}
 	}
 
 	if err := w.state.Verify(); err != nil {
 		w.t.Fatal(err)
+	}
+}
+
+// startTriggers starts the newest first, because the leader reads their remotes at once.
+func (w *hostWorld) startTriggers() {
+	for _, j := range slices.Backward(Triggers(w.state)) {
+		if w.trigger != nil && w.fault("", j) == nil {
+			w.apply(fsm.Command{TriggerBuild: &fsm.TriggerBuild{Job: j.ID, Commit: w.trigger(j.Spec.Trigger.Repo)}})
+		}
 	}
 }
 
@@ -121,7 +137,7 @@ func (w *hostWorld) advance(j *fsm.Job) {
 	switch failure := w.fault(a.Node, j); {
 	case j.ID == w.hung:
 	case a.Status == fsm.Running:
-		if w.now.Sub(a.StartedAt) >= w.runTime {
+		if w.now.Sub(a.StartedAt) >= w.runTimeOf(j) {
 			finish(fsm.Outcome{Status: fsm.Passed})
 		}
 	case failure != nil:
@@ -131,7 +147,7 @@ func (w *hostWorld) advance(j *fsm.Job) {
 		}
 		finish(*failure)
 	case j.Kind == fsm.KindPlan:
-		finish(fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: w.jobs}})
+		finish(fsm.Outcome{Status: fsm.Passed, Plan: w.plan(j)})
 	default:
 		w.apply(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: j.Ref(a)}})
 	}

@@ -4,23 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
 // This file plans the pushes of a branch in order after an outage. A build enters its concurrency groups when it is
-// planned, so an older commit could otherwise deploy last. A pull request counts as a branch, and so do all tags of a
-// repository, and all its releases.
+// planned, so an older commit could otherwise deploy last. Every event counts as a push, and waits only for its own kind. A
+// pull request counts as a branch, and so do all tags of a repository.
 
 // maxOutageSearch limits the builds that are searched for a push that has met an outage.
 const maxOutageSearch = 1000
 
 // branchKey identifies the pushes that wait for each other. An unverified one cannot delay a verified one, nor can an
-// unprotected tag delay a protected one.
+// unprotected tag or run delay a protected one.
 type branchKey struct {
 	repo, cloneURL, name  string
 	event                 fsm.Event
@@ -28,30 +28,38 @@ type branchKey struct {
 	unverified, protected bool
 }
 
-// pushedBranch returns the branch of a build. ok is false unless a push, a release or a user has started the build.
+// pushedBranch returns the branch of a build. ok is false for a retry, an upload, and what an outsider has started on a branch.
 func pushedBranch(s *fsm.State, b *fsm.Build) (key branchKey, ok bool) {
 	c := &b.Commit
 	key = branchKey{
 		repo: c.Repo, cloneURL: c.CloneURL, name: c.Ref, event: c.Event, pullRequest: c.PullRequest, unverified: c.Unverified,
 	}
 
-	switch c.Event {
-	case fsm.EventPush, fsm.EventPullRequest, fsm.EventManual:
-	case fsm.EventTag, activity.Release:
-		key.name = ""
+	if run := followedRun(b); run != nil {
+		key.name, key.protected = run.Ref, run.Protected
+	} else if c.Tag() != "" {
 		key.protected = s.OnProtectedRef(*c)
-	default:
-		return key, false
 	}
-	return key, b.RetryOf == 0 && c.Bundle == ""
+	if strings.HasPrefix(key.name, "refs/tags/") {
+		key.name = ""
+	}
+
+	isOutsider := c.Activity != nil && c.Event != fsm.EventPullRequest && s.Trust(b) == fsm.TrustFork
+	return key, b.RetryOf == 0 && c.Bundle == "" && !isOutsider
 }
 
 // holdLaterPushes removes the jobs that wait for an earlier push from the queue, and records them in r.behind.
 func (r *round) holdLaterPushes() {
 	r.behind = make(map[fsm.JobID]fsm.BuildID)
+	r.holdLaterChains()
+	r.dropHeld() // the other rules go by ID, and must not wait for these
+
 	r.holdLaterPlans()
 	r.holdLaterGroupJobs()
+	r.dropHeld()
+}
 
+func (r *round) dropHeld() {
 	if len(r.behind) > 0 {
 		r.queue.jobs = slices.DeleteFunc(r.queue.jobs, func(j *fsm.Job) bool { return r.behind[j.ID] != 0 })
 	}
@@ -71,16 +79,21 @@ func (r *round) holdLaterPlans() {
 
 		for _, j := range plans {
 			if j != first && j.Status == fsm.Queued {
-				r.holdBehind(j, first.ID.Build)
+				r.holdBehind(j, first.ID.Build, j.QueuedAt)
 			}
 		}
 	}
 }
 
-// holdBehind makes a job wait for an earlier build, unless it has waited long enough.
-func (r *round) holdBehind(j *fsm.Job, earlier fsm.BuildID) {
+// holdBehind makes a job wait for an earlier build, unless it has waited long enough. The wait does not begin before since.
+func (r *round) holdBehind(j *fsm.Job, earlier fsm.BuildID, since time.Time) {
 	limit, _ := settings.For(r.sel.state, j.Repo).Duration(failedstart.WaitSetting)
-	if end := endOfHold(j, limit); end.After(r.now) {
+	end := endOfHold(j, limit)
+	if since.Add(limit).After(end) {
+		end = since.Add(limit)
+	}
+
+	if end.After(r.now) {
 		r.behind[j.ID] = earlier
 		r.due = earliest(r.due, end)
 	}

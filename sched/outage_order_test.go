@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/failedstart"
 )
 
@@ -97,5 +98,24 @@ func TestUnverifiedPushDoesNotDelayVerifiedOne(t *testing.T) {
 	w.pushMain(false)
 	if place, _ := Plan(w.state, w.fleet, w.now); len(place) != 1 || place[0].Job.Build != 2 {
 		t.Errorf("placed %v", place)
+	}
+}
+
+func TestLessTrustedEventIsOnAnotherBranch(t *testing.T) {
+	branchOf := func(event fsm.Event, fork bool, run *activity.Run) (branchKey, bool) {
+		c := mainCommit("acme/api")
+		c.Event, c.Fork, c.Activity = event, fork, &activity.Activity{Run: run}
+		return pushedBranch(fsm.New(), &fsm.Build{Commit: c})
+	}
+
+	for _, event := range []fsm.Event{activity.IssueComment, activity.Issues, activity.WorkflowRun} {
+		if _, ok := branchOf(event, true, nil); ok {
+			t.Errorf("an outsider's %s can delay other builds", event)
+		}
+	}
+
+	protected, _ := branchOf(activity.WorkflowRun, false, &activity.Run{Ref: "refs/tags/v1", Protected: true})
+	if other, _ := branchOf(activity.WorkflowRun, false, &activity.Run{Ref: "refs/tags/try"}); other == protected {
+		t.Error("the run of an unprotected tag can delay that of a protected one")
 	}
 }

@@ -131,6 +131,7 @@ func drawState(t *rapid.T) (*fsm.State, Fleet) {
 	apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "planner"}}})
 	for i := range rapid.IntRange(0, 12).Draw(t, "builds") {
 		c := fsm.Commit{Repo: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "repo"), SHA: fmt.Sprint(i)}
+		c.Ref = "refs/heads/" + c.SHA // the builds of one branch wait for each other
 		apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 		if rapid.IntRange(0, 3).Draw(t, "planned") == 0 {
 			continue

@@ -1,0 +1,217 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
+)
+
+// This file orders the builds that other builds start, through workflow_run or a trigger job. After an outage, several
+// pushes run at once and end in any order. The IDs of the builds that follow them then do not have the order of the
+// pushes, on which concurrency groups rely. Such a build waits before its plan, when it holds no group.
+
+// maxEarlierChains limits the builds that are compared with one plan job.
+const maxEarlierChains = 64
+
+// slowStart is the time after which a plan or a trigger delays later chains without another sign of an outage.
+const slowStart = time.Minute
+
+// chain lists builds of which each has started the next.
+type chain []*fsm.Build
+
+// chainTo returns the chain that ends with b. It omits the builds that are archived.
+func chainTo(s *fsm.State, b *fsm.Build) (c chain) {
+	for ok := true; ok; b, ok = s.Build(causeOf(b)) {
+		c = slices.Insert(c, 0, b)
+	}
+	return c
+}
+
+// causeOf returns the build that has started b, or 0.
+func causeOf(b *fsm.Build) fsm.BuildID {
+	switch run := followedRun(b); {
+	case b.RetryOf != 0:
+	case b.Upstream != nil:
+		return b.Upstream.Job.Build
+	case run != nil:
+		return fsm.BuildID(run.Build)
+	}
+	return 0
+}
+
+// followedRun returns the run whose end has started b, or nil.
+func followedRun(b *fsm.Build) *activity.Run {
+	if a := b.Commit.Activity; a != nil {
+		return a.Run
+	}
+	return nil
+}
+
+func (c chain) last() *fsm.Build { return c[len(c)-1] }
+
+// isDelayed reports whether a job of the chain has met an outage, or a plan or a trigger has taken longer than slow.
+func (c chain) isDelayed(s *fsm.State, now time.Time, slow time.Duration) bool {
+	for _, b := range c {
+		for j := range s.Jobs(b.ID) {
+			took := startDelay(j, now)
+			if outageTries(j) > 0 || took > slow || took > planStallsAfter && waitedForServer(s, b, j) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// startDelay returns how long a first plan has taken, or a trigger job to start its build. It is 0 for other jobs.
+func startDelay(j *fsm.Job, now time.Time) time.Duration {
+	switch {
+	case j.QueuedAt.IsZero():
+	case j.ID.Seq == 0:
+		return cmp.Or(j.EndedAt, now).Sub(j.QueuedAt)
+	case j.IsTrigger():
+		return cmp.Or(j.StartedAt, j.EndedAt, now).Sub(j.QueuedAt)
+	}
+	return 0
+}
+
+// waitedForServer reports whether a server explains the startDelay of a job without a failed attempt.
+func waitedForServer(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
+	if j.IsTrigger() {
+		return !hasGroup(j)
+	}
+	branch, _ := pushedBranch(s, b)
+	return queuedDuringOutage(s, branch, j)
+}
+
+// holdsGroup reports whether a trigger job with a concurrency group waits for a build of the chain.
+func (c chain) holdsGroup(s *fsm.State) bool {
+	return slices.ContainsFunc(c, func(b *fsm.Build) bool {
+		j, ok := waitingTrigger(s, b)
+		return ok && hasGroup(j)
+	})
+}
+
+// waitingTrigger returns the job that waits for the end of b.
+func waitingTrigger(s *fsm.State, b *fsm.Build) (j *fsm.Job, ok bool) {
+	if b.Upstream == nil {
+		return nil, false
+	}
+	j, ok = s.Job(b.Upstream.Job)
+	return j, ok && j.AwaitsDownstream()
+}
+
+// openChain is a chain whose last build has not ended.
+type openChain struct {
+	chain
+	active  bool // see activeBuilds; otherwise it waits for a group
+	delayed func() bool
+}
+
+// holdLaterChains holds the plans of the builds that would overtake those of an earlier push.
+func (r *round) holdLaterChains() {
+	s := r.sel.state
+	hasCause := func(j *fsm.Job) bool {
+		if j.ID.Seq != 0 {
+			return false
+		}
+		b, _ := s.Build(j.ID.Build)
+		return causeOf(b) != 0
+	}
+	if !slices.ContainsFunc(r.queue.jobs, hasCause) {
+		return
+	}
+
+	for _, chains := range r.openChains() {
+		for n, c := range chains {
+			plan, _ := s.Job(fsm.JobID{Build: c.last().ID})
+			if len(c.chain) == 1 || plan.Status != fsm.Queued {
+				continue
+			}
+
+			for _, earlier := range chains[max(0, n-maxEarlierChains):n] {
+				if r.behind[plan.ID] == 0 && r.wouldOvertake(c.chain, earlier) {
+					// These builds run one after another, so each may use the whole wait.
+					other, _ := s.Job(fsm.JobID{Build: earlier.last().ID})
+					r.holdBehind(plan, other.ID.Build, cmp.Or(other.EndedAt, r.now))
+				}
+			}
+		}
+	}
+}
+
+// openChains returns the chains by the branch of their first builds, in the order of those.
+func (r *round) openChains() map[branchKey][]openChain {
+	s := r.sel.state
+	active := r.activeBuilds()
+	ids := slices.Clone(active)
+	for j := range s.Queued() {
+		if hasGroup(j) && r.sel.fitsSomeNode(j) {
+			ids = append(ids, j.ID.Build)
+		}
+	}
+	slices.Sort(ids)
+
+	all := make(map[branchKey][]openChain)
+	for _, id := range slices.Compact(ids) {
+		b, _ := s.Build(id)
+		c := chainTo(s, b)
+		if branch, ok := pushedBranch(s, c[0]); ok {
+			_, isActive := slices.BinarySearch(active, id)
+			delayed := sync.OnceValue(func() bool { return c.isDelayed(s, r.now, slowStart) })
+			all[branch] = append(all[branch], openChain{c, isActive, delayed})
+		}
+	}
+
+	for _, chains := range all {
+		slices.SortStableFunc(chains, func(a, b openChain) int { return cmp.Compare(a.chain[0].ID, b.chain[0].ID) })
+	}
+	return all
+}
+
+// wouldOvertake reports whether the last build of c must wait, because an earlier chain has yet to start a build like it,
+// or has started that with a higher ID.
+func (r *round) wouldOvertake(c chain, earlier openChain) bool {
+	s := r.sel.state
+	other, n := earlier.last(), len(earlier.chain)
+	if earlier.chain[0].ID == c[0].ID || n > len(c) || other.Commit.Repo != c[n-1].Commit.Repo {
+		return false
+	}
+	if first := earlier.chain[0]; first.Jobs > 1 && s.Trust(first) != s.Trust(c[0]) {
+		return false
+	}
+
+	isHeld := r.behind[fsm.JobID{Build: other.ID}] != 0
+	if n == len(c) {
+		return isHeld || other.ID > c.last().ID && earlier.delayed()
+	}
+
+	mayDeadlock := !earlier.active && c.holdsGroup(s)
+	return isHeld || !mayDeadlock && mayStartLike(s, other, c[n]) && earlier.delayed()
+}
+
+// mayStartLike reports whether an unfinished job of b may lead to a build like next.
+func mayStartLike(s *fsm.State, b, next *fsm.Build) bool {
+	run := followedRun(next)
+	leadsToNext := func(j *fsm.Job) bool {
+		switch {
+		case j.Kind == fsm.KindPlan:
+			return true
+		case run == nil:
+			return j.Spec.Generate.AllowsTriggers() || j.IsTrigger() && j.Downstream == 0 && j.Spec.Trigger.Repo == next.Commit.Repo
+		case j.Spec.Workflow != nil:
+			return j.Spec.Workflow.File == run.Path
+		}
+		return run.Path == "" && (j.Spec.Pipeline == "" || j.Spec.Pipeline == next.Commit.Activity.Subject())
+	}
+
+	for j := range s.Jobs(b.ID) {
+		if !j.Status.Terminal() && j.Status != fsm.Held && leadsToNext(j) {
+			return true
+		}
+	}
+	return false
+}

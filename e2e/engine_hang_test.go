@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -85,23 +86,33 @@ func (p *engineProxy) pipe(to, from net.Conn) {
 }
 
 // TestStopNodesWithSlowEngine checks that stopNodes leaves nothing behind if the engine takes longer to remove a
-// container than a stopping node waits.
+// container than a stopping node or worker waits.
 func TestStopNodesWithSlowEngine(t *testing.T) {
 	t.Parallel()
 	proxy := newEngineProxy(t)
 	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--docker-socket", proxy.socket}})
 	c, r := anyNode(t, tc), repository(t)
-	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: 'true'}]\n")).ID)
-	e.awaitNoContainers(t, job(t, b, "build").ID)
-	await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
-		found, err := e.api.ContainerList(ctx, container.ListOptions{Filters: e.labelFilter("narwhal.role=warm")})
-		return len(found) > 0, err
-	})
+	token := workerToken(t, tc, api.NewWorkerToken{Repos: []string{r.Name}, Labels: map[string]string{"site": "office"}})
+	warmUp := func(host fsm.NodeID, labels string) {
+		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+labels+"steps: [{command: 'true'}]\n")).ID)
+		e.awaitNoContainers(t, job(t, b, "build").ID)
+		await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
+			found, err := e.api.ContainerList(ctx, container.ListOptions{Filters: e.labelFilter("narwhal.role=warm", "narwhal.node="+string(host))})
+			return len(found) > 0, err
+		})
+	}
 
-	proxy.removalDelay.Store(int64(8 * time.Second))
-	must(t, e.stopNodes(deadline(t, waitTimeout), tc))
-	if !deferredCleanup.MatchString(tc.Nodes[0].Log()) {
-		t.Error("the node did not log that it deferred the cleanup")
+	warmUp(tc.Nodes[0].ID, "")
+	w := startWorker(t, tc, token.Secret, "--docker-socket", proxy.socket)
+	warmUp(w.ID, "labels: {site: office}\n")
+
+	proxy.removalDelay.Store(int64(12 * time.Second))
+	must(t, w.Stop())
+	must(t, e.stopNodes(deadline(t, 2*waitTimeout), tc))
+	for _, p := range tc.Processes() {
+		if !deferredCleanup.MatchString(p.Log()) {
+			t.Errorf("%s did not log that it deferred the cleanup", p.Name)
+		}
 	}
 	must(t, e.removeLeftovers(deadline(t, waitTimeout), tc))
 }

@@ -9,11 +9,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,7 +22,6 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/network"
 	docker "github.com/docker/docker/client"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/needs"
@@ -131,76 +128,6 @@ func (e engine) removePackageImages(ctx context.Context) error {
 		err = errors.Join(err, removeErr)
 	}
 	return err
-}
-
-// deferredCleanup matches the messages that a stopping node logs when it leaves resources in the engine.
-var deferredCleanup = regexp.MustCompile(`leaving .* (to|for) the next start`)
-
-// stopNodes stops all nodes. A stopping node waits only a few seconds for the engine, and logs a message if it
-// defers cleanup to its next start. In that case stopNodes restarts the nodes and waits for that cleanup.
-func (e engine) stopNodes(ctx context.Context, tc *testcluster.Cluster) error {
-	nodes := slices.DeleteFunc(slices.Clone(tc.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
-	for range 3 {
-		var again atomic.Bool
-		if err := forEachNode(nodes, func(n *testcluster.Node) error {
-			from := len(n.Log())
-			err := n.Stop()
-			if deferredCleanup.MatchString(n.Log()[from:]) {
-				again.Store(true)
-			}
-			return err
-		}); err != nil || !again.Load() {
-			return err
-		}
-		left, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
-		if err != nil {
-			return err
-		}
-		if err := forEachNode(nodes, func(n *testcluster.Node) error {
-			n.Args = append(slices.Clip(n.Args), "--warm", "0") // new warm containers would be left behind again
-			return n.Start(ctx)
-		}); err != nil {
-			return err
-		}
-		if err := e.awaitRemoved(ctx, left); err != nil {
-			return err
-		}
-		if err := forEachNode(nodes, func(n *testcluster.Node) error { return e.awaitHolderImageRemoved(ctx, n) }); err != nil {
-			return err
-		}
-	}
-	return forEachNode(nodes, (*testcluster.Node).Stop)
-}
-
-// awaitRemoved waits until none of the containers exists.
-func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary) error {
-	return testcluster.Await(ctx, "the restarted nodes to remove leftover containers", func(ctx context.Context) (bool, error) {
-		for _, c := range containers {
-			if _, err := e.api.ContainerInspect(ctx, c.ID); !errdefs.IsNotFound(err) {
-				return false, errors.Join(err, fmt.Errorf("container %.12s %s still exists", c.ID, c.Names))
-			}
-		}
-		return true, nil
-	})
-}
-
-// awaitHolderImageRemoved waits for the last step of a node's cleanup, which a busy engine can delay beyond a shutdown.
-func (e engine) awaitHolderImageRemoved(ctx context.Context, n *testcluster.Node) error {
-	options := image.ListOptions{Filters: e.labelFilter("narwhal.node="+string(n.ID), "narwhal.role=netns")}
-
-	return testcluster.Await(ctx, n.Name+" to remove the image of its namespace holders", func(ctx context.Context) (bool, error) {
-		found, err := e.api.ImageList(ctx, options)
-		return err == nil && len(found) == 0, err
-	})
-}
-
-// forEachNode calls do for all nodes concurrently.
-func forEachNode(nodes []*testcluster.Node, do func(*testcluster.Node) error) error {
-	var all errgroup.Group
-	for _, n := range nodes {
-		all.Go(func() error { return do(n) })
-	}
-	return all.Wait()
 }
 
 // removeLeftovers returns an error for each container and network that the cluster left behind. It also removes

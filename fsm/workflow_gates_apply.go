@@ -127,7 +127,7 @@ func (tx *txn) enterGroup(j *Job, g gate) {
 		return
 	}
 	if !retried {
-		tx.takeUnusedGrant(own)
+		tx.takeUnusedGrant(own, others)
 	}
 
 	blockers := own.blockers(tx.contenders(j.Repo, g.name))

@@ -10,8 +10,8 @@ import (
 )
 
 // takeUnusedGrant makes a later build of own's ref wait for own, if it alone has the group and has not started. That build
-// leaves its inner groups, which own may need too.
-func (tx *txn) takeUnusedGrant(own contender) {
+// leaves its inner groups, which own may need too. before lists the claims as own has found them.
+func (tx *txn) takeUnusedGrant(own contender, before []contender) {
 	repo := own.build.Commit.Repo
 	blockers := own.blockers(tx.contenders(repo, own.Name))
 	if tx.version < stateversion.SafeDefaults || len(blockers) != 1 {
@@ -19,7 +19,8 @@ func (tx *txn) takeUnusedGrant(own contender) {
 	}
 
 	c := blockers[0]
-	isNext := slices.Contains(tx.newHolders, c.build.ID) // as on GitHub, a holder that has waited comes first
+	wasGranted := slices.ContainsFunc(before, func(old contender) bool { return old.Granted && old.is(c) })
+	isNext := wasGranted && slices.Contains(tx.newHolders, c.build.ID) // as on GitHub, a holder that has waited comes first
 	if isNext || !c.build.succeeds(own.build) || !own.affects(c) {
 		return
 	}
@@ -38,12 +39,13 @@ func (tx *txn) takeUnusedGrant(own contender) {
 	}
 }
 
-// succeeds reports whether b is a later build of the same ref and event, and not of an old commit. All tags count as one ref.
+// succeeds reports whether b is a later build of the same ref, and not of an old commit that no user has asked for. All tags
+// count as one ref. A workflow_run may deploy any commit, so it is compared only with others.
 func (b *Build) succeeds(earlier *Build) bool {
 	c, other := &b.Commit, &earlier.Commit
 	sameRef := c.Ref == other.Ref || c.Tag() != "" && other.Tag() != ""
-	areNew := b.RetryOf == 0 && earlier.RetryOf == 0 && b.RefState == RefCurrent
-	return b.ID > earlier.ID && sameRef && c.Event == other.Event && areNew
+	areNew := b.RetryOf == 0 && earlier.RetryOf == 0 && (b.RefState == RefCurrent || c.Event == EventManual)
+	return b.ID > earlier.ID && sameRef && areNew && (c.run() == nil) == (other.run() == nil)
 }
 
 // unusedInnerGroups returns the groups that the jobs of a claim's holder enter after that claim's. unused is false if one

@@ -83,6 +83,10 @@ func waitedForServer(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 	if j.IsTrigger() {
 		return !hasGroup(j)
 	}
+	if causeOf(b) != 0 && (len(j.Attempts) == 0 || j.Attempts[0].AssignedAt.Sub(j.QueuedAt) > planStallsAfter) {
+		return true // holdLaterChains may have held it
+	}
+
 	branch, _ := pushedBranch(s, b)
 	return queuedDuringOutage(s, branch, j)
 }
@@ -159,7 +163,7 @@ func (r *round) openChains() map[branchKey][]openChain {
 	for _, id := range slices.Compact(ids) {
 		b, _ := s.Build(id)
 		c := chainTo(s, b)
-		if branch, ok := pushedBranch(s, c[0]); ok {
+		if branch, ok := deployedBranch(s, c[0]); ok {
 			_, isActive := slices.BinarySearch(active, id)
 			delayed := sync.OnceValue(func() bool { return c.isDelayed(s, r.now, slowStart) })
 			all[branch] = append(all[branch], openChain{c, isActive, delayed})

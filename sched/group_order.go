@@ -23,6 +23,25 @@ type delayedPush struct {
 	coming    []*fsm.Job // the jobs that may still enter a group, or add one that does
 }
 
+// deployedBranch is pushedBranch for all events of a ref together. A request counts as verified if its commit was pushed
+// there, because its sender then has not chosen the files that are planned.
+func deployedBranch(s *fsm.State, b *fsm.Build) (key branchKey, ok bool) {
+	key, ok = pushedBranch(s, b)
+	if key.event == fsm.EventPullRequest || followedRun(b) != nil {
+		return key, ok
+	}
+
+	key.event, key.pullRequest = fsm.EventPush, 0
+	if b.Commit.Tag() != "" {
+		key.event = fsm.EventTag
+	}
+	if key.unverified {
+		push, found := s.BuildByKey(fsm.Commit{Repo: key.repo, SHA: b.Commit.SHA, Event: key.event, Ref: b.Commit.Ref}.Key())
+		key.unverified = !found || push.Commit.Unverified
+	}
+	return key, ok
+}
+
 // holdLaterGroupJobs holds the jobs that would use their group before an earlier push.
 func (r *round) holdLaterGroupJobs() {
 	s := r.sel.state
@@ -37,7 +56,7 @@ func (r *round) holdLaterGroupJobs() {
 		}
 
 		b, _ := s.Build(j.ID.Build)
-		branch, ok := pushedBranch(s, b)
+		branch, ok := deployedBranch(s, b)
 		pushes := delayed[branch]
 		n, _ := slices.BinarySearchFunc(pushes, b.ID, func(p delayedPush, id fsm.BuildID) int { return cmp.Compare(p.id, id) })
 		if !ok || n == 0 {
@@ -71,7 +90,7 @@ func (r *round) delayedPushes() map[branchKey][]delayedPush {
 
 	for _, id := range r.activeBuilds() {
 		b, _ := s.Build(id)
-		branch, ok := pushedBranch(s, b)
+		branch, ok := deployedBranch(s, b)
 		if !ok {
 			continue
 		}

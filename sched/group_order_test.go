@@ -158,3 +158,16 @@ func TestTriggerInGroupWaitsForEarlierPlan(t *testing.T) {
 		t.Errorf("ready: %v", ready)
 	}
 }
+
+func TestGroupDoesNotWaitForCommitThatNobodyHasPushed(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, w *hostWorld) {
+		w.hung = fsm.JobID{Build: 1}
+		w.pushMain(true)
+		w.pushMain(false)
+		w.run(5 * time.Second)
+
+		if got := w.deployment(2).Status; got != fsm.Passed {
+			t.Errorf("the verified deployment is %s", got)
+		}
+	})
+}

@@ -24,6 +24,7 @@ const (
 // orderScenario is a series of events during an outage. Each leads to a deployment with a concurrency group.
 type orderScenario struct {
 	event     fsm.Event
+	pushes    [4]bool  // which events of the branch are pushes instead
 	links     []string // how each further build is started: triggerLink or activity.WorkflowRun
 	workflows bool
 	deferred  bool // a follow-up plan adds the deployment
@@ -46,6 +47,7 @@ func drawOrderScenario(t *rapid.T) orderScenario {
 
 	s := orderScenario{
 		event:     rapid.SampledFrom(events).Draw(t, "event"),
+		pushes:    rapid.Make[[4]bool]().Draw(t, "pushes"),
 		links:     rapid.SliceOfN(rapid.SampledFrom([]string{activity.WorkflowRun, triggerLink}), 0, 2).Draw(t, "links"),
 		workflows: rapid.Bool().Draw(t, "workflows"),
 		deferred:  rapid.Bool().Draw(t, "deferred"),
@@ -127,7 +129,12 @@ func mainCommit(repo string) fsm.Commit {
 }
 
 func (w *orderWorld) add(c fsm.Commit) fsm.BuildID {
-	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+	key := c.Key()
+	if c.Event == fsm.EventManual {
+		key = fmt.Sprint("request", w.state.BuildCount())
+	}
+
+	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: key, Commit: c}})
 	return fsm.BuildID(w.state.BuildCount())
 }
 
@@ -141,9 +148,17 @@ func (w *orderWorld) commit(n int) fsm.Commit {
 		c.Ref = "refs/tags/" + c.SHA
 	case fsm.EventPullRequest:
 		c.Ref, c.PullRequest = "refs/pull/1/head", 1
+	default:
+		if w.pushes[n] {
+			c.Event = fsm.EventPush
+		}
 	}
-	if kind, _ := activity.KindOf(w.event); kind.Default != "" {
+
+	if kind, _ := activity.KindOf(c.Event); kind.Default != "" {
 		c.Action, c.Activity = kind.Default, &activity.Activity{ID: c.SHA, Writer: true}
+	}
+	if c.Event == fsm.EventManual {
+		c.SHA, c.Unverified = mainCommit(c.Repo).SHA, true
 	}
 	return c
 }

@@ -97,7 +97,8 @@ func TestStopNodesWithSlowEngine(t *testing.T) {
 		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+labels+"steps: [{command: 'true'}]\n")).ID)
 		e.awaitNoContainers(t, job(t, b, "build").ID)
 		await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
-			found, err := e.api.ContainerList(ctx, container.ListOptions{Filters: e.labelFilter("narwhal.role=warm", "narwhal.node="+string(host))})
+			warm := e.labelFilter("narwhal.role=warm", "narwhal.node="+string(host))
+			found, err := e.api.ContainerList(ctx, container.ListOptions{Filters: warm})
 			return len(found) > 0, err
 		})
 	}

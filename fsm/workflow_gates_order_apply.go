@@ -43,7 +43,7 @@ func (tx *txn) takeUnusedGrant(own contender, before []contender) {
 // count as one ref. A workflow_run may deploy any commit, so it is compared only with others.
 func (b *Build) succeeds(earlier *Build) bool {
 	c, other := &b.Commit, &earlier.Commit
-	sameRef := c.Ref == other.Ref || c.Tag() != "" && other.Tag() != ""
+	sameRef := earlier.RefState != RefOff && (c.Ref == other.Ref || c.Tag() != "" && other.Tag() != "")
 	areNew := b.RetryOf == 0 && earlier.RetryOf == 0 && (b.RefState == RefCurrent || c.Event == EventManual)
 	return b.ID > earlier.ID && sameRef && areNew && (c.run() == nil) == (other.run() == nil)
 }

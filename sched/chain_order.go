@@ -17,7 +17,7 @@ import (
 // maxEarlierChains limits the builds that are compared with one plan job.
 const maxEarlierChains = 64
 
-// slowStart is the time after which a plan or a trigger delays later chains without another sign of an outage.
+// slowStart is the time after which a plan delays later chains without another sign of an outage.
 const slowStart = time.Minute
 
 // chain lists builds of which each has started the next.
@@ -53,12 +53,19 @@ func followedRun(b *fsm.Build) *activity.Run {
 
 func (c chain) last() *fsm.Build { return c[len(c)-1] }
 
-// isDelayed reports whether a job of the chain has met an outage, or a plan or a trigger has taken longer than slow.
+// isDelayed reports whether a job of the chain has met an outage, or may have, or a plan has taken longer than slow.
+// The builds for which its triggers wait count too.
 func (c chain) isDelayed(s *fsm.State, now time.Time, slow time.Duration) bool {
 	for _, b := range c {
 		for j := range s.Jobs(b.ID) {
 			took := startDelay(j, now)
 			if outageTries(j) > 0 || took > slow || took > planStallsAfter && waitedForServer(s, b, j) {
+				return true
+			}
+			if !j.IsTrigger() || !j.Spec.Trigger.Wait {
+				continue
+			}
+			if awaited, ok := s.Build(j.Downstream); ok && (chain{awaited}).isDelayed(s, now, slow) {
 				return true
 			}
 		}
@@ -78,10 +85,10 @@ func startDelay(j *fsm.Job, now time.Time) time.Duration {
 	return 0
 }
 
-// waitedForServer reports whether a server explains the startDelay of a job without a failed attempt.
+// waitedForServer reports whether a server may explain the startDelay of a job without a failed attempt.
 func waitedForServer(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 	if j.IsTrigger() {
-		return !hasGroup(j)
+		return true // the leader does not record its tries
 	}
 	if causeOf(b) != 0 && (len(j.Attempts) == 0 || j.Attempts[0].AssignedAt.Sub(j.QueuedAt) > planStallsAfter) {
 		return true // holdLaterChains may have held it
@@ -91,7 +98,8 @@ func waitedForServer(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 	return queuedDuringOutage(s, branch, j)
 }
 
-// holdsGroup reports whether a trigger job with a concurrency group waits for a build of the chain.
+// holdsGroup reports whether a trigger job with a concurrency group waits for a build of the chain. That group has
+// ordered it, and an earlier chain may wait for the group.
 func (c chain) holdsGroup(s *fsm.State) bool {
 	return slices.ContainsFunc(c, func(b *fsm.Build) bool {
 		j, ok := waitingTrigger(s, b)
@@ -111,7 +119,6 @@ func waitingTrigger(s *fsm.State, b *fsm.Build) (j *fsm.Job, ok bool) {
 // openChain is a chain whose last build has not ended.
 type openChain struct {
 	chain
-	active  bool // see activeBuilds; otherwise it waits for a group
 	delayed func() bool
 }
 
@@ -132,7 +139,7 @@ func (r *round) holdLaterChains() {
 	for _, chains := range r.openChains() {
 		for n, c := range chains {
 			plan, _ := s.Job(fsm.JobID{Build: c.last().ID})
-			if len(c.chain) == 1 || plan.Status != fsm.Queued {
+			if len(c.chain) == 1 || plan.Status != fsm.Queued || c.holdsGroup(s) {
 				continue
 			}
 
@@ -150,8 +157,7 @@ func (r *round) holdLaterChains() {
 // openChains returns the chains by the branch of their first builds, in the order of those.
 func (r *round) openChains() map[branchKey][]openChain {
 	s := r.sel.state
-	active := r.activeBuilds()
-	ids := slices.Clone(active)
+	ids := r.activeBuilds()
 	for j := range s.Queued() {
 		if hasGroup(j) && r.sel.fitsSomeNode(j) {
 			ids = append(ids, j.ID.Build)
@@ -164,9 +170,8 @@ func (r *round) openChains() map[branchKey][]openChain {
 		b, _ := s.Build(id)
 		c := chainTo(s, b)
 		if branch, ok := deployedBranch(s, c[0]); ok {
-			_, isActive := slices.BinarySearch(active, id)
 			delayed := sync.OnceValue(func() bool { return c.isDelayed(s, r.now, slowStart) })
-			all[branch] = append(all[branch], openChain{c, isActive, delayed})
+			all[branch] = append(all[branch], openChain{c, delayed})
 		}
 	}
 
@@ -193,8 +198,7 @@ func (r *round) wouldOvertake(c chain, earlier openChain) bool {
 		return isHeld || other.ID > c.last().ID && earlier.delayed()
 	}
 
-	mayDeadlock := !earlier.active && c.holdsGroup(s)
-	return isHeld || !mayDeadlock && mayStartLike(s, other, c[n]) && earlier.delayed()
+	return isHeld || mayStartLike(s, other, c[n]) && earlier.delayed()
 }
 
 // mayStartLike reports whether an unfinished job of b may lead to a build like next.

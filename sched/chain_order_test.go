@@ -46,3 +46,20 @@ func TestChainDoesNotWaitAfterSlowPlan(t *testing.T) {
 		t.Errorf("deployed %v, want %v", got, pushes[3:])
 	}
 }
+
+func TestChainDoesNotWaitForLaterPush(t *testing.T) {
+	w, pushes := reversedRuns(t, 0, time.Second)
+	w.fault = func(_ fsm.NodeID, j *fsm.Job) *fsm.Outcome {
+		if event, depth := w.eventOf(j.ID.Build); event == pushes[3] && depth == 1 && j.Kind == fsm.KindRun {
+			return pullDown
+		}
+		return nil
+	}
+	w.run(5 * time.Minute)
+
+	w.repair()
+	w.run(time.Minute)
+	if got := w.deployedEvents(); slices.Index(got, pushes[3]) != 3 {
+		t.Errorf("deployed %v, want %d last", got, pushes[3])
+	}
+}

@@ -18,6 +18,7 @@ const maxEarlierPushes = 8
 // delayedPush is a build that is not planned yet, or whose chain is delayed.
 type delayedPush struct {
 	id        fsm.BuildID
+	chain     chain
 	unplanned bool // neither its groups nor its trust level are known
 	level     fsm.TrustLevel
 	coming    []*fsm.Job // the jobs that may still enter a group, or add one that does
@@ -63,9 +64,12 @@ func (r *round) holdLaterGroupJobs() {
 			continue
 		}
 
-		level := s.Trust(b)
+		level, own := s.Trust(b), chainTo(s, b)
 		precedes := func(other *fsm.Job) bool { return addsJobLike(other, j) || s.SharesGroup(other, j) }
 		for _, p := range pushes[max(0, n-maxEarlierPushes):n] {
+			if len(p.chain) > 1 && p.chain[0].ID > own[0].ID {
+				continue // it follows a later push
+			}
 			if p.unplanned || p.level == level && slices.ContainsFunc(p.coming, precedes) {
 				r.holdBehind(j, p.id, j.QueuedAt)
 				break
@@ -95,7 +99,7 @@ func (r *round) delayedPushes() map[branchKey][]delayedPush {
 			continue
 		}
 
-		p := delayedPush{id: id}
+		p := delayedPush{id: id, chain: chainTo(s, b)}
 		for j := range s.Jobs(id) {
 			switch {
 			case j.ID.Seq == 0:
@@ -105,7 +109,7 @@ func (r *round) delayedPushes() map[branchKey][]delayedPush {
 			}
 		}
 
-		if p.unplanned || len(p.coming) > 0 && chainTo(s, b).isDelayed(s, r.now, planStallsAfter) {
+		if p.unplanned || len(p.coming) > 0 && p.chain.isDelayed(s, r.now, planStallsAfter) {
 			p.level = s.Trust(b)
 			delayed[branch] = append(delayed[branch], p)
 		}

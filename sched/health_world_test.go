@@ -147,7 +147,11 @@ func (w *hostWorld) advance(j *fsm.Job) {
 		}
 		finish(*failure)
 	case j.Kind == fsm.KindPlan:
-		finish(fsm.Outcome{Status: fsm.Passed, Plan: w.plan(j)})
+		o := fsm.Outcome{Status: fsm.Passed, Plan: w.plan(j)}
+		if b, _ := w.state.Build(j.ID.Build); b.Commit.Event == fsm.EventManual && b.RefState == fsm.RefUnchecked {
+			o.Ref = &fsm.RefCheck{Head: "newer", Contains: true}
+		}
+		finish(o)
 	default:
 		w.apply(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: j.Ref(a)}})
 	}

@@ -3,6 +3,7 @@ package sched
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,17 +24,19 @@ const (
 
 // orderScenario is a series of events during an outage. Each leads to a deployment with a concurrency group.
 type orderScenario struct {
-	event     fsm.Event
-	pushes    [4]bool  // which events of the branch are pushes instead
-	links     []string // how each further build is started: triggerLink or activity.WorkflowRun
-	workflows bool
-	deferred  bool // a follow-up plan adds the deployment
-	cancel    bool // cancel-in-progress
-	checks    bool // the first build waits for a build of checksRepo before it goes on
+	event         fsm.Event
+	pushes        [4]bool  // which events of the branch are pushes instead
+	links         []string // how each further build is started: triggerLink or activity.WorkflowRun
+	workflows     bool
+	deferred      bool // a follow-up plan adds the deployment
+	cancel        bool // cancel-in-progress
+	checks        bool // the first build waits for a build of checksRepo before it goes on
+	triggerGroups bool
 
 	outage      fsm.Outcome
 	affected    fsm.JobKind
-	from, until int // seconds
+	repos       string // the prefix of the affected repositories
+	from, until int    // seconds
 	runTimes    []int
 }
 
@@ -46,18 +49,20 @@ func drawOrderScenario(t *rapid.T) orderScenario {
 	}
 
 	s := orderScenario{
-		event:     rapid.SampledFrom(events).Draw(t, "event"),
-		pushes:    rapid.Make[[4]bool]().Draw(t, "pushes"),
-		links:     rapid.SliceOfN(rapid.SampledFrom([]string{activity.WorkflowRun, triggerLink}), 0, 2).Draw(t, "links"),
-		workflows: rapid.Bool().Draw(t, "workflows"),
-		deferred:  rapid.Bool().Draw(t, "deferred"),
-		cancel:    rapid.Bool().Draw(t, "cancel"),
-		checks:    rapid.Bool().Draw(t, "checks"),
-		outage:    *gitDown,
-		affected:  rapid.SampledFrom([]fsm.JobKind{fsm.KindPlan, fsm.KindRun}).Draw(t, "affected"),
-		from:      rapid.IntRange(0, 20).Draw(t, "from"),
-		until:     rapid.IntRange(25, 100).Draw(t, "until"),
-		runTimes:  rapid.SliceOfN(rapid.IntRange(1, 6), 11, 11).Draw(t, "run times"),
+		event:         rapid.SampledFrom(events).Draw(t, "event"),
+		pushes:        rapid.Make[[4]bool]().Draw(t, "pushes"),
+		links:         rapid.SliceOfN(rapid.SampledFrom([]string{activity.WorkflowRun, triggerLink}), 0, 2).Draw(t, "links"),
+		workflows:     rapid.Bool().Draw(t, "workflows"),
+		deferred:      rapid.Bool().Draw(t, "deferred"),
+		cancel:        rapid.Bool().Draw(t, "cancel"),
+		checks:        rapid.Bool().Draw(t, "checks"),
+		triggerGroups: rapid.Bool().Draw(t, "trigger groups"),
+		outage:        *gitDown,
+		affected:      rapid.SampledFrom([]fsm.JobKind{fsm.KindPlan, fsm.KindRun}).Draw(t, "affected"),
+		repos:         rapid.SampledFrom([]string{"", repoAt(checksRepo), repoAt(0), repoAt(1)}).Draw(t, "repos"),
+		from:          rapid.IntRange(0, 20).Draw(t, "from"),
+		until:         rapid.IntRange(25, 100).Draw(t, "until"),
+		runTimes:      rapid.SliceOfN(rapid.IntRange(1, 6), 11, 11).Draw(t, "run times"),
 	}
 	if rapid.Bool().Draw(t, "another server") {
 		s.outage.FailedStart = failedstart.Remote
@@ -106,7 +111,9 @@ func newOrderWorld(t *testing.T, s orderScenario) *orderWorld {
 	for depth := range checksRepo + 1 {
 		c := mainCommit(repoAt(depth))
 		allow := []fsm.SettingValue{{Name: fsm.AllowTriggersSetting, Value: "*" + fsm.AnyRefSuffix}}
-		w.apply(fsm.Command{AddRepo: &fsm.AddRepo{Name: c.Repo, CloneURL: c.CloneURL, DefaultBranch: "main", Settings: allow, By: "admin"}})
+		w.apply(fsm.Command{AddRepo: &fsm.AddRepo{
+			Name: c.Repo, CloneURL: c.CloneURL, DefaultBranch: "main", Settings: allow, By: "admin",
+		}})
 		w.add(c)
 	}
 	w.run(eventInterval)
@@ -114,7 +121,8 @@ func newOrderWorld(t *testing.T, s orderScenario) *orderWorld {
 
 	began := w.now
 	w.fault = func(_ fsm.NodeID, j *fsm.Job) *fsm.Outcome {
-		if at := int(w.now.Sub(began).Seconds()); j.Kind == s.affected && at >= s.from && at < s.until {
+		at := int(w.now.Sub(began).Seconds())
+		if j.Kind == s.affected && strings.HasPrefix(j.Repo, s.repos) && at >= s.from && at < s.until {
 			return &s.outage
 		}
 		return nil
@@ -208,6 +216,9 @@ func (w *orderWorld) planOf(j *fsm.Job) *pipeline.Pipeline {
 	case w.links[depth] == triggerLink:
 		trigger := &pipeline.Trigger{Repo: repoAt(depth + 1), Wait: w.deferred}
 		plan.Jobs = []pipeline.Job{{Name: "test", Trigger: test.Trigger}, {Name: "next", Needs: []string{"test"}, Trigger: trigger}}
+		if w.triggerGroups {
+			plan.Jobs[1].Concurrency = &pipeline.Concurrency{Group: stageName(depth), Limit: 1}
+		}
 	default:
 		plan.Jobs = []pipeline.Job{test}
 	}

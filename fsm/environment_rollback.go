@@ -62,22 +62,29 @@ func (r *Rollback) covers(d *Deployment) bool {
 }
 
 // rollbacksOf returns the permissions of a job, of the jobs that added it, and of its build. Each may be nil.
-func (tx *txn) rollbacksOf(j *Job) []*Rollback {
-	if parent, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()); ok && j.Parent != 0 {
-		return append([]*Rollback{j.Rollback}, tx.rollbacksOf(parent)...)
+func rollbacksOf(get jobLookup, b *Build, j *Job) []*Rollback {
+	if parent, ok := get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()); ok && j.Parent != 0 {
+		return append([]*Rollback{j.Rollback}, rollbacksOf(get, b, parent)...)
 	}
-	return []*Rollback{j.Rollback, tx.buildOf(j).Rollback}
+	return []*Rollback{j.Rollback, b.Rollback}
 }
 
-// rollbackOf returns the latest rollback that a job belongs to, also through its source, or nil.
-func (tx *txn) rollbackOf(j *Job) *Rollback {
-	for _, r := range tx.rollbacksOf(j) {
+// RollbackOf returns the latest rollback that a job belongs to, also through its source, or nil.
+func (s *State) RollbackOf(j *Job) *Rollback {
+	b, _ := s.Build(j.ID.Build)
+	return rollbackOf(s.jobs.Get, b, j)
+}
+
+func (tx *txn) rollbackOf(j *Job) *Rollback { return rollbackOf(tx.jobs.Get, tx.buildOf(j), j) }
+
+func rollbackOf(get jobLookup, b *Build, j *Job) *Rollback {
+	for _, r := range rollbacksOf(get, b, j) {
 		if r != nil && r.At != (moment{}) {
 			return r
 		}
 	}
 
-	if s := tx.buildOf(j).Source; s != nil {
+	if s := b.Source; s != nil {
 		return s.Rollback
 	}
 	return nil
@@ -86,13 +93,14 @@ func (tx *txn) rollbackOf(j *Job) *Rollback {
 // rollbackOver returns the permission with which j may replace d, or nil. That of its source does not permit an older
 // commit of j's own repository.
 func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
-	for _, r := range tx.rollbacksOf(j) {
+	b := tx.buildOf(j)
+	for _, r := range rollbacksOf(tx.jobs.Get, b, j) {
 		if r.covers(d) {
 			return r
 		}
 	}
 
-	if b := tx.buildOf(j); b.Source != nil && b.Source.Rollback.covers(d) && !b.olderThan(d, tx.pushesOf(&b.Commit)) {
+	if b.Source != nil && b.Source.Rollback.covers(d) && !b.olderThan(d, tx.pushesOf(&b.Commit)) {
 		return b.Source.Rollback
 	}
 	return nil

@@ -153,7 +153,7 @@ func (r *round) holdLaterChains() {
 	for _, chains := range r.openChains() {
 		for n, c := range chains {
 			plan, _ := s.Job(fsm.JobID{Build: c.last().ID})
-			if len(c.chain) == 1 || plan.Status != fsm.Queued || c.holdsGroup(s) || isRollback(c.last()) {
+			if len(c.chain) == 1 || plan.Status != fsm.Queued || c.holdsGroup(s) || s.RollbackOf(plan) != nil {
 				continue
 			}
 

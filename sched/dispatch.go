@@ -254,7 +254,7 @@ type Observations struct {
 // that has any:
 //   - lost attempts and departed nodes;
 //   - moves off drained nodes, timeouts and due schedules;
-//   - cancellations of overtaken jobs;
+//   - cancellations of delayed jobs that later work has replaced;
 //   - job placements, and changes of health.
 //
 // due is the next time at which a retry or a schedule becomes due.
@@ -280,7 +280,7 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 		return commands, time.Time{}
 	}
 	place, due := Plan(s, obs.Fleet, now)
-	if commands = cancelOvertaken(s, place); len(commands) > 0 {
+	if commands = replaceDelayed(s, place); len(commands) > 0 {
 		return commands, time.Time{}
 	}
 	for i := range place {

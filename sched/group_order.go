@@ -95,12 +95,7 @@ func isOrderedByGroup(s *fsm.State, j *fsm.Job) bool {
 
 // isOrderedByUser reports whether a user has approved a job, or started it as a rollback.
 func isOrderedByUser(s *fsm.State, j *fsm.Job) bool {
-	b, _ := s.Build(j.ID.Build)
-	return j.ApprovedBy != "" || j.Rollback != nil || isRollback(b)
-}
-
-func isRollback(b *fsm.Build) bool {
-	return b.Rollback != nil || b.Source != nil && b.Source.Rollback != nil
+	return j.ApprovedBy != "" || s.RollbackOf(j) != nil
 }
 
 // delayedPushes returns the active builds that are delayed, oldest first.

@@ -86,7 +86,7 @@ func (r *round) holdLaterPlans() {
 		}
 
 		for _, j := range plans {
-			if j != first && j.Status == fsm.Queued {
+			if j != first && j.Status == fsm.Queued && s.RollbackOf(j) == nil {
 				r.holdBehind(j, first.ID.Build, j.QueuedAt)
 			}
 		}

@@ -19,7 +19,7 @@ func Triggers(s *fsm.State) (jobs []*fsm.Job) {
 		return nil
 	}
 
-	return slices.DeleteFunc(admittedTriggers(s), func(j *fsm.Job) bool { return overtakenBy(s, j) != 0 })
+	return slices.DeleteFunc(admittedTriggers(s), func(j *fsm.Job) bool { return replacementOf(s, j) != 0 })
 }
 
 // admittedTriggers returns the trigger jobs that wait neither for a group nor for an earlier build.

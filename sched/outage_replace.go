@@ -14,10 +14,10 @@ import (
 // could otherwise deploy an older commit last. Later builds usually wait (see group_order.go), but not without a limit,
 // and not for every build.
 
-// cancelOvertaken returns the commands that cancel the overtaken jobs among those that are about to start.
-func cancelOvertaken(s *fsm.State, place []fsm.AssignJob) (commands []fsm.Command) {
+// replaceDelayed returns the commands that cancel the jobs that are about to start and have a replacement.
+func replaceDelayed(s *fsm.State, place []fsm.AssignJob) (commands []fsm.Command) {
 	check := func(j *fsm.Job) {
-		if later := overtakenBy(s, j); later != 0 {
+		if later := replacementOf(s, j); later != 0 {
 			commands = append(commands, fsm.Command{CancelJob: &fsm.CancelJob{Job: j.ID, ReplacedBy: later}})
 		}
 	}
@@ -37,8 +37,8 @@ func cancelOvertaken(s *fsm.State, place []fsm.AssignJob) (commands []fsm.Comman
 	return commands
 }
 
-// overtakenBy returns the build that has overtaken j, or 0.
-func overtakenBy(s *fsm.State, j *fsm.Job) fsm.BuildID {
+// replacementOf returns the build that has used the group of j while a server delayed it, or 0.
+func replacementOf(s *fsm.State, j *fsm.Job) fsm.BuildID {
 	if !isOrderedByGroup(s, j) || s.Version() < stateversion.SafeDefaults {
 		return 0
 	}
@@ -49,16 +49,17 @@ func overtakenBy(s *fsm.State, j *fsm.Job) fsm.BuildID {
 
 	own := requestOf(s, j)
 	for other := range s.Builds(0) {
-		if other.ID <= own.build {
-			break
-		}
-		if other.Commit.Repo != b.Commit.Repo || !mayReplace(s, other, b) {
+		if other.Commit.Repo != b.Commit.Repo {
 			continue
 		}
 
 		for ran := range s.Jobs(other.ID) {
+			if !hasGroup(ran) || !hasRun(ran) || !own.precedesJob(s, ran) {
+				continue
+			}
+
 			mayUndo := ran.Name == j.Name || !isSameCommit(other, b)
-			if hasRun(ran) && mayUndo && s.SharesGroup(ran, j) && own.precedes(requestOf(s, ran)) {
+			if mayUndo && s.SharesGroup(ran, j) && mayReplace(s, other, b) {
 				return other.ID
 			}
 		}
@@ -98,9 +99,6 @@ func mayReplace(s *fsm.State, other, b *fsm.Build) bool {
 	}
 
 	if isSameWork(other, b) && isSameWork(chainTo(s, other)[0], chainTo(s, b)[0]) {
-		return false
-	}
-	if originalEvent(s, other) < originalEvent(s, b) && !isRollback(other) {
 		return false
 	}
 
@@ -150,6 +148,7 @@ func firstCommitOf(b *fsm.Build) firstCommit {
 // request is the last event, approval or retry that has led to a job.
 type request struct {
 	build fsm.BuildID // the first of the job's chain
+	event fsm.BuildID // the originalEvent of that build
 	audit uint64      // the Job.Requested of an approval or of a retry within a build, or 0
 	at    time.Time
 }
@@ -157,7 +156,7 @@ type request struct {
 func requestOf(s *fsm.State, j *fsm.Job) request {
 	b, _ := s.Build(j.ID.Build)
 	c := chainTo(s, b)
-	r := request{build: c[0].ID, audit: s.LastRequest(j), at: c[0].CreatedAt}
+	r := request{build: c[0].ID, event: originalEvent(s, b), audit: s.LastRequest(j), at: c[0].CreatedAt}
 	if b.Source != nil { // the first build may be archived
 		r.build = cmp.Or(b.Source.Began.Build, r.build)
 	}
@@ -179,7 +178,24 @@ func requestOf(s *fsm.State, j *fsm.Job) request {
 	return r
 }
 
-// precedes reports whether other is a later request, for a later event. An approval or a retry in an older build must not
+// precedesJob reports whether j has run for a later rollback, or for a later request of a later event.
+func (r request) precedesJob(s *fsm.State, j *fsm.Job) bool {
+	rollback := s.RollbackOf(j)
+	if j.Rollback != nil && j.StartedAt.IsZero() {
+		rollback = s.RollbackOf(&fsm.Job{ID: j.ID, Parent: j.Parent}) // it has run only before its own
+	}
+	if rollback != nil && r.build < rollback.At.Build && r.audit < rollback.At.Audit {
+		return true
+	}
+	if j.ID.Build <= r.build {
+		return false
+	}
+
+	other := requestOf(s, j)
+	return r.precedes(other) && (r.event <= other.event || rollback != nil)
+}
+
+// precedes reports whether other is a later request, in a later build. An approval or a retry in an older build must not
 // cancel the head's job. Times decide only if the requests share no counter.
 func (r request) precedes(other request) bool {
 	switch {

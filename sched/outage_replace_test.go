@@ -41,7 +41,7 @@ func (w *hostWorld) overtake(unverified bool, during func()) {
 	w.run(5 * time.Second)
 }
 
-func (w *hostWorld) wantOvertaken(build, by fsm.BuildID) {
+func (w *hostWorld) wantReplaced(build, by fsm.BuildID) {
 	w.t.Helper()
 	j := w.deployment(build)
 	if j.Cause != fsm.CauseReplaced || j.ReplacedBy != by || !strings.Contains(j.Message, "narwhal retry "+j.ID.String()) {
@@ -56,7 +56,7 @@ func TestOvertakenJobRunsOnlyWhenRetried(t *testing.T) {
 	for _, unverified := range []bool{false, true} {
 		inBothFormats(t, func(t *testing.T, w *hostWorld) {
 			w.overtake(unverified, func() { w.pushMain(false) })
-			w.wantOvertaken(1, 2)
+			w.wantReplaced(1, 2)
 
 			w.retry(1, 2)
 			w.run(5 * time.Second)
@@ -111,7 +111,7 @@ func TestOvertakenTriggerStartsNoBuild(t *testing.T) {
 
 	w.hung = fsm.JobID{}
 	w.run(5 * time.Second)
-	w.wantOvertaken(first, second)
+	w.wantReplaced(first, second)
 }
 
 func TestLateFollowerDoesNotCancelNewerDeployment(t *testing.T) {
@@ -236,7 +236,7 @@ func TestEnvironmentThatOnlyWarnsKeepsOrder(t *testing.T) {
 		w.jobs[1].Environment = "prod"
 
 		w.overtake(false, func() { w.pushMain(false) })
-		w.wantOvertaken(1, 2)
+		w.wantReplaced(1, 2)
 	})
 }
 
@@ -276,4 +276,80 @@ func TestPastOutageCancelsNothing(t *testing.T) {
 			t.Errorf("the job is %s", got)
 		}
 	})
+}
+
+func TestRollbackIsNotPlannedAfterDelayedRetry(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, w *hostWorld) {
+		for range 2 {
+			w.pushMain(false)
+			w.run(5 * time.Second)
+		}
+
+		w.fault = func(_ fsm.NodeID, j *fsm.Job) *fsm.Outcome {
+			if j.ID.Build == 3 {
+				return gitDown
+			}
+			return nil
+		}
+		w.retry(2, 0)
+		w.run(12 * time.Second)
+
+		w.rollBack(1, 0)
+		w.run(20 * time.Second)
+		if b, _ := w.state.Build(4); b.Status != fsm.Passed {
+			t.Fatalf("the rollback is %s", b.Status)
+		}
+
+		w.repair()
+		w.run(20 * time.Second)
+		w.wantReplaced(3, 4)
+	})
+}
+
+// rollBack is retry as a rollback.
+func (w *hostWorld) rollBack(id fsm.BuildID, seq uint32) {
+	b, _ := w.state.Build(id)
+	key := fmt.Sprint("rollback", w.state.Index())
+	w.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: key, Commit: b.Commit, RetryOf: id, RetryJob: seq, Rollback: true, By: "dev"}})
+}
+
+func TestRequestWithinOlderBuild(t *testing.T) {
+	deployment := fsm.JobID{Build: 1, Seq: 2}
+	retry := func(w *hostWorld) { w.rollBack(1, 2) }
+	nothing := func(*hostWorld) {}
+
+	for name, c := range map[string]struct {
+		manual         bool
+		before, during func(*hostWorld)
+		replacedBy     fsm.BuildID
+	}{
+		"rollback":                 {before: nothing, during: retry, replacedBy: 1},
+		"rollback of a dependency": {before: nothing, during: func(w *hostWorld) { w.rollBack(1, 1) }, replacedBy: 1},
+		"rollback before the push": {before: retry, during: nothing},
+		"retry":                    {before: nothing, during: func(w *hostWorld) { w.retry(1, 2) }},
+		"approved rollback": {manual: true, before: nothing, replacedBy: 1, during: func(w *hostWorld) {
+			w.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: deployment, Approve: true, Rollback: true, By: "dev"}})
+		}},
+		"canceled rollback": {before: nothing, during: func(w *hostWorld) {
+			retry(w)
+			w.apply(fsm.Command{CancelJob: &fsm.CancelJob{Job: deployment, By: "dev"}})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, func(t *testing.T, w *hostWorld) {
+				head := slices.Clone(w.jobs)
+				w.jobs[1].When.Manual = c.manual
+				w.jobs = append(w.jobs, pipeline.Job{Name: "keeps the build open", When: pipeline.When{Manual: true}})
+				w.pushMain(false)
+				w.run(5 * time.Second)
+
+				w.jobs = head
+				c.before(w)
+				w.overtake(false, func() { c.during(w) })
+				if j := w.deployment(2); j.ReplacedBy != c.replacedBy || !j.Status.Terminal() {
+					t.Errorf("the head's job is %s and replaced by %d, want %d", j.Status, j.ReplacedBy, c.replacedBy)
+				}
+			})
+		})
+	}
 }

@@ -319,6 +319,7 @@ var mayImport = map[string]string{
 	"internal/lib/errmark":                       "",
 	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
+	"internal/lib/refname":                       "",
 	"internal/lib/stateversion":                  "",
 	"internal/lib/gatewayseed":                   "",
 	"internal/lib/textfile":                      "",
@@ -340,7 +341,7 @@ var mayImport = map[string]string{
 
 // openPackages may be imported by any package.
 var openPackages = []string{
-	"internal/lib/clock",
+	"internal/lib/clock", "internal/lib/refname",
 	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/lib/stateversion",
 	"internal/job/failedstart",
 }

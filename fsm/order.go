@@ -6,8 +6,8 @@ package fsm
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/refname"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -63,9 +63,8 @@ func (b *Build) followsEarlierEvent(other *Build) bool {
 		return false
 	}
 
-	areTags := strings.HasPrefix(own.Ref, "refs/tags/") && strings.HasPrefix(later.Ref, "refs/tags/")
 	isEarlier := cmp.Or(own.Began.Build, b.ID) < cmp.Or(later.Began.Build, other.ID) && own.Rollback == nil
-	return isEarlier && (areTags || own.Ref == later.Ref)
+	return isEarlier && refname.Series(own.Ref) == refname.Series(later.Ref)
 }
 
 // OrderWait returns why a queued job must wait for earlier work, or "".

@@ -6,6 +6,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/codepr/narwhal/internal/lib/refname"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -43,7 +44,7 @@ func (tx *txn) takeUnusedGrant(own contender, before []contender) {
 // count as one ref. A workflow_run may deploy any commit, so it is compared only with others.
 func (b *Build) succeeds(earlier *Build) bool {
 	c, other := &b.Commit, &earlier.Commit
-	sameRef := earlier.RefState != RefOff && (c.Ref == other.Ref || c.Tag() != "" && other.Tag() != "")
+	sameRef := earlier.RefState != RefOff && refname.Series(c.Ref) == refname.Series(other.Ref)
 	isWanted := b.RefState == RefCurrent || c.Event == EventManual || b.RetryOf != 0
 	return b.ID > earlier.ID && sameRef && isWanted && (c.run() == nil) == (other.run() == nil)
 }

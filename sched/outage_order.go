@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
+	"github.com/codepr/narwhal/internal/lib/refname"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -42,18 +42,10 @@ func pushedBranch(s *fsm.State, b *fsm.Build) (key branchKey, ok bool) {
 	} else if c.Tag() != "" {
 		key.protected = s.OnProtectedRef(*c)
 	}
-	key.name = branchOf(key.name)
+	key.name = refname.Series(key.name)
 
 	isOutsider := c.Activity != nil && c.Event != fsm.EventPullRequest && s.Trust(b) == fsm.TrustFork
 	return key, c.Bundle == "" && !isOutsider
-}
-
-// branchOf returns the name under which the builds of a ref are ordered. All tags share one.
-func branchOf(ref string) string {
-	if strings.HasPrefix(ref, "refs/tags/") {
-		return ""
-	}
-	return ref
 }
 
 // holdLaterPushes removes the jobs that wait for an earlier push from the queue, and records them in r.behind.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/refname"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -91,7 +92,7 @@ func metOutage(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 
 // mayReplace reports whether other deploys something other than b for the same branch, and is trusted to cancel it.
 func mayReplace(s *fsm.State, other, b *fsm.Build) bool {
-	if branchOf(other.Commit.Ref) != branchOf(b.Commit.Ref) || other.Commit.Bundle != b.Commit.Bundle {
+	if refname.Series(other.Commit.Ref) != refname.Series(b.Commit.Ref) || other.Commit.Bundle != b.Commit.Bundle {
 		return false
 	}
 	if b.Commit.Event == fsm.EventPullRequest && other.Commit.CloneURL != b.Commit.CloneURL {
@@ -140,9 +141,9 @@ type firstCommit struct {
 
 func firstCommitOf(b *fsm.Build) firstCommit {
 	if source := b.Source; source != nil {
-		return firstCommit{branchKey{repo: source.Repo, name: branchOf(source.Ref)}, source.SHA}
+		return firstCommit{branchKey{repo: source.Repo, name: refname.Series(source.Ref)}, source.SHA}
 	}
-	return firstCommit{branchKey{repo: b.Commit.Repo, name: branchOf(b.Commit.Ref)}, b.Commit.SHA}
+	return firstCommit{branchKey{repo: b.Commit.Repo, name: refname.Series(b.Commit.Ref)}, b.Commit.SHA}
 }
 
 // request is the last event, approval or retry that has led to a job.

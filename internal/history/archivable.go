@@ -3,9 +3,9 @@ package history
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/refname"
 )
 
 // archivable returns the finished builds that may leave the state, in ascending order of ID. The window builds that
@@ -68,7 +68,7 @@ func firstOfChain(b *fsm.Build) fsm.BuildID {
 
 // orderedRef returns the ref whose builds use a concurrency group in order. All tags count as one.
 func orderedRef(b *fsm.Build) repoRef {
-	return repoRef{b.Commit.Repo, strings.TrimSuffix(b.Commit.Ref, b.Commit.Tag())}
+	return repoRef{b.Commit.Repo, refname.Series(b.Commit.Ref)}
 }
 
 // mayUseGroup reports whether an unfinished build may start a job in a concurrency group without an approval.

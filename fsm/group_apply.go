@@ -83,11 +83,11 @@ func (tx *txn) mayCancel(newer, older *Job) bool {
 		return false
 	}
 	if c, _ := older.Group(); !c.PerBuild {
-		return p.mayStop(n, newer, o, older)
+		return tx.mayStop(n, newer, o, older)
 	}
 	for seq := range o.Jobs {
 		j, ok := tx.jobs.Get(JobID{Build: o.ID, Seq: seq}.key())
-		if ok && !p.mayStop(n, newer, o, j) {
+		if ok && !tx.mayStop(n, newer, o, j) {
 			return false
 		}
 	}
@@ -113,12 +113,19 @@ func (tx *txn) memoizedMayCancel() func(newer, older *Job) bool {
 	}
 }
 
-// mayStop reports whether the build n, with its job newer, has the privileges of the job older of the build o.
-func (p policy) mayStop(n *Build, newer *Job, o *Build, older *Job) bool {
+// mayStop reports whether the build n, with its job newer, has the privileges of the job older of the build o, and
+// that job is not a later rollback.
+func (tx *txn) mayStop(n *Build, newer *Job, o *Build, older *Job) bool {
+	if n.predatesRollback(tx.jobs.Get, o, older) {
+		return false
+	}
+
 	sameRef := n.Commit.Ref == o.Commit.Ref && n.Commit.Bundle == o.Commit.Bundle
 	if older.NeedsApprover && older.ApprovedBy != "" && !sameRef && newer.Environment() != older.Environment() {
 		return false // a job of the same environment competes only after its own approval
 	}
+
+	p := tx.policy()
 	limits, _ := p.privileges(o, older)
 	return !slices.ContainsFunc(limits, func(l limit) bool { return p.whyRefused(l, n) != "" })
 }

@@ -67,7 +67,7 @@ func (s *State) verifyReplaced() error {
 		}
 		newer := newest[key]
 		if newer != nil && newer.ID.Build > j.ID.Build && j.CanceledBy == "" {
-			if other, _ := s.Build(newer.ID.Build); !other.followsEarlierEvent(b) {
+			if other, _ := s.Build(newer.ID.Build); !other.followsEarlierEvent(b) && !s.sparesRollback(other, j) {
 				return fmt.Errorf("job %s should have been replaced by %s", j.ID, newer.ID)
 			}
 		}
@@ -77,6 +77,18 @@ func (s *State) verifyReplaced() error {
 		}
 	}
 	return nil
+}
+
+// sparesRollback reports whether newer would cancel a later rollback if it replaced j.
+func (s *State) sparesRollback(newer *Build, j *Job) bool {
+	b, _ := s.Build(j.ID.Build)
+	c, _ := j.Group()
+	for other := range s.Jobs(b.ID) {
+		if (other == j || c.PerBuild) && newer.predatesRollback(s.jobs.Get, b, other) {
+			return true
+		}
+	}
+	return false
 }
 
 // verifyStores checks secrets, caches, heads, API tokens and schedules.

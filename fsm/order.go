@@ -37,12 +37,22 @@ func (s *State) LastRequest(j *Job) uint64 {
 	return beginningOf(s.jobs.Get, b, j).Audit
 }
 
-func beginningOf(get jobLookup, b *Build, j *Job) moment {
-	m := moment{Build: j.ID.Build}
-	if s := b.Source; s != nil {
-		m = cmp.Or(s.Began, m)
+// began returns the request that has led to b.
+func (b *Build) began() moment {
+	if s := b.Source; s != nil && s.Began != (moment{}) {
+		return s.Began
 	}
+	return moment{Build: b.ID}
+}
 
+// predatesRollback reports whether the job j of other belongs to a rollback that was requested after b began.
+func (b *Build) predatesRollback(get jobLookup, other *Build, j *Job) bool {
+	r := rollbackOf(get, other, j)
+	return r != nil && b.ID != other.ID && b.began().precedes(r.At)
+}
+
+func beginningOf(get jobLookup, b *Build, j *Job) moment {
+	m := b.began()
 	var seen seqSet
 	for queue := []*Job{j}; len(queue) > 0; queue = queue[1:] {
 		m.Audit = max(m.Audit, queue[0].Requested)
@@ -63,7 +73,7 @@ func (b *Build) followsEarlierEvent(other *Build) bool {
 		return false
 	}
 
-	isEarlier := cmp.Or(own.Began.Build, b.ID) < cmp.Or(later.Began.Build, other.ID) && own.Rollback == nil
+	isEarlier := b.began().Build < other.began().Build && own.Rollback == nil
 	return isEarlier && refname.Series(own.Ref) == refname.Series(later.Ref)
 }
 

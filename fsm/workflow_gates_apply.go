@@ -166,7 +166,7 @@ func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 	i := slices.IndexFunc(jobs, func(j *Job) bool { // a holder that is being canceled gives no verdict
 		return (j.Status == Queued || j.Status.Placed()) && j.CanceledBy == "" && j.RunCanceled == nil
 	})
-	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool { return !p.mayStop(n, jobs[i], o, j) })
+	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool { return !tx.mayStop(n, jobs[i], o, j) })
 }
 
 // sameUploadSource reports whether other is an upload of b's ref by b's user. Groups cannot tell uploads apart, because

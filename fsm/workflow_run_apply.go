@@ -53,7 +53,7 @@ func (tx *txn) startWorkflowRuns() {
 			return j.declared().pipeline() != run.pipeline
 		})
 		if conclusion := conclusionOf(jobs); conclusion != "" {
-			tx.startWorkflowRun(r, b, jobs[0].declared(), conclusion)
+			tx.startWorkflowRun(r, b, jobs, conclusion)
 		}
 	}
 }
@@ -81,8 +81,9 @@ func conclusionOf(jobs []*Job) string {
 	return activity.Success
 }
 
-// startWorkflowRun adds the build that follows the run of the job j in b. It has at most the trust level of b.
-func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
+// startWorkflowRun adds the build that follows a run of jobs in b. It has at most the trust level of b.
+func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion string) {
+	j := jobs[0].declared()
 	from, level := &b.Commit, tx.policy().trust(b)
 	run := &activity.Run{
 		Build: uint64(b.ID), Conclusion: conclusion, Event: from.workflowEvent(), SHA: from.SHA, Base: from.Base,
@@ -112,7 +113,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, j *Job, conclusion string) {
 		tx.audit(AuditEvent{Did: auditRunSkipped, By: ByCluster, On: name, Repo: r.Name, Build: b.ID})
 	}
 	if result.Err == nil && !result.Known {
-		tx.inheritCause(result.Build, b, j)
+		tx.inheritCause(result.Build, b, jobs)
 		tx.inheritWaiters(result.Build, b.ID)
 	}
 	if b.Interrupted { // the lost entries may have started it too
@@ -149,10 +150,10 @@ func (b *Build) followsOlderRun(d *Deployment) bool {
 
 // inheritCause gives a workflow_run the commit and the users of its cause. If one of them has chosen that commit or its
 // time, it counts as manual: its jobs may deploy that commit.
-func (tx *txn) inheritCause(id BuildID, cause *Build, j *Job) {
+func (tx *txn) inheritCause(id BuildID, cause *Build, run []*Job) {
 	b, _ := tx.builds.Get(id.key())
 	next := *b
-	next.Source = tx.sourceFor(cause, j, false)
+	next.Source = tx.sourceOfRun(cause, run)
 	next.StartedBy = withUser(cause.StartedBy, cause.By)
 	next.CountsAsManual = cause.TrustedEvent() == EventManual || cause.RefState != RefCurrent
 	tx.putBuild(&next)

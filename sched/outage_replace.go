@@ -44,7 +44,9 @@ func replacementOf(s *fsm.State, j *fsm.Job) fsm.BuildID {
 		return 0
 	}
 	b, _ := s.Build(j.ID.Build)
-	if !chainTo(s, b).hasJob(s, func(b *fsm.Build, j *fsm.Job) bool { return metOutage(s, b, j) }) {
+	c := chainTo(s, b)
+	isCertain := c.hasJob(s, func(b *fsm.Build, j *fsm.Job) bool { return metOutage(s, b, j) })
+	if !isCertain && !c.hasJob(s, func(_ *fsm.Build, j *fsm.Job) bool { return isLateTrigger(j, s.Now()) }) {
 		return 0
 	}
 
@@ -55,7 +57,8 @@ func replacementOf(s *fsm.State, j *fsm.Job) fsm.BuildID {
 		}
 
 		for ran := range s.Jobs(other.ID) {
-			if !hasGroup(ran) || !hasRun(ran) || !own.precedesJob(s, ran) {
+			counts := hasGroup(ran) && (isCertain || s.RollbackOf(ran) != nil)
+			if !counts || !hasRun(ran) || !own.precedesJob(s, ran) {
 				continue
 			}
 
@@ -88,6 +91,12 @@ func metOutage(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 
 	branch, _ := pushedBranch(s, b)
 	return j.EndedAt.Sub(j.Attempts[0].AssignedAt) > slowStart || queuedDuringOutage(s, branch, j)
+}
+
+// isLateTrigger reports whether j is a trigger that a server may have delayed. The leader does not record its tries. That
+// doubt is enough to keep a rollback, which waits for nothing.
+func isLateTrigger(j *fsm.Job, now time.Time) bool {
+	return j.IsTrigger() && !j.QueuedAt.IsZero() && cmp.Or(j.StartedAt, j.EndedAt, now).Sub(j.QueuedAt) > planStallsAfter
 }
 
 // mayReplace reports whether other deploys something other than b for the same branch, and is trusted to cancel it.

@@ -193,7 +193,7 @@ func (m *model) startWorkflowRuns() {
 			run.branch = "a tag"
 		}
 		if run.result != "" {
-			source := m.sourceFor(j.jobs[slices.IndexFunc(j.jobs, sameRun)], nil)
+			source := m.sourceOfRun(j.build, sameRun)
 			m.addActivity(&build{ref: j.ref.main(), event: workflowRun, activity: run, interrupted: j.interrupted, source: source})
 		}
 	}

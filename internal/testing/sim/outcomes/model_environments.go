@@ -92,6 +92,18 @@ type sourceCommit struct {
 	began, rollback int
 }
 
+// sourceOfRun returns the source of a build that follows a run. The latest request for any of its jobs counts.
+func (m *model) sourceOfRun(b *build, inRun func(*job) bool) *sourceCommit {
+	s := m.sourceFor(b.jobs[slices.IndexFunc(b.jobs, inRun)], nil)
+	for _, j := range b.jobs {
+		if inRun(j) {
+			s.began = max(s.began, j.requestedAt)
+			s.rollback = max(s.rollback, j.rollbackAt())
+		}
+	}
+	return s
+}
+
 // sourceFor returns the source of a build that j starts. trigger is j or nil.
 func (m *model) sourceFor(j, trigger *job) *sourceCommit {
 	s := *cmp.Or(j.source, &sourceCommit{build: j.build, first: j.build, headAt: m.lastPush(j.ref, j.commit)})

@@ -2,7 +2,10 @@ package outcomes
 
 // This file has the rules of concurrency groups.
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // groupName returns the name of the group for which j counts, or "". A plan job counts only for a top-level group.
 func (j *job) groupName() string {
@@ -97,8 +100,14 @@ func (j *job) replaces(older *job) bool {
 	waits := !j.approved && (j.needsApproval() || j.needsConfirmation() && !j.survivor)
 	competes := j.status.open() && j.stop == 0 && !waits && (j.topGroup || j.status != blocked)
 	sameSource := j.ref.repo == older.ref.repo && j.event == older.event && (j.event != doPullRequest || j.ref == older.ref)
-	yields := j.activity != nil && older.activity == nil || j.source.precedes(older.source)
+	yields := j.activity != nil && older.activity == nil || j.source.precedes(older.source) || j.predatesRollbackOf(older)
 	return competes && sameSource && !yields && j.retryOf == nil && !j.canceled && j.trustedToStop(older)
+}
+
+// predatesRollbackOf reports whether replacing an older job would cancel a rollback that was requested after b began.
+func (b *build) predatesRollbackOf(older *job) bool {
+	began := cmp.Or(cmp.Or(b.source, &sourceCommit{}).began, b.createdAt)
+	return older.has(func(o *job) bool { return (o == older || older.topGroup) && began < o.rollbackAt() })
 }
 
 // precedes reports whether s is an earlier event of the same branch as other, or an earlier tag, and not a rollback.

@@ -33,7 +33,7 @@ type buildSource struct {
 	Message  string `json:"message,omitempty"`
 	Author   string `json:"author,omitempty"`
 
-	// Began and Rollback are the latest of the job or run that started the build. A retry has neither.
+	// Began and Rollback are those of the job or run that started the build. A retry has neither.
 	Began    moment    `json:"began,omitzero"`
 	Rollback *Rollback `json:"rollback,omitempty"`
 }
@@ -65,7 +65,7 @@ func (tx *txn) sourceFor(b *Build, j *Job, isTrigger bool) *buildSource {
 	return &s
 }
 
-// sourceOfRun returns the source of a build that follows a run of b. A user can retry or roll back any of its jobs.
+// sourceOfRun returns the source of a build that follows a run of b. It has the latest rollback of any job.
 func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 	s := tx.sourceFor(b, run[0], false)
 	if s == nil {
@@ -73,9 +73,9 @@ func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 	}
 
 	for _, j := range run[1:] {
-		s.Began.Audit = max(s.Began.Audit, j.Requested)
 		if r := tx.rollbackOf(j); r != nil && (s.Rollback == nil || s.Rollback.At.Audit < r.At.Audit) {
 			s.Rollback = r
+			s.Began.Audit = max(s.Began.Audit, r.At.Audit)
 		}
 	}
 	return s

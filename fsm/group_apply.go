@@ -201,7 +201,7 @@ func (tx *txn) replaceDelayed(j *Job, by BuildID) error {
 	tx.recordCancel(j.ID.Build, j.ID.Seq, by)
 
 	o := canceledOutcome(next.CanceledBy, by)
-	o.Message += fmt.Sprintf(", which used the concurrency group while a server delayed this job; "+
+	o.Message += fmt.Sprintf(", which used the concurrency group while this job was delayed; "+
 		"to run it anyway, use `narwhal retry %s`", j.ID)
 	tx.concludeRun(&next, o)
 	return nil

@@ -66,14 +66,15 @@ func beginningOf(get jobLookup, b *Build, j *Job) moment {
 }
 
 // followsEarlierEvent reports whether builds of one ref have led to b and to other, and b's came first and is not a
-// rollback. All tags count as one ref.
+// later rollback. All tags count as one ref.
 func (b *Build) followsEarlierEvent(other *Build) bool {
 	own, later := b.Source, other.Source
 	if own == nil || later == nil || own.RepoID != later.RepoID {
 		return false
 	}
 
-	isEarlier := b.began().Build < other.began().Build && own.Rollback == nil
+	isLaterRollback := own.Rollback != nil && other.began().precedes(own.Rollback.At)
+	isEarlier := b.began().Build < other.began().Build && !isLaterRollback
 	return isEarlier && refname.Series(own.Ref) == refname.Series(later.Ref)
 }
 

@@ -52,12 +52,13 @@ func replacementOf(s *fsm.State, j *fsm.Job) fsm.BuildID {
 
 	own := requestOf(s, j)
 	for other := range s.Builds(0) {
-		if other.Commit.Repo != b.Commit.Repo {
+		if other.Commit.Repo != b.Commit.Repo || refname.Series(other.Commit.Ref) != refname.Series(b.Commit.Ref) {
 			continue
 		}
 
 		for ran := range s.Jobs(other.ID) {
-			counts := hasGroup(ran) && (isCertain || s.RollbackOf(ran) != nil)
+			isSameJob := ran.Name == j.Name && firstTrigger(other) == firstTrigger(b)
+			counts := hasGroup(ran) && (isCertain || isSameJob && s.RollbackOf(ran) != nil)
 			if !counts || !hasRun(ran) || !own.precedesJob(s, ran) {
 				continue
 			}
@@ -94,14 +95,22 @@ func metOutage(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
 }
 
 // isLateTrigger reports whether j is a trigger that a server may have delayed. The leader does not record its tries. That
-// doubt is enough to keep a rollback, which waits for nothing.
+// doubt is enough to keep a rollback of the same job, which waits for nothing.
 func isLateTrigger(j *fsm.Job, now time.Time) bool {
 	return j.IsTrigger() && !j.QueuedAt.IsZero() && cmp.Or(j.StartedAt, j.EndedAt, now).Sub(j.QueuedAt) > planStallsAfter
 }
 
-// mayReplace reports whether other deploys something other than b for the same branch, and is trusted to cancel it.
+// firstTrigger returns the name of the first trigger job that has led to b, or "".
+func firstTrigger(b *fsm.Build) string {
+	if b.Source == nil {
+		return ""
+	}
+	return b.Source.Trigger
+}
+
+// mayReplace reports whether other, a build of the same branch, deploys something other than b, and is trusted to cancel it.
 func mayReplace(s *fsm.State, other, b *fsm.Build) bool {
-	if refname.Series(other.Commit.Ref) != refname.Series(b.Commit.Ref) || other.Commit.Bundle != b.Commit.Bundle {
+	if other.Commit.Bundle != b.Commit.Bundle {
 		return false
 	}
 	if b.Commit.Event == fsm.EventPullRequest && other.Commit.CloneURL != b.Commit.CloneURL {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -162,5 +163,75 @@ func TestRequestWithinOlderBuild(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestRollbackDoesNotCancelLaterPush(t *testing.T) {
+	for _, workflows := range []bool{false, true} {
+		w := newOrderWorld(t, orderScenario{
+			event: fsm.EventPush, runTimes: []int{1}, links: []string{activity.WorkflowRun}, workflows: workflows, cancel: true,
+		})
+		w.extendFirstBuild(true)
+		first := w.add(w.commit(0))
+		w.run(eventInterval)
+
+		w.runTimeOf = func(j *fsm.Job) time.Duration { return time.Duration(j.ID.Seq-1) * slowTests }
+		w.rollBack(first, 2)
+		w.run(eventInterval)
+
+		fix := w.add(w.commit(1))
+		w.run(3 * slowTests)
+		if got := w.deployedEvents(); !slices.Contains(got, fix) {
+			t.Errorf("deployed the events %v, but not %d", got, fix)
+		}
+	}
+}
+
+func TestRollbackOfTriggerKeepsOtherTriggerInGroup(t *testing.T) {
+	w := newOrderWorld(t, orderScenario{
+		event: fsm.EventPush, runTimes: []int{6}, links: []string{triggerLink}, triggerGroups: true, deferred: true,
+	})
+	first := w.add(w.commit(0))
+	w.run(2 * eventInterval)
+
+	second := w.add(w.commit(1))
+	w.plan = func(j *fsm.Job) *pipeline.Pipeline {
+		plan := w.planOf(j)
+		if j.ID.Build == second {
+			plan.Jobs[1].Name = "other service"
+		}
+		return plan
+	}
+
+	w.rollBack(first, 2)
+	w.run(4 * eventInterval)
+	w.wantBuilds(fsm.Passed)
+}
+
+func TestRetryInRunDoesNotUndoRollback(t *testing.T) {
+	w := newOrderWorld(t, orderScenario{event: fsm.EventPush, runTimes: []int{1}, links: []string{activity.WorkflowRun}})
+	w.apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: repoAt(0), Name: "prod", By: "admin"}})
+	w.plan = func(j *fsm.Job) *pipeline.Pipeline {
+		plan := w.planOf(j)
+		if len(plan.Jobs) == 1 {
+			plan.Jobs = append(plan.Jobs, w.job(0, "lint"))
+		} else {
+			plan.Jobs[1].Environment = "prod"
+		}
+		return plan
+	}
+	first := w.add(w.commit(0))
+	w.run(eventInterval)
+
+	second := w.add(w.commit(1))
+	w.hung = fsm.JobID{Build: second, Seq: 1}
+	w.rollBack(first, 0)
+	w.run(eventInterval)
+
+	w.retry(second, 2)
+	w.hung = fsm.JobID{}
+	w.run(eventInterval)
+	if got := w.deployedEvents(); !slices.Equal(got, []fsm.BuildID{first, second + 1}) {
+		t.Errorf("deployed the events %v, want %d and its rollback", got, first)
 	}
 }

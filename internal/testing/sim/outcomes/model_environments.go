@@ -92,13 +92,13 @@ type sourceCommit struct {
 	began, rollback int
 }
 
-// sourceOfRun returns the source of a build that follows a run. The latest request for any of its jobs counts.
+// sourceOfRun returns the source of a build that follows a run. The latest rollback of any of its jobs counts.
 func (m *model) sourceOfRun(b *build, inRun func(*job) bool) *sourceCommit {
 	s := m.sourceFor(b.jobs[slices.IndexFunc(b.jobs, inRun)], nil)
 	for _, j := range b.jobs {
-		if inRun(j) {
-			s.began = max(s.began, j.requestedAt)
-			s.rollback = max(s.rollback, j.rollbackAt())
+		if inRun(j) && j.rollbackAt() > s.rollback {
+			s.rollback = j.rollbackAt()
+			s.began = max(s.began, s.rollback)
 		}
 	}
 	return s

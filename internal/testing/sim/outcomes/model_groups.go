@@ -110,9 +110,9 @@ func (b *build) predatesRollbackOf(older *job) bool {
 	return older.has(func(o *job) bool { return (o == older || older.topGroup) && began < o.rollbackAt() })
 }
 
-// precedes reports whether s is an earlier event of the same branch as other, or an earlier tag, and not a rollback.
+// precedes reports whether s is an earlier event of the same branch as other, or an earlier tag, and no later rollback.
 func (s *sourceCommit) precedes(other *sourceCommit) bool {
-	if s == nil || other == nil || s.rollback != 0 {
+	if s == nil || other == nil || s.rollback > cmp.Or(other.began, other.first.createdAt) {
 		return false
 	}
 

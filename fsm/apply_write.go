@@ -60,6 +60,7 @@ func (tx *txn) putJob(j *Job) {
 	if a, ok := j.Current(); ok && j.Status.Placed() {
 		tx.placed.Insert(placedKey(a.Node, j.ID), j)
 	}
+	tx.noteDelayedPlan(j)
 	tx.indexGates(j)
 	if c, ok := j.Group(); ok {
 		if j.Status.Terminal() {
@@ -73,6 +74,7 @@ func (tx *txn) putJob(j *Job) {
 func (tx *txn) putBuild(b *Build) {
 	old, _ := tx.builds.Insert(b.ID.key(), b)
 	tx.countUnfinished(old, b)
+	tx.noteFollower(b)
 	if old != nil && old.Commit.SHA == b.Commit.SHA {
 		return
 	}

@@ -142,6 +142,7 @@ func (tx *txn) insertRecord(r *BuildRecord) {
 	tx.keys.Insert([]byte(b.Key), max(newest, b.ID))
 	for _, j := range r.Jobs {
 		tx.jobs.Insert(j.ID.key(), j)
+		tx.noteDelayedPlan(j)
 	}
 	if t := r.timeline; t != nil {
 		tx.timelines.Insert(b.ID.key(), &timeline{Build: b.ID, Omitted: t.Omitted, Records: t.Records})

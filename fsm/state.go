@@ -94,6 +94,8 @@ type State struct {
 	jobStatuses *radix.Tree[uint64]   // Seq of each pending notification about a job, by jobStatusKey
 	commits     *radix.Tree[BuildID]  // builds, by SHA and BuildID
 	pushes      *radix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
+
+	newestDelayed, newestFollower BuildID // see OrderBounds
 }
 
 // New returns the empty state that precedes the first Raft log entry.

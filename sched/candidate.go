@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
@@ -54,7 +56,7 @@ func plansOn(s *fsm.State, node fsm.NodeID) int {
 // accepts reports whether the node has room for a job. The job's class decides whether it may run there.
 func (c *candidate) accepts(j *fsm.Job) bool {
 	if j.Kind == fsm.KindPlan {
-		return c.plans > 0 && !c.planning[j.Repo]
+		return c.plans > 0 && (c.planning == nil || !c.planning[j.Repo])
 	}
 	return c.hasRoom(j.Request())
 }
@@ -113,16 +115,31 @@ type preferences struct {
 	holderBonus float64
 }
 
-func newPreferences(s *fsm.State, j *fsm.Job) preferences {
+func (r *round) preferencesOf(j *fsm.Job) preferences {
+	s := r.sel.state
 	p := preferences{state: s, job: j}
 	if j.Spec != nil {
-		p.images = normalizedImages(j.Spec)
+		p.images = r.normalizedImages(j.Spec)
 	}
 	if j.Kind == fsm.KindRun && usesCaches(s, j) {
 		p.caches = &jobCaches{job: j}
 	}
 	p.holder, p.holderBonus = commitHolder(s, j)
 	return p
+}
+
+// normalizedImages returns the job's distinct images, normalized by pipeline.ImageName.
+func (r *round) normalizedImages(spec *pipeline.Job) []string {
+	names := images(spec)
+	for i, name := range names {
+		if r.imageNames[name] == "" {
+			r.imageNames[name] = pipeline.ImageName(name)
+		}
+		names[i] = r.imageNames[name]
+	}
+
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // score rates a node for the job; lower is better. It is the node's load after placement, adjusted for its local data

@@ -139,6 +139,11 @@ type openChain struct {
 // holdLaterChains holds the plans of the builds that would overtake those of an earlier push.
 func (r *round) holdLaterChains() {
 	s := r.sel.state
+	_, follower := s.OrderBounds()
+	if r.queue.oldestPlan == 0 || r.queue.oldestPlan > follower {
+		return
+	}
+
 	hasCause := func(j *fsm.Job) bool {
 		if j.ID.Seq != 0 {
 			return false

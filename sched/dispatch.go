@@ -279,8 +279,8 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 	if len(commands) > 0 {
 		return commands, time.Time{}
 	}
-	place, due := Plan(s, obs.Fleet, now)
-	if commands = replaceDelayed(s, place); len(commands) > 0 {
+	place, r := runRound(s, obs.Fleet, now)
+	if commands = replaceDelayed(s, &r.queue, place); len(commands) > 0 {
 		return commands, time.Time{}
 	}
 	for i := range place {
@@ -288,7 +288,7 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 	}
 
 	health, nextResume := healthChanges(s, obs.Fleet, now)
-	return append(commands, health...), earliest(due, nextFire, nextResume)
+	return append(commands, health...), earliest(r.due, nextFire, nextResume)
 }
 
 // removeNode returns the commands that remove a departed node: first they declare its attempts lost, then they

@@ -47,6 +47,10 @@ func deployedBranch(s *fsm.State, b *fsm.Build) (key branchKey, ok bool) {
 
 // holdLaterGroupJobs holds the jobs that would use their group before an earlier push.
 func (r *round) holdLaterGroupJobs() {
+	if !r.queue.hasGroups {
+		return
+	}
+
 	s := r.sel.state
 	var delayed map[branchKey][]delayedPush
 

@@ -45,6 +45,10 @@ func waitsForServer(j *fsm.Job, now time.Time) bool {
 // holdForOutages sets r.waiting to the jobs that wait for a server and do not have their turn. One that has failed on
 // only one host stays in the queue for the others, because that host's network may be the cause.
 func (r *round) holdForOutages() {
+	if !r.queue.hasOutages {
+		return
+	}
+
 	outages := r.outages()
 	if len(outages) == 0 {
 		return

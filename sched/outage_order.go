@@ -66,7 +66,7 @@ func (r *round) dropHeld() {
 }
 
 func (r *round) holdLaterPlans() {
-	if !r.queue.hasPlans {
+	if !r.queue.hasPlans || !mayFollowOutage(r.sel.state, r.oldestPlan()) {
 		return
 	}
 
@@ -83,6 +83,23 @@ func (r *round) holdLaterPlans() {
 			}
 		}
 	}
+}
+
+// oldestPlan returns the first build with a plan job that is in the queue or placed.
+func (r *round) oldestPlan() fsm.BuildID {
+	oldest := r.queue.oldestPlan
+	for j := range r.sel.state.AllPlaced() {
+		if j.ID.Seq == 0 {
+			oldest = min(oldest, j.ID.Build)
+		}
+	}
+	return oldest
+}
+
+// mayFollowOutage reports whether queuedDuringOutage can be true for a build, or for a later one.
+func mayFollowOutage(s *fsm.State, id fsm.BuildID) bool {
+	delayed, _ := s.OrderBounds()
+	return delayed != 0 && id <= delayed+maxOutageSearch
 }
 
 // holdBehind makes a job wait for an earlier build, unless it has waited long enough. The wait does not begin before since.
@@ -138,6 +155,10 @@ func (r *round) plansByBranch() map[branchKey][]*fsm.Job {
 
 // queuedDuringOutage reports whether a plan job has found a server down, or was queued behind one that has.
 func queuedDuringOutage(s *fsm.State, branch branchKey, j *fsm.Job) bool {
+	if !mayFollowOutage(s, j.ID.Build) {
+		return false
+	}
+
 	for b := range s.Builds(j.ID.Build + 1) {
 		if j.ID.Build-b.ID > maxOutageSearch {
 			break

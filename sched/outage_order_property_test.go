@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -93,6 +94,7 @@ func TestOutageKeepsOrderOfDeployments(t *testing.T) {
 				last = w.cancelAndRetry(last)
 			}
 			w.run(eventInterval)
+			w.checkBoundsInSnapshot(rt)
 		}
 
 		w.run(3 * eventInterval)
@@ -109,6 +111,22 @@ func TestOutageKeepsOrderOfDeployments(t *testing.T) {
 			rt.Fatalf("the events of builds %v were deployed; want them in order, ending with %d", got, last)
 		}
 	})
+}
+
+// checkBoundsInSnapshot checks that a leader that starts from a snapshot would search the same builds.
+func (w *orderWorld) checkBoundsInSnapshot(t *rapid.T) {
+	var snapshot bytes.Buffer
+	if _, err := w.state.WriteTo(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	restored, err := fsm.Restore(&snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got, want := fmt.Sprint(restored.OrderBounds()), fmt.Sprint(w.state.OrderBounds()); got != want {
+		t.Fatalf("OrderBounds() = %s after a restore, want %s", got, want)
+	}
 }
 
 func newOrderWorld(t *testing.T, s orderScenario) *orderWorld {

@@ -16,23 +16,22 @@ import (
 // and not for every build.
 
 // replaceDelayed returns the commands that cancel the jobs that are about to start and have a replacement.
-func replaceDelayed(s *fsm.State, place []fsm.AssignJob) (commands []fsm.Command) {
+func replaceDelayed(s *fsm.State, q *queue, place []fsm.AssignJob) (commands []fsm.Command) {
 	check := func(j *fsm.Job) {
 		if later := replacementOf(s, j); later != 0 {
 			commands = append(commands, fsm.Command{CancelJob: &fsm.CancelJob{Job: j.ID, ReplacedBy: later}})
 		}
 	}
 
-	for _, p := range place {
-		j, _ := s.Job(p.Job)
-		check(j)
+	if q.hasGroups {
+		for _, p := range place {
+			j, _ := s.Job(p.Job)
+			check(j)
+		}
 	}
-	for j := range s.Queued() {
-		if j.IsTrigger() && hasGroup(j) {
-			for _, ready := range admittedTriggers(s) {
-				check(ready)
-			}
-			break
+	if q.hasGroupTriggers {
+		for _, j := range admittedTriggers(s) {
+			check(j)
 		}
 	}
 	return commands

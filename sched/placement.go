@@ -63,16 +63,22 @@ const (
 // Plan places all queued jobs that fit on the nodes of fleet, in placementOrder. It returns the assignments to
 // propose, and the time at which the next retry becomes due, or zero if there is none.
 func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due time.Time) {
+	place, r := runRound(s, fleet, now)
+	return place, r.due
+}
+
+func runRound(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, r *round) {
 	if s.QueuedCount() == 0 {
-		return nil, time.Time{}
+		return nil, &round{}
 	}
-	r := newRound(newSelector(s), fleet, now)
+
+	r = newRound(newSelector(s), fleet, now)
 	r.placeJobs(func(j *fsm.Job, c *candidate) {
 		place = append(place, fsm.AssignJob{
 			Job: j.ID, N: len(j.Attempts) + 1, Node: c.node.ID, Incarnation: c.node.Incarnation,
 		})
 	})
-	return place, r.due
+	return place, r
 }
 
 // round is the state of one call of Plan. A node only loses room during a round. The round therefore ends when no node
@@ -89,12 +95,13 @@ type round struct {
 	retries               map[retryKey]*jobClass
 	waiting               map[fsm.JobID]bool        // see holdForOutages
 	behind                map[fsm.JobID]fsm.BuildID // see holdLaterPushes
+	imageNames            map[string]string         // see normalizedImages
 }
 
 func newRound(sel *selector, fleet Fleet, now time.Time) *round {
 	r := &round{
 		sel: sel, now: now, nodes: candidates(sel, fleet), retries: make(map[retryKey]*jobClass),
-		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool),
+		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool), imageNames: make(map[string]string),
 	}
 	r.queue, r.due = readQueue(sel, now)
 	r.holdLaterPushes()
@@ -200,7 +207,7 @@ func (r *round) choose(class *jobClass, j *fsm.Job) *candidate {
 			continue
 		}
 		if best == nil {
-			prefers = newPreferences(r.sel.state, j)
+			prefers = r.preferencesOf(j)
 		}
 		if score := prefers.score(c); best == nil || score < bestScore {
 			best, bestScore = c, score

@@ -14,6 +14,12 @@ type queue struct {
 	jobs              []*fsm.Job
 	hasPlans, hasRuns bool
 	smallest          pipeline.Resources // the lowest request for each resource among the jobs that are not plan jobs
+
+	// These spare a round further passes over a long queue.
+	oldestPlan       fsm.BuildID
+	hasGroups        bool
+	hasGroupTriggers bool // among all queued jobs
+	hasOutages       bool
 }
 
 // readQueue also returns the time at which the next retry becomes due. Within a concurrency group, the oldest jobs get
@@ -22,6 +28,7 @@ func readQueue(sel *selector, now time.Time) (q queue, due time.Time) {
 	q.jobs = make([]*fsm.Job, 0, sel.state.QueuedCount())
 	var groups groupSlots
 	for j := range sel.state.Queued() {
+		q.hasGroupTriggers = q.hasGroupTriggers || j.IsTrigger() && hasGroup(j)
 		if inBackoff(j, now) {
 			due = earliest(due, j.NotBefore)
 		} else if groups.admit(sel, j) && !j.IsTrigger() { // a trigger job takes a slot, but no node; see Triggers
@@ -33,9 +40,14 @@ func readQueue(sel *selector, now time.Time) (q queue, due time.Time) {
 
 func (q *queue) add(j *fsm.Job) {
 	q.jobs = append(q.jobs, j)
+	q.hasGroups = q.hasGroups || hasGroup(j)
+	q.hasOutages = q.hasOutages || !j.WaitsUntil.IsZero()
+
 	switch r, low := j.Request(), &q.smallest; {
 	case j.Kind == fsm.KindPlan:
-		q.hasPlans = true
+		if !q.hasPlans {
+			q.hasPlans, q.oldestPlan = true, j.ID.Build
+		}
 	case !q.hasRuns:
 		q.hasRuns, *low = true, r
 	default:
@@ -46,15 +58,24 @@ func (q *queue) add(j *fsm.Job) {
 // placementOrder sorts the jobs of a queue by priority, then round-robin across repositories, then by age. The jobs
 // that a repository already runs count against it in the round-robin.
 func placementOrder(s *fsm.State, jobs []*fsm.Job) []*fsm.Job {
-	perRepo := make(map[string]int)
-	for j := range s.AllPlaced() {
-		perRepo[j.Repo]++
+	perRepo := make(map[string]*int)
+	nextTurn := func(repo string) int {
+		turn := perRepo[repo]
+		if turn == nil {
+			turn = new(int)
+			perRepo[repo] = turn
+		}
+		*turn++
+		return *turn
 	}
+	for j := range s.AllPlaced() {
+		nextTurn(j.Repo)
+	}
+
 	type rank struct{ priority, turn, position int }
 	ranks := make([]rank, len(jobs))
 	for i, j := range jobs {
-		ranks[i] = rank{j.Priority, perRepo[j.Repo], i}
-		perRepo[j.Repo]++
+		ranks[i] = rank{j.Priority, nextTurn(j.Repo), i}
 	}
 	slices.SortFunc(ranks, func(a, b rank) int {
 		switch {
@@ -79,7 +100,7 @@ const maxClockSkew = time.Minute
 
 // inBackoff reports whether the job is still waiting for its retry delay.
 func inBackoff(j *fsm.Job, now time.Time) bool {
-	if !j.NotBefore.After(now) {
+	if j.NotBefore.IsZero() || !j.NotBefore.After(now) {
 		return false
 	}
 	last, _ := j.Current() // the delay counts from the end of this attempt
@@ -89,10 +110,11 @@ func inBackoff(j *fsm.Job, now time.Time) bool {
 // waitingSince returns when the job began to wait for its next attempt.
 func waitingSince(j *fsm.Job) time.Time {
 	since := j.QueuedAt
-	if a, ok := j.Current(); ok && a.EndedAt.After(since) {
-		since = a.EndedAt
+	if len(j.Attempts) > 0 { // Current is slow for a long queue, because it returns a copy
+		a, _ := j.Current()
+		since = latest(since, a.EndedAt)
 	}
-	if j.NotBefore.After(since) {
+	if !j.NotBefore.IsZero() && j.NotBefore.After(since) {
 		since = j.NotBefore
 	}
 	return since

@@ -74,7 +74,7 @@ func (class *jobClass) fitsIdle(i int) bool {
 			class.verdicts[i] = suitable
 		}
 	}
-	return class.verdicts[i] == suitable && !class.avoids(class.sel.nodes[i])
+	return class.verdicts[i] == suitable && (len(class.avoided) == 0 || !class.avoids(class.sel.nodes[i]))
 }
 
 func (class *jobClass) avoids(n *fsm.Node) bool { return slices.Contains(class.avoided, n.ID) }

@@ -98,7 +98,10 @@ func (tr *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Comman
 		tr.phases = make(map[phase]*timedPhase)
 	}
 	tr.calls++
+
+	placed := 0
 	for j := range s.AllPlaced() {
+		placed++
 		a, _ := j.Current()
 		p := phase{ref: j.Ref(a), started: !a.StartedAt.IsZero()}
 		timed := tr.phases[p]
@@ -116,6 +119,9 @@ func (tr *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Comman
 			end = append(end, p.timeoutCommand(j))
 		}
 	}
-	maps.DeleteFunc(tr.phases, func(_ phase, timed *timedPhase) bool { return timed.lastSeen != tr.calls })
+
+	if len(tr.phases) > placed {
+		maps.DeleteFunc(tr.phases, func(_ phase, timed *timedPhase) bool { return timed.lastSeen != tr.calls })
+	}
 	return end, next
 }

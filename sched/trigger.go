@@ -34,10 +34,11 @@ func roundWithTriggers(s *fsm.State) *round {
 	var groups groupSlots
 	for j := range s.Queued() {
 		if !inBackoff(j, r.now) && groups.admit(r.sel, j) {
-			r.queue.jobs = append(r.queue.jobs, j)
+			r.queue.add(j)
 		}
 	}
 
+	r.queue.hasPlans = false // no trigger waits for the order of plans
 	r.holdLaterPushes()
 	return r
 }

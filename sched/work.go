@@ -144,16 +144,6 @@ func images(spec *pipeline.Job) []string {
 	return slices.DeleteFunc(out, func(image string) bool { return image == "" })
 }
 
-// normalizedImages returns the job's distinct images, normalized by pipeline.ImageName.
-func normalizedImages(spec *pipeline.Job) []string {
-	names := images(spec)
-	for i, name := range names {
-		names[i] = pipeline.ImageName(name)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
 // registryOf returns an image's registry host. As in Docker, the part before the first slash is a host only if it
 // contains a dot or colon, or is "localhost".
 func registryOf(image string) string {

@@ -25,10 +25,13 @@ type queue struct {
 // readQueue also returns the time at which the next retry becomes due. Within a concurrency group, the oldest jobs get
 // the slots.
 func readQueue(sel *selector, now time.Time) (q queue, due time.Time) {
-	q.jobs = make([]*fsm.Job, 0, sel.state.QueuedCount())
+	// Short loops are faster here than one long loop, because their cache misses overlap.
+	all := slices.AppendSeq(make([]*fsm.Job, 0, sel.state.QueuedCount()), sel.state.Queued())
+	q.hasGroupTriggers = slices.ContainsFunc(all, func(j *fsm.Job) bool { return hasGroup(j) && j.IsTrigger() })
+	q.jobs = all[:0]
+
 	var groups groupSlots
-	for j := range sel.state.Queued() {
-		q.hasGroupTriggers = q.hasGroupTriggers || j.IsTrigger() && hasGroup(j)
+	for _, j := range all {
 		if inBackoff(j, now) {
 			due = earliest(due, j.NotBefore)
 		} else if groups.admit(sel, j) && !j.IsTrigger() { // a trigger job takes a slot, but no node; see Triggers

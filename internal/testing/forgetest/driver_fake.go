@@ -189,6 +189,9 @@ func (d *fakeDriver) Merge(t testing.TB, project string, u User, number int) (he
 	if !d.passed(pull) {
 		return "", ErrStatusRequired
 	}
+	if err := d.MergeRefusal(project, pull.head); err != nil {
+		return "", err
+	}
 	const main = "refs/heads/main"
 	before := d.refs(t, project)[main]
 	d.git(t, project, "merge-base", "--is-ancestor", main, pull.head)

@@ -58,6 +58,8 @@ type Forge struct {
 	pullRequests   []PullRequest // newest first
 	pushLog        []loggedPush
 	pushLogFailure int // see FailPushLog
+
+	requiredChecks map[string][]RequiredCheck // by project
 }
 
 // Start serves the forge on loopback until the test ends, and returns f.
@@ -140,6 +142,8 @@ var routes = []route{
 	{"gitlab", "GET REPO/merge_requests", readPulls, (*call).listPullRequests},
 	{"gitlab", "GET REPO/merge_requests/{pull}", readPulls, (*call).getPullRequest},
 	{"github gitea", "GET REPO/branches/{branch...}", readCode, (*call).getBranch},
+	{"github", "GET REPO/rules/branches/{branch...}", readRepos, (*call).listBranchRules},
+	{"github", "PATCH REPO/branches/{branch}/protection/required_status_checks", manageHooks, (*call).updateRequiredChecks},
 	{"gitlab", "GET REPO/repository/branches/{branch}", readCode, (*call).getBranch},
 	{"github gitea", "GET REPO/git/trees/{id}", readCode, (*call).getTree},
 	{"gitlab", "GET REPO/repository/tree", readCode, (*call).getTree},

@@ -30,11 +30,12 @@ func (c *call) getBranch() {
 		return
 	}
 	sha, message, _ := strings.Cut(strings.TrimSpace(out), " ")
-	commit := object{"id": sha, "message": message}
+	branch := object{"name": name, "commit": object{"id": sha, "message": message}}
 	if c.Kind == "github" {
-		commit = object{"sha": sha, "commit": object{"message": message}}
+		branch["commit"] = object{"sha": sha, "commit": object{"message": message}}
+		branch["protection"] = object{"required_status_checks": c.requiredChecksObject()}
 	}
-	c.send(http.StatusOK, object{"name": name, "commit": commit})
+	c.send(http.StatusOK, branch)
 }
 
 func (c *call) getTree() {

@@ -23,6 +23,8 @@ type Status struct {
 	Context     string `json:"context"`
 	Name        string `json:"name"` // GitLab's name for Context
 	Ref         string `json:"ref"`
+
+	appID int64 // of the GitHub App that set it, if any
 }
 
 // Statuses returns the accepted statuses of a commit, oldest first.
@@ -86,6 +88,9 @@ func (c *call) createStatus() {
 	if code, message := c.validate(&s); message != "" {
 		c.fail(code, message)
 		return
+	}
+	if c.user.Login == AppLogin {
+		s.appID = c.App.ID
 	}
 	c.statuses = append(c.statuses, s)
 	c.send(http.StatusCreated, s)

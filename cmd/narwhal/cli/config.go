@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -147,6 +148,7 @@ setting is never printed. The exit status is 1 if the setting has no value.`,
 func configSet() *cobra.Command {
 	var r remote
 	var v valueFlags
+	var add bool
 	cmd := &cobra.Command{
 		Use:   "set NAME [VALUE...]",
 		Short: "Change a setting or variable",
@@ -159,12 +161,14 @@ the process list. Variables are not secret; use "narwhal secret" for secrets.`,
 narwhal config set build-forks true --repo acme/docs
 narwhal config set webhook-secret --repo acme/api < secret
 narwhal config set var.GOPROXY https://proxy.example.com --repo 'acme/**'
+narwhal config set runs-on 'gpu label.gpu=true' --add --repo acme/api
 narwhal config set ca-bundle --file company-ca.pem
 narwhal config set -- var.GOFLAGS -mod=vendor`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	addScopeFlag(cmd, &v.repo)
 	cmd.Flags().StringVar(&v.file, "file", "", "read the value from this `file`")
+	cmd.Flags().BoolVar(&add, "add", false, "keep the present entries of a list, or the rules of runs-on; a new rule comes first")
 	r.command(cmd, func(ctx context.Context, args []string) error {
 		// The server's definition rejects an unknown name before the user types a value.
 		s, err := r.client.Setting(ctx, v.repo, args[0])
@@ -172,6 +176,9 @@ narwhal config set -- var.GOFLAGS -mod=vendor`,
 			return err
 		}
 		value, err := settingValue(cmd, &v, s, args[1:])
+		if err == nil && add {
+			value, err = addedValue(s, value)
+		}
 		if err != nil {
 			return err
 		}
@@ -205,6 +212,31 @@ func settingValue(cmd *cobra.Command, v *valueFlags, s api.Setting, args []strin
 		return "", exit.Misuse("%s takes one value; quote it if it contains spaces", s.Name)
 	}
 	return value, nil
+}
+
+// addedValue returns the value of a setting with more entries or rules.
+func addedValue(s api.Setting, added string) (string, error) {
+	switch {
+	case s.Name == settings.RunsOn && !s.Own: // the rules of wider scopes apply anyway
+		return added, nil
+	case s.Name == settings.RunsOn:
+		return joinUnique("\n", added, s.Value), nil
+	case s.Kind == string(settings.KindList) && !s.Secret:
+		return joinUnique(",", s.Value, added), nil
+	}
+	return "", exit.Misuse("%s has only one value; remove --add", s.Name)
+}
+
+// joinUnique joins two lists with the same separator, and omits empty and repeated entries.
+func joinUnique(separator, first, second string) string {
+	var entries []string
+	for entry := range strings.SplitSeq(first+separator+second, separator) {
+		entry = strings.TrimSpace(entry)
+		if entry != "" && !slices.Contains(entries, entry) {
+			entries = append(entries, entry)
+		}
+	}
+	return strings.Join(entries, separator)
 }
 
 func configUnset() *cobra.Command {

@@ -35,3 +35,21 @@ func TestSettingValue(t *testing.T) {
 		}
 	}
 }
+
+func TestAddedValue(t *testing.T) {
+	for _, c := range []struct {
+		setting     api.Setting
+		added, want string // want is empty for an error
+	}{
+		{api.Setting{Name: "runs-on", Own: true, Value: "* cpu=2"}, "gpu skip # none yet", "gpu skip # none yet\n* cpu=2"},
+		{api.Setting{Name: "runs-on", Own: true, Value: "* cpu=2\ngpu skip"}, "gpu skip", "gpu skip\n* cpu=2"},
+		{api.Setting{Name: "runs-on", Value: "* cpu=2"}, "gpu skip", "gpu skip"},
+		{api.Setting{Name: "capabilities", Kind: "list", Value: "docker"}, "image-build,docker", "docker,image-build"},
+		{api.Setting{Name: "capabilities", Kind: "list"}, "docker", "docker"},
+		{api.Setting{Name: "default-image", Kind: "text", Value: "a"}, "b", ""},
+	} {
+		if got, err := addedValue(c.setting, c.added); got != c.want || (err != nil) != (c.want == "") {
+			t.Errorf("%q added to %q: got %q, error %v", c.added, c.setting.Value, got, err)
+		}
+	}
+}

@@ -28,6 +28,7 @@ type nodeFiles struct {
 	Cluster string `json:"cluster"` // host:port
 
 	LocalTLS string `json:"local_tls,omitempty"` // URL for clients on this host, if the API is served over HTTPS
+	Local    string `json:"local,omitempty"`     // the same for plain HTTP
 
 	apiToken, joinToken string
 	ca                  string // PEM; written only with LocalTLS

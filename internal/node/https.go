@@ -27,16 +27,13 @@ func (n *node) defaultPublicURL() string {
 	return n.apiURL()
 }
 
-// localTLSURL returns the URL of the API for clients on this host, or "" if the port serves plain HTTP.
-func (n *node) localTLSURL() string {
-	if !n.cfg.API.TLS.Enabled {
-		return ""
-	}
+// localAddr returns the host and port of the API for clients on this host.
+func (n *node) localAddr() string {
 	addr := *n.boundAddr
 	if addr.IP.IsUnspecified() {
 		addr.IP = net.IPv4(127, 0, 0, 1)
 	}
-	return "https://" + addr.String()
+	return addr.String()
 }
 
 // listenPlain opens the port of --http-listen. It returns nil if there is none.

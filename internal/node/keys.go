@@ -21,11 +21,17 @@ func (n *node) useKeys(id cluster.Identity) error {
 	if err := n.secrets.SetKeys(id.APISecret, id.DecryptionSecrets()...); err != nil {
 		return err
 	}
-	return writeNodeFiles(n.cfg.DataDir, nodeFiles{
+
+	files := nodeFiles{
 		ID: id.NodeID, Name: n.cfg.Name, API: n.apiURL(), Cluster: n.cluster.Addr().String(),
-		LocalTLS: n.localTLSURL(), ca: tlstrust.Encode(cas...),
-		apiToken: n.auth.Token(), joinToken: n.cluster.Token(),
-	}, n.log)
+		ca: tlstrust.Encode(cas...), apiToken: n.auth.Token(), joinToken: n.cluster.Token(),
+	}
+	if n.cfg.API.TLS.Enabled {
+		files.LocalTLS = "https://" + n.localAddr()
+	} else {
+		files.Local = "http://" + n.localAddr()
+	}
+	return writeNodeFiles(n.cfg.DataDir, files, n.log)
 }
 
 // rotateKeys is the leader's loop that carries out key rotations.

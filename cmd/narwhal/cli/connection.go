@@ -91,6 +91,7 @@ func (r *remote) hasTokenFlag() bool { return r.token != "" || r.tokenFile != ""
 type localNode struct {
 	API      string `json:"api"`       // the advertised URL
 	LocalTLS string `json:"local_tls"` // the URL for clients on the node's host; empty if the node serves plain HTTP
+	Local    string `json:"local"`     // the same for plain HTTP
 }
 
 // readLocalNode returns the addresses that the node in dataDir recorded at its last start.
@@ -103,14 +104,15 @@ func readLocalNode(dataDir string) (node localNode, err error) {
 }
 
 // configureTLS decides which certificates the command trusts: those in --ca-file, the context's pinned CA, or else
-// the system's and the CA of the node on this host. If the command is for that node and the node serves HTTPS,
-// configureTLS also sets its address.
+// the system's and the CA of the node on this host. If the command is for that node, configureTLS also sets
+// its address.
 func (r *remote) configureTLS(cmd *cobra.Command) (*tls.Config, error) {
 	config := &tls.Config{}
 	local := false
 	if r.contextName == "" && !cmd.Flags().Changed("addr") {
-		if node, err := readLocalNode(r.dataDir); err == nil && node.LocalTLS != "" {
-			r.addrs, local = []string{node.LocalTLS}, true
+		if node, err := readLocalNode(r.dataDir); err == nil && node.LocalTLS+node.Local != "" {
+			r.addrs = []string{cmp.Or(node.LocalTLS, node.Local)}
+			local = node.LocalTLS != ""
 		}
 	}
 	localCA := filepath.Join(r.dataDir, tlstrust.CAFile)

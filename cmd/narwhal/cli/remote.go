@@ -66,7 +66,8 @@ func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args 
 			"API token; prefer the environment variable or --token-file, which keep it out of the process list")
 		f.StringVar(&r.tokenFile, "token-file", "",
 			"read the API token from this `file` (default: api-token in --data-dir)")
-		f.StringVar(&r.dataDir, "data-dir", "/var/lib/narwhal", "data `directory` of the node on this host")
+		f.StringVar(&r.dataDir, "data-dir", "/var/lib/narwhal",
+			"data `directory` of the node on this host, which has its address and token")
 		f.StringVar(&r.contextName, "context", "",
 			"`name` of a context from \"narwhal login\"; the other flags override it (default: the current context)")
 		f.StringVar(&r.caFile, "ca-file", "", "trust only the certificate authorities in this PEM `file`")

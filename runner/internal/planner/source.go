@@ -45,7 +45,7 @@ func (p *Planner) loadPipeline(ctx context.Context, from fsm.Commit) (name strin
 
 // workflowHint returns the end of the message for a missing pipeline file, if the commit has workflows that are off.
 func (p *Planner) workflowHint(ctx context.Context, from fsm.Commit) string {
-	if p.work.Workflow != nil {
+	if p.readsWorkflows() {
 		return ""
 	}
 	if paths, _ := workflow.Find(p.tree(ctx, from), from.Forge); len(paths) == 0 { // also after an error

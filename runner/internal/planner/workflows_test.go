@@ -164,7 +164,8 @@ func TestInvalidWorkflowIsReportedIfNothingStarts(t *testing.T) {
 func TestMissingPipelineNamesTheSettingForWorkflows(t *testing.T) {
 	for file, want := range map[string]bool{ciPath: true, "README.md": false} {
 		git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{file: workflowWith("push", "a")}}}
-		o := New(Config{Checkout: git}, Job{Work: &link.Work{Commit: commit()}, Logf: t.Logf}).planCommit(t.Context())
+		work := &link.Work{Commit: commit(), Workflow: &jobspec.Assignment{Off: true}}
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
 		if !o.NoPipeline || strings.Contains(o.Message, "--workflows") != want {
 			t.Errorf("%s: got %+v", file, o)
 		}

@@ -58,6 +58,7 @@ func expectedRefusals(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) (warnings []W
 	for j := range s.Jobs(planned) {
 		env, ok := s.Environment(j.Repo, j.Environment())
 		keptResult := planned == b.ID && (j.TakenFrom != nil || j.Status.Terminal() && j.Cause != fsm.CauseRejected)
+		keptResult = keptResult || b.Replans && j.Status == fsm.Passed
 		if !ok || !env.RequireRollback || j.Spec.Skip != "" || keptResult {
 			continue
 		}

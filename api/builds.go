@@ -329,7 +329,7 @@ func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	}
 	// A rerun of failed jobs reuses the plan, unless the plan itself failed.
 	plan, ok := s.Job(fsm.JobID{Build: b.ID})
-	if reused := ok && plan.TakenFrom != nil; reused == c.Failed {
+	if reused := b.Replans || ok && plan.TakenFrom != nil; reused == c.Failed {
 		return true
 	}
 	originalPlan, ok := s.Job(fsm.JobID{Build: c.RetryOf})

@@ -131,8 +131,8 @@ func (tx *txn) checkRetryFromStep(old *Build, seq uint32, step int) error {
 		return fmt.Errorf("%w before step %d", ErrNoCheckpoint, step+1)
 	}
 	rerun := tx.jobsToRerun(old, seq)
-	_, seqs := tx.inheritedJobs(old, func(j *Job) bool { return !rerun[j.ID.Seq] })
-	if _, inherited := seqs[seq]; !inherited || slices.ContainsFunc(j.Needs, func(need uint32) bool { return rerun[need] }) {
+	inherited := tx.inheritedJobs(old, func(j *Job) bool { return !rerun[j.ID.Seq] })
+	if !slices.Contains(inherited, j) || slices.ContainsFunc(j.Needs, func(need uint32) bool { return rerun[need] }) {
 		return fmt.Errorf("%w that is still valid, because a job that it depends on must run again", ErrNoCheckpoint)
 	}
 	return nil

@@ -170,6 +170,8 @@ type Build struct {
 	NotRunHere int `json:"not_run_here,omitempty"`
 	// RetryJob is the Seq of the job of RetryOf that was retried by itself, or 0.
 	RetryJob uint32 `json:"retry_job,omitempty"`
+	// Replans is true for a retry of some jobs that has its own plan job, because their error came from the plan.
+	Replans bool `json:"replans,omitempty"`
 	// FromStep is the index of the step at which RetryJob starts, or 0.
 	FromStep int `json:"from_step,omitempty"`
 	// Upstream is set if a trigger job started the build.

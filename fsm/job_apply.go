@@ -295,6 +295,8 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 	switch {
 	case j.IsFollowUp():
 		tx.concludeFollowUp(j, o)
+	case j.Kind == KindPlan && tx.buildOf(j).Replans:
+		tx.concludeReplan(j, o)
 	case j.Kind == KindPlan:
 		tx.concludePlan(j, o)
 	default:

@@ -184,20 +184,21 @@ func (tx *txn) generatedInvalidFile(j *Job) bool {
 	})
 }
 
-// inheritedJobs returns the jobs of old that a retry has from the start, and their Seq in the retry by their Seq in
-// old. It omits the jobs that were added by a job that is not reused, because that job adds them again.
-func (tx *txn) inheritedJobs(old *Build, reuse func(*Job) bool) (kept []*Job, seqs map[uint32]uint32) {
+// inheritedJobs returns the jobs of old that a retry has from the start. It omits the jobs that were added by a job
+// that is not reused, because that job adds them again.
+func (tx *txn) inheritedJobs(old *Build, reuse func(*Job) bool) (kept []*Job) {
 	all := collect(tx.jobs, old.ID.key())
-	seqs = make(map[uint32]uint32, len(all))
+	isKept := make([]bool, len(all))
 	for _, j := range all { // a parent precedes the jobs that it added
-		if _, hasParent := seqs[j.Parent]; j.Parent == 0 || hasParent && reuse(all[j.Parent]) {
-			seqs[j.ID.Seq], kept = uint32(len(kept)), append(kept, j)
+		if j.Parent == 0 || isKept[j.Parent] && reuse(all[j.Parent]) {
+			isKept[j.ID.Seq] = true
+			kept = append(kept, j)
 		}
 	}
-	return kept, seqs
+	return kept
 }
 
-// renumbered returns a copy of j for build b, with the numbers from inheritedJobs.
+// renumbered returns a copy of j for build b. seqs has the new Seq of each job that b keeps.
 func (j *Job) renumbered(b BuildID, seqs map[uint32]uint32) *Job {
 	next := *j
 	next.ID, next.Parent, next.Needs = JobID{Build: b, Seq: seqs[j.ID.Seq]}, seqs[j.Parent], nil

@@ -29,31 +29,58 @@ func (tx *txn) rerunSource(c *AddBuild) (*Build, error) {
 		return nil, ErrUnfinished
 	case old.Status == Passed:
 		return nil, ErrNoneFailed
+	case old.Replans && old.Jobs == 1: // a new plan would run the jobs that have passed
+		return nil, fmt.Errorf("%w: build %d has no jobs; repeat the retry of build %d", ErrInvalid, old.ID, old.RetryOf)
 	}
 	return old, nil
 }
 
-// reuseJobs copies the jobs of the ended build old into the new build b. Reused jobs keep their results. The others
-// wait for their dependencies, as they do after planning. It returns false if the plan job of old did not pass.
+// reuseJobs gives the new build b the plan and the results of the ended build old. It returns false if b needs a plan
+// job: that of old did not pass, or has caused the error of a job.
 func (tx *txn) reuseJobs(b, old *Build) bool {
-	if plan, ok := tx.jobs.Get(JobID{Build: old.ID}.key()); !ok || plan.Status != Passed {
+	plan, ok := tx.jobs.Get(JobID{Build: old.ID}.key())
+	if !ok || plan.Status != Passed {
 		return false
 	}
+
+	next := *b
+	next.Merge = old.Merge
+	if len(tx.staleJobs(b, old)) > 0 {
+		next.Replans = true
+		tx.putBuild(&next)
+		return false
+	}
+
+	next.Open = 0
+	next.Warnings = old.Warnings
 	reuse := tx.reusePolicy(b, old)
+	tx.copyJobs(&next, tx.inheritedJobs(old, reuse), reuse)
+	tx.enterGroups(b.ID)
+	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
+	return true
+}
+
+// copyJobs stores the retry b with jobs of the retried build, which start with its plan job. Reused jobs keep their
+// results. The others wait for their dependencies, as they do after planning.
+func (tx *txn) copyJobs(b *Build, jobs []*Job, reuse func(*Job) bool) {
 	var reused, open []*Job
-	kept, seqs := tx.inheritedJobs(old, reuse)
-	for _, src := range kept {
-		if reuse(src) {
+	seqs := make(map[uint32]uint32, len(jobs))
+	for i, src := range jobs {
+		seqs[src.ID.Seq] = uint32(i)
+		switch {
+		case i == 0 && b.Replans:
+		case reuse(src):
 			reused = append(reused, src)
-		} else {
+		default:
 			open = append(open, src)
 		}
 	}
-	next := *b
-	next.Jobs, next.Open = uint32(len(kept)), uint32(len(open))
-	next.Warnings, next.Merge = old.Warnings, old.Merge
-	tx.putBuild(&next)
-	tx.recordBuild(&next, TimelinePlanned)
+
+	b.Jobs = uint32(len(jobs))
+	b.Open += uint32(len(open))
+	tx.putBuild(b)
+	tx.recordBuild(b, TimelinePlanned)
+
 	for _, src := range reused { // first, because open jobs may depend on them
 		tx.reuseJob(src.renumbered(b.ID, seqs), src.ID)
 	}
@@ -64,16 +91,13 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 		}
 		earlier := tx.inheritedFailure(src)
 		src = src.declared().renumbered(b.ID, seqs)
-		tx.addJob(&next, &Job{
+		tx.addJob(b, &Job{
 			ID: src.ID, Parent: src.Parent, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
 			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations,
 			FromStep: fromStep, Checkpoints: checkpointsBefore(src.Checkpoints, fromStep), EarlierRuns: earlier,
 		})
 	}
 	tx.skipAfterMatrices(b.ID)
-	tx.enterGroups(b.ID)
-	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
-	return true
 }
 
 // inheritedFailure returns the earlier runs of the job that retries src in a new build. A failure counts until the job
@@ -88,7 +112,7 @@ func (tx *txn) inheritedFailure(src *Job) []earlierRun {
 
 // retriedJobs returns by name the jobs of the build whose plan b has reused, if there is one.
 func (tx *txn) retriedJobs(b *Build) map[string]*Job {
-	if plan, _ := tx.jobs.Get(JobID{Build: b.ID}.key()); plan.TakenFrom == nil {
+	if plan, _ := tx.jobs.Get(JobID{Build: b.ID}.key()); plan.TakenFrom == nil && !b.Replans {
 		return nil
 	}
 	jobs := make(map[string]*Job)

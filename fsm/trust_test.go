@@ -469,3 +469,21 @@ func TestShellCannotChangeCachesOfRestrictedBuilds(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstPlanProtectsBranchOfEmptyRepository(t *testing.T) {
+	env := trustEnv{newRepoEnv(t, StateVersion)}
+	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, By: "ann"}})
+
+	for i, branch := range []string{"main", "topic"} { // a later report changes nothing
+		env.must(request(EventPush, branchPrefix+branch, nil))
+		found := &RefVerification{Result: Verified, Head: atHead.Head, DefaultBranch: branch}
+		env.must(Command{FinishAttempt: &FinishAttempt{
+			Ref:     env.start(JobID{Build: BuildID(i + 1)}),
+			Outcome: Outcome{Status: Errored, Cause: CauseConfig, Verification: found},
+		}})
+
+		if got := env.ProtectedRefs("acme/api"); !slices.Equal(got, []string{mainRef}) {
+			t.Errorf("protected refs after a build of %s: %q", branch, got)
+		}
+	}
+}

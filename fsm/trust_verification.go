@@ -34,6 +34,9 @@ const (
 type RefVerification struct {
 	Result Verification `json:"result"`
 	Head   string       `json:"head,omitempty"` // the commit that the ref points to
+
+	// DefaultBranch is the branch that the remote's HEAD points to, if the leader has asked for it.
+	DefaultBranch string `json:"default_branch,omitempty" since:"12" optional:"true"`
 }
 
 // TrustedEvent returns the event that restrictions use for the build. It is EventManual if a user started the build,
@@ -64,7 +67,7 @@ func (c *Commit) eventMatchesRef() bool {
 func (s *State) NeedsVerification(b *Build) bool {
 	c, p := &b.Commit, s.policy()
 	switch {
-	case s.version < stateversion.Trust:
+	case s.version < stateversion.Trust, b.Replans: // its jobs have the level of those that it reuses
 		return false
 	case c.Event != EventPullRequest:
 		return p.fromRecordedURL(c)
@@ -165,7 +168,22 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 	if next.Verification == Verified && b.Commit.Event == EventPush && v.Head != b.Commit.SHA && !tx.wasPushed(b, v.Head) {
 		next.CountsAsManual = true
 	}
+	tx.protectFirstBranch(&b.Commit, v.DefaultBranch)
 	tx.putVerified(b, &next)
+}
+
+// protectFirstBranch protects the default branch of a repository that was empty when it was added.
+func (tx *txn) protectFirstBranch(c *Commit, branch string) {
+	if tx.version < stateversion.SafeDefaults || branch == "" || !tx.policy().fromRecordedURL(c) {
+		return
+	}
+
+	if old, _ := tx.repos.Get(nameKey(c.Repo)); old.ProtectedBranch == "" {
+		r := *old
+		r.DefaultBranch = branch
+		tx.protectBranch(&r, branch)
+		tx.updateRepo(&r)
+	}
 }
 
 // wasOnBranch reports whether the commit was on a branch in the sourceBuild of b. A merge often deletes that branch.

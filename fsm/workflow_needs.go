@@ -237,7 +237,7 @@ func (tx *txn) endIfInvalid(j *Job) bool {
 	if !j.isInvalid() {
 		return false
 	}
-	tx.endJob(j, Outcome{Status: Errored, Cause: CauseConfig, Message: j.workflow().Failure})
+	tx.endJob(j, Outcome{Status: Errored, Cause: CauseConfig, Message: tx.withPlanAdvice(j, j.workflow().Failure)})
 	return true
 }
 

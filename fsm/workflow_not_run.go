@@ -63,9 +63,9 @@ func (tx *txn) endIfNotRunHere(j *Job, r readiness) bool {
 	case w.NotRun != "" && r == runnable && isDecided:
 		tx.endJob(j, Outcome{Status: Skipped, Cause: CauseNotRunHere, Message: w.NotRun})
 	case w.NotRun == "" && need != nil:
-		message := fmt.Sprintf(`it needs %s, which is not run here; add the rule "job=%s skip" or "job=%[2]s run" to `+
-			"the setting runs-on, then retry the whole build", need.declared().Name, j.pipeline()+"/"+w.Key)
-		tx.endJob(j, Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: message})
+		message := fmt.Sprintf(`it needs %s, which is not run here; add the rule "job=%s skip" or "job=%[2]s run" with `+
+			"`narwhal config set runs-on RULE --add --repo %s`, then retry", need.declared().Name, j.pipeline()+"/"+w.Key, j.Repo)
+		tx.endJob(j, Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: tx.withPlanAdvice(j, message)})
 	default:
 		return false
 	}

@@ -164,6 +164,8 @@ type Work struct {
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.
 	VerifyRef bool `json:"verify_ref,omitempty"`
+	// FindDefaultBranch asks a plan job for fsm.RefVerification.DefaultBranch.
+	FindDefaultBranch bool `json:"find_default_branch,omitempty"`
 	// Deployed maps each environment of the repository to its current commit, or to "". It is set for a first plan job.
 	// It also has the commit of each job, under the name of the environment, a newline and the name of the job.
 	Deployed map[string]string `json:"deployed,omitempty"`

@@ -51,7 +51,11 @@ func addPlanInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 		w.FollowUp, w.Merge = followUp(s, b, j), plannedMerge(s, b, j)
 		return
 	}
-	w.CheckRef, w.VerifyRef = b.RefState == fsm.RefUnchecked, s.NeedsVerification(b)
+
+	w.Merge = b.Merge // that of the jobs that a retry reuses
+	w.CheckRef = b.RefState == fsm.RefUnchecked && !b.Replans
+	w.VerifyRef = s.NeedsVerification(b)
+	w.FindDefaultBranch = w.VerifyRef && b.Commit.Branch() != "" && len(s.ProtectedRefs(b.Commit.Repo)) == 0
 	w.Deployed = deployedCommits(s, b.Commit.Repo)
 }
 

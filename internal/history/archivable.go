@@ -11,11 +11,13 @@ import (
 // archivable returns the finished builds that may leave the state, in ascending order of ID. The window builds that
 // ended last stay. So do the latest builds of a ref with an unplanned build, because its plan is compared with them,
 // and those of a ref with a job that is due to use a concurrency group, which they may have used first. The builds
-// that have led to that job stay too, because they show whether a server has delayed it.
+// that have led to that job stay too, because they show whether a server has delayed it, and so does a build whose
+// jobs a retry has yet to copy.
 func archivable(state *fsm.State, window int) []*fsm.Build {
 	var finished []*fsm.Build
 	keep := make(map[repoRef]int)
 	chains := make(map[fsm.BuildID]bool)
+	retried := make(map[fsm.BuildID]bool)
 	for b := range state.Builds(0) {
 		if b.Status.Terminal() {
 			finished = append(finished, b)
@@ -24,6 +26,9 @@ func archivable(state *fsm.State, window int) []*fsm.Build {
 
 		if b.Jobs == 1 {
 			keep[repoRef{b.Commit.Repo, b.Commit.Ref}] = recentPushes
+		}
+		if b.Replans {
+			retried[b.RetryOf] = true
 		}
 		if mayUseGroup(state, b) {
 			keep[orderedRef(b)] = recentPushes
@@ -50,7 +55,7 @@ func archivable(state *fsm.State, window int) []*fsm.Build {
 
 		if keep[ref] > 0 {
 			keep[ref]--
-		} else if i >= window && !chains[firstOfChain(b)] && !awaitsSeal(state, b) {
+		} else if i >= window && !chains[firstOfChain(b)] && !retried[b.ID] && !awaitsSeal(state, b) {
 			due = append(due, b)
 		}
 	}

@@ -12,12 +12,13 @@ import (
 // The planner finds these interfaces by type assertion. If a signature changed, it would silently skip the feature, such
 // as the verification of a commit.
 var (
-	_ historyReader = (*checkout.Mirrors)(nil)
-	_ includeReader = (*checkout.Mirrors)(nil)
-	_ merger        = (*checkout.Mirrors)(nil)
-	_ objectReader  = (*checkout.Mirrors)(nil)
-	_ prefetcher    = (*checkout.Mirrors)(nil)
-	_ refInspector  = (*checkout.Mirrors)(nil)
+	_ defaultRefReader = (*checkout.Mirrors)(nil)
+	_ historyReader    = (*checkout.Mirrors)(nil)
+	_ includeReader    = (*checkout.Mirrors)(nil)
+	_ merger           = (*checkout.Mirrors)(nil)
+	_ objectReader     = (*checkout.Mirrors)(nil)
+	_ prefetcher       = (*checkout.Mirrors)(nil)
+	_ refInspector     = (*checkout.Mirrors)(nil)
 )
 
 // fakeCheckout has the same files in every commit.

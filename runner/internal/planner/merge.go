@@ -27,6 +27,10 @@ func (p *Planner) createMerge(ctx context.Context) (fsm.Merge, error) {
 	if err := p.requireGit(); err != nil {
 		return fsm.Merge{}, err
 	}
+	if p.work.Merge.SHA != "" { // a retry reuses jobs that have run on it
+		return p.work.Merge, git.EnsureMerge(ctx, p.work.Commit, p.work.Merge)
+	}
+
 	merge, err := git.Merge(ctx, p.work.Commit, p.build)
 	if err == nil {
 		logMerge(p.logf, p.work.Commit, merge)

@@ -139,6 +139,10 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 func (p *Planner) planVerified(ctx context.Context, found refLookup) fsm.Outcome {
 	p.onNoBranch = found.onNoBranch(p.work.Commit)
 	p.verified = found.verification != nil && found.verification.Result == fsm.Verified
+	if p.verified && p.work.FindDefaultBranch {
+		found.verification.DefaultBranch = p.remoteDefaultBranch(ctx)
+	}
+
 	o := p.planCommit(ctx)
 	o.Ref, o.Verification = found.check, found.verification
 	return o

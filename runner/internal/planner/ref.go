@@ -2,6 +2,7 @@ package planner
 
 import (
 	"context"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
@@ -70,6 +71,25 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 	}
 	logLookup(p.logf, c, result, head, err)
 	return found, nil
+}
+
+// defaultRefReader is a Checkout that can read the ref that a remote's HEAD points to.
+type defaultRefReader interface {
+	DefaultRef(ctx context.Context, url string) (string, error)
+}
+
+// remoteDefaultBranch returns the default branch according to git, or "". A webhook can claim any.
+func (p *Planner) remoteDefaultBranch(ctx context.Context) string {
+	git, ok := p.cfg.Checkout.(defaultRefReader)
+	if !ok {
+		return ""
+	}
+
+	ref, err := git.DefaultRef(ctx, p.work.Commit.CloneURL)
+	if err != nil {
+		p.logf("could not read the default branch, so no branch is protected yet: %v", err)
+	}
+	return strings.TrimPrefix(ref, "refs/heads/")
 }
 
 // maxLagTries limits the wait for a git server that lags to about a minute, because an undone push looks the same.

@@ -80,6 +80,7 @@ type txn struct {
 	newHolders  []BuildID // builds whose wait for a workflow's group has ended in this command
 	dirtyRepos  []string  // repositories that checkDeployments must check
 	dirtyRuns   []runID   // runs that startWorkflowRuns must check
+	changedRuns []BuildID // builds that updateRuns must check
 	endedJobs   []JobID   // jobs that updateBranch must record
 }
 
@@ -125,6 +126,8 @@ func begin(s *State, index uint64) *txn {
 }
 
 func (tx *txn) commit() *State {
+	tx.updateRuns()
+
 	s := tx.State
 	s.builds = tx.builds.CommitOnly()
 	s.jobs = tx.jobs.CommitOnly()

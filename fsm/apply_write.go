@@ -44,7 +44,11 @@ func (tx *txn) release(j *Job, a *Attempt) {
 
 func (tx *txn) putJob(j *Job) {
 	key := j.ID.key()
-	if old, ok := tx.jobs.Insert(key, j); ok && tx.version >= stateversion.Outcomes && (old.awaitsStep() || j.awaitsStep()) {
+	old, existed := tx.jobs.Insert(key, j)
+	if existed && !(old.Status.Terminal() && j.Status.Terminal()) {
+		tx.noteProgress(j)
+	}
+	if existed && tx.version >= stateversion.Outcomes && (old.awaitsStep() || j.awaitsStep()) {
 		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
 	}
 	if j.Status == Queued {

@@ -47,6 +47,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
 	b.FromStep, b.Rollback = c.FromStep, tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
+	b.RetryRun = c.RetryRun
+	b.RetryRunFailed = c.RetryRun != "" && c.Failed
+	b.Debug = c.Debug
 	if retried, ok := tx.builds.Get(c.RetryOf.key()); ok {
 		b.Interrupted = retried.Interrupted
 	}
@@ -83,6 +86,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	b.Commit.PushedBy = tx.pushedBy(b)
 	b.StatusWithheld = tx.withholdsStatus(&b.Commit)
 	b.Commit.NeedsApproval, b.ApprovedBy = tx.forkApproval(&b.Commit, b.RetryOf)
+	b.Numbering = tx.reserveRunNumbers(b)
 	tx.putBuild(b)
 	tx.indexBuild(b)
 	tx.storeEarlierResults(&b.Commit)
@@ -119,6 +123,7 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 	next.Jobs += uint32(len(plan.Jobs))
 	next.Open += uint32(len(plan.Jobs))
 	next.Warnings = plan.Warnings
+	tx.addRuns(&next, plan)
 	tx.putBuild(&next)
 	tx.recordBuild(&next, TimelinePlanned)
 	for i := range plan.Jobs {
@@ -199,6 +204,9 @@ func (tx *txn) cancelBuild(c *CancelBuild) error {
 	if b.Status.Terminal() {
 		return ErrEnded
 	}
+	if c.Run != "" {
+		return tx.cancelOneRun(b, c)
+	}
 	if b.CanceledBy == "" {
 		tx.audit(AuditEvent{Did: AuditBuildCanceled, By: c.By, Repo: b.Commit.Repo, Build: b.ID})
 	}
@@ -232,6 +240,7 @@ func (tx *txn) endBuild(b *Build) {
 	next.Verdict, next.LastVerdict = tx.finalVerdict(b, next.Status), ""
 	next.StatusWithheld = b.StatusWithheld && next.Verdict == Skipped
 	next.endApprovalWait(tx.now)
+	next.releaseRunNumbers()
 	tx.live.Delete(b.ID.key())
 	tx.endedCount++
 	tx.putBuild(&next)

@@ -133,6 +133,10 @@ type AddBuild struct {
 	//
 	// If RetryOf has not ended, both run the jobs again in that build, which is then Result.Build.
 	RetryJob uint32 `json:"retry_job,omitempty" since:"7"`
+	// RetryRun is like RetryJob, for the jobs of the workflow with this path. With Failed, it is for its failed jobs.
+	RetryRun string `json:"retry_run,omitempty" since:"12"`
+	// Debug turns on debug logging in the workflows that run.
+	Debug bool `json:"debug,omitempty" since:"12"`
 	// FromStep makes RetryJob start at the step with this index, from the checkpoint of the step before it. The
 	// command fails with ErrNoCheckpoint if the job has no such checkpoint.
 	FromStep int `json:"from_step,omitempty" since:"10"`
@@ -179,6 +183,8 @@ type LoseAttempt struct {
 type CancelBuild struct {
 	Build BuildID `json:"build"`
 	By    string  `json:"by"`
+	// Run, if set, is the path of the only workflow to cancel. The command fails with ErrEnded if its jobs have ended.
+	Run string `json:"run,omitempty" since:"12"`
 	// Force also stops the jobs of workflows that run after a cancellation, such as those with "if: always()".
 	Force bool `json:"force,omitempty" since:"11" optional:"true"`
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -174,6 +175,15 @@ type Build struct {
 	Replans bool `json:"replans,omitempty"`
 	// FromStep is the index of the step at which RetryJob starts, or 0.
 	FromStep int `json:"from_step,omitempty"`
+	// RetryRun is the workflow of RetryOf that was retried by itself. With RetryRunFailed, only its failed jobs were.
+	RetryRun       string `json:"retry_run,omitempty"`
+	RetryRunFailed bool   `json:"retry_run_failed,omitempty"`
+	// Debug is true if the build is a retry with debug logging.
+	Debug bool `json:"debug,omitempty"`
+	// Runs has the runs of its workflows. A build from before state version 12 has none.
+	Runs []WorkflowRun `json:"runs,omitempty"`
+	// Numbering is set until the build has a plan; see run_number_apply.go.
+	Numbering *jobspec.Numbering `json:"numbering,omitempty"`
 	// Upstream is set if a trigger job started the build.
 	Upstream *Upstream `json:"upstream,omitempty"`
 	// Source is set if another build started this one, or the one that it retries.

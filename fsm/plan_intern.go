@@ -34,6 +34,7 @@ func internJob(spec, prev *pipeline.Job) {
 	intern(&spec.Artifacts, prev.Artifacts)
 	if w := spec.Workflow; w != nil && prev.Workflow != nil {
 		intern(&w.Program, prev.Workflow.Program)
+		intern(&w.RunName, prev.Workflow.RunName)
 		intern(&w.Actions, prev.Workflow.Actions)
 		intern(&w.Secrets, prev.Workflow.Secrets)
 	}

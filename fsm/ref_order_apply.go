@@ -149,7 +149,7 @@ func (tx *txn) retryState(c *AddBuild) RefState {
 	old, known := tx.builds.Get(c.RetryOf.key())
 	unchecked := known && old.RefState == RefUnchecked
 	switch head := tx.lastSeenHead(&c.Commit); {
-	case unchecked, c.Commit.refIsOnlyClaimed() && (!c.Failed && c.RetryJob == 0 || !known):
+	case unchecked, c.Commit.refIsOnlyClaimed() && (!c.reusesJobs() || !known):
 		return RefUnchecked
 	case known && old.RefState == RefOff:
 		return RefOff

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // RepoID identifies a repository. It stays the same when the repository is renamed, and is never reused.
@@ -49,6 +50,9 @@ type Repo struct {
 	// SkipsUnsupported is true if the jobs and steps that need Windows, macOS or a service of GitHub are not run here
 	// by default. In a repository from before state version 12, they are errors unless a rule skips them.
 	SkipsUnsupported bool `json:"skips_unsupported,omitempty"`
+
+	// RunNumbers has the number of each workflow's latest run.
+	RunNumbers jobspec.Counters `json:"run_numbers,omitzero"`
 
 	// Durations holds the test durations of its parallel jobs, the most recently updated first.
 	Durations []*DurationRecord `json:"durations,omitempty"`

@@ -6,19 +6,24 @@ import (
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
+// reusesJobs reports whether c retries only a part of a build.
+func (c *AddBuild) reusesJobs() bool { return c.Failed || c.RetryJob != 0 || c.RetryRun != "" }
+
 // rerunSource returns the build whose jobs c reuses, or an error if that build cannot be re-run. The build is nil if c
 // reuses no jobs.
 func (tx *txn) rerunSource(c *AddBuild) (*Build, error) {
 	if c.FromStep != 0 && c.RetryJob == 0 {
 		return nil, fmt.Errorf("%w: a retry from a step requires a job", ErrInvalid)
 	}
-	if !c.Failed && c.RetryJob == 0 {
+	if !c.reusesJobs() {
 		return nil, nil
 	}
 	old, ok := tx.builds.Get(c.RetryOf.key())
 	switch {
 	case !ok:
 		return nil, ErrUnknownBuild
+	case c.RetryRun != "":
+		return old, tx.checkRunRetry(old, c)
 	case c.RetryJob != 0:
 		err := tx.checkJobRetry(old, c.RetryJob)
 		if err == nil && c.FromStep != 0 {
@@ -45,6 +50,9 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 
 	next := *b
 	next.Merge = old.Merge
+	if len(old.Runs) == 0 { // all jobs must have the same run_id
+		next.Numbering = nil
+	}
 	if len(tx.staleJobs(b, old)) > 0 {
 		next.Replans = true
 		tx.putBuild(&next)
@@ -78,6 +86,7 @@ func (tx *txn) copyJobs(b *Build, jobs []*Job, reuse func(*Job) bool) {
 
 	b.Jobs = uint32(len(jobs))
 	b.Open += uint32(len(open))
+	tx.inheritRuns(b, open)
 	tx.putBuild(b)
 	tx.recordBuild(b, TimelinePlanned)
 
@@ -126,6 +135,10 @@ func (tx *txn) retriedJobs(b *Build) map[string]*Job {
 
 // reusePolicy returns a function that reports whether b reuses a job of old.
 func (tx *txn) reusePolicy(b, old *Build) func(*Job) bool {
+	if b.RetryRun != "" {
+		rerun := tx.jobsToRerun(old, tx.retriedJobsOfRun(old.ID, b.RetryRun, b.RetryRunFailed)...)
+		return func(j *Job) bool { return !rerun[j.ID.Seq] }
+	}
 	if b.RetryJob != 0 {
 		rerun := tx.jobsToRerun(old, b.RetryJob)
 		return func(j *Job) bool { return !rerun[j.ID.Seq] }

@@ -80,7 +80,7 @@ func (j *Job) inRun(r *earlierRun) *Job {
 // hasReopened reports whether a retry with the key of c has already reopened jobs.
 func (tx *txn) hasReopened(c *AddBuild) bool {
 	return c.RetryOf != 0 && slices.ContainsFunc(collect(tx.jobs, c.RetryOf.key()), func(j *Job) bool {
-		return (c.Failed || j.ID.Seq == c.RetryJob) &&
+		return (c.Failed || c.RetryRun != "" || j.ID.Seq == c.RetryJob) &&
 			slices.ContainsFunc(j.EarlierRuns, func(r earlierRun) bool { return r.Key == c.Key })
 	})
 }
@@ -92,7 +92,7 @@ func (tx *txn) canReopen(b *Build) bool {
 
 // reopenJobs applies c, a retry of one job or the failed jobs of the unfinished build b.
 func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
-	jobs, err := tx.jobsToReopen(b, c.RetryJob)
+	jobs, err := tx.jobsToReopen(b, c)
 	if err != nil {
 		return err
 	}
@@ -103,6 +103,7 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 		}
 	}
 	next.StartedBy, next.Entered = withUser(b.StartedBy, c.By), tx.heldSlots(b)
+	next.Runs = tx.withNextAttempts(b.Runs, jobs, c.Debug)
 	tx.putBuild(&next)
 	for _, j := range jobs { // all are blocked before the first advances, so that none sees an old result
 		tx.block(tx.reopened(j, c))
@@ -122,10 +123,12 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 	return nil
 }
 
-// jobsToReopen returns the jobs that a retry of the job seq resets, or of all failed jobs if seq is 0.
-func (tx *txn) jobsToReopen(b *Build, seq uint32) (reopen []*Job, err error) {
-	jobs, roots := collect(tx.jobs, b.ID.key()), []uint32{seq}
-	if seq == 0 {
+// jobsToReopen returns the jobs that the retry c resets.
+func (tx *txn) jobsToReopen(b *Build, c *AddBuild) (reopen []*Job, err error) {
+	jobs, roots := collect(tx.jobs, b.ID.key()), []uint32{c.RetryJob}
+	if c.RetryRun != "" {
+		roots = tx.retriedJobsOfRun(b.ID, c.RetryRun, c.Failed)
+	} else if c.RetryJob == 0 {
 		if roots = tx.failedJobs(jobs); len(roots) == 0 {
 			return nil, ErrNoneFailed
 		}

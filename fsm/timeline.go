@@ -225,6 +225,8 @@ func (e *TimelineEvent) fillFromBuild(b *Build) {
 			if b.FromStep != 0 {
 				e.Message += fmt.Sprintf(" from step %d", b.FromStep+1)
 			}
+		} else if b.RetryRun != "" {
+			e.Message = "retry of " + b.RetryRun + " of " + buildName(b.RetryOf)
 		} else if b.RetryOf != 0 {
 			e.Message = "retry of " + buildName(b.RetryOf)
 		}

@@ -53,7 +53,7 @@ func (s *State) Trust(b *Build) TrustLevel { return s.policy().trust(b) }
 func (p policy) trust(b *Build) TrustLevel {
 	c := &b.Commit
 	switch {
-	case c.fromFork(), b.onNoBranch():
+	case b.FromFork():
 		return TrustFork
 	// Apply must agree with nodes that lack this result.
 	case b.Verification == OnBranch && p.version < stateversion.Outcomes:
@@ -63,6 +63,9 @@ func (p policy) trust(b *Build) TrustLevel {
 	}
 	return TrustRepository
 }
+
+// FromFork reports whether b has the trust level of a fork under any settings. It is for callers that have no state.
+func (b *Build) FromFork() bool { return b.Commit.fromFork() || b.onNoBranch() }
 
 // fromFork reports whether the request has declared the commit to be a fork's. That claim only lowers the trust level.
 func (c *Commit) fromFork() bool { return c.Fork }

@@ -39,6 +39,7 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 		tx.migrateGrants()
 		tx.migrateUnsupported()
 		tx.migrateComparisons()
+		tx.migrateRunNumbers()
 		tx.setTime(tx.at)
 		tx.recheckNeeds()
 	}

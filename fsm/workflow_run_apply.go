@@ -60,22 +60,15 @@ func (tx *txn) startWorkflowRuns() {
 
 // conclusionOf returns the result of a run. It returns "" if a job has not ended, or if none has run in this build.
 func conclusionOf(jobs []*Job) string {
-	ran, worst := false, 0
-	for _, j := range jobs {
-		if !j.Status.Terminal() {
-			return ""
-		}
-		ran = ran || j.TakenFrom == nil && j.doesWork()
-		if j = j.lastRun().withRunCancel(); !j.CountsAsPassed() {
-			worst = max(worst, severity(j.Status))
-		}
-	}
-	switch {
-	case !ran:
+	ran := slices.ContainsFunc(jobs, func(j *Job) bool { return j.TakenFrom == nil && j.doesWork() })
+	if !ran || openStatus(jobs, true) != "" {
 		return ""
-	case worst >= severity(Failed):
+	}
+
+	switch runResult(jobs) {
+	case Failed, Errored:
 		return activity.Failure
-	case worst == severity(Canceled):
+	case Canceled:
 		return activity.Canceled
 	}
 	return activity.Success
@@ -93,6 +86,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 	name := cmp.Or(j.pipeline(), pipelineFileName)
 	if w := j.workflow(); w != nil {
 		name, run.Path = w.Workflow, w.File
+		b.identifyRun(run)
 	}
 	if earlier := from.run(); earlier != nil {
 		run.Chain = earlier.Chain
@@ -118,6 +112,22 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 	}
 	if b.Interrupted { // the lost entries may have started it too
 		tx.markInterrupted(result.Build)
+	}
+}
+
+// identifyRun adds the identity of b's run of the workflow run.Path.
+func (b *Build) identifyRun(run *activity.Run) {
+	own, ok := b.Run(run.Path)
+	if !ok {
+		return
+	}
+
+	run.ID = uint64(own.ID)
+	run.Number = own.Number
+	run.Attempt = own.Attempt
+	run.Title = own.Title
+	if own.Title == "" && (run.Event == string(EventPush) || run.Event == string(EventPullRequest)) {
+		run.Title = b.Commit.Message
 	}
 }
 

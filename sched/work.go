@@ -40,6 +40,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	addWorkflow(w, s, b, j)
 	copyGrant(w, s, b, &g)
+	addRun(w, b, j)
 	return w
 }
 

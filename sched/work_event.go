@@ -2,10 +2,12 @@ package sched
 
 import (
 	"cmp"
+	"maps"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
 )
 
 // workflowRun returns the facts about b that the github context needs.
@@ -34,6 +36,29 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 		}
 	}
 	return run
+}
+
+// addRun adds the facts about the run of a job's workflow to w, which must have its variables.
+func addRun(w *link.Work, b *fsm.Build, j *fsm.Job) {
+	if w.Workflow == nil {
+		return
+	}
+	w.Workflow.Numbering = b.Numbering
+	if j.Spec == nil || j.Spec.Workflow == nil {
+		return
+	}
+
+	debug := b.Debug
+	if run, ok := b.Run(j.Spec.Workflow.File); ok {
+		w.Workflow.Run.Attempt = run.Attempt
+		debug = run.Debug
+	}
+	if debug && j.Kind == fsm.KindRun { // as a variable, which the workers of every release read
+		variables := make(map[string]string)
+		maps.Copy(variables, w.Variables)
+		variables["ACTIONS_STEP_DEBUG"] = "true"
+		w.Variables = variables
+	}
 }
 
 // firstRun returns the oldest known build that b is or retries. That build may be archived.

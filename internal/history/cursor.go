@@ -26,7 +26,10 @@ type cursor struct {
 func (v *View) newCursor(s *segment, q *Query) *cursor {
 	x := s.index
 	status, event := slices.Index(x.Statuses, q.Status), slices.Index(x.Events, q.Event)
-	if q.Status != "" && status < 0 || q.Event != "" && event < 0 {
+	if q.Workflow != "" {
+		status = -1 // the term has it
+	}
+	if q.Workflow == "" && q.Status != "" && status < 0 || q.Event != "" && event < 0 {
 		return nil
 	}
 	if q.Event == "" {
@@ -43,15 +46,25 @@ func (v *View) newCursor(s *segment, q *Query) *cursor {
 			return nil
 		}
 	}
+	if !c.searchSections(v, q) {
+		return nil
+	}
+	return c
+}
+
+// searchSections applies the conditions that need more than the index. It returns false if no build passes one.
+func (c *cursor) searchSections(v *View, q *Query) bool {
+	s := c.segment
 	require := func(positions fsm.Bitmap) bool {
 		c.positions = append(c.positions, positions)
 		return positions != nil
 	}
-	if q.selectsJobs() && !require(v.withJobs(s, q)) || q.SHA != "" && !require(v.withSHA(s, q.SHA, nil)) ||
-		q.Text != "" && !require(v.withText(s, strings.ToLower(q.Text))) {
-		return nil
-	}
-	return c
+
+	return (q.Branch == "" || require(v.withBranch(s, q))) &&
+		(q.Workflow == "" || require(v.withTerm(s, workflowTerm(q.Workflow, q.Status)))) &&
+		(!q.selectsJobs() || require(v.withJobs(s, q))) &&
+		(q.SHA == "" || require(v.withSHA(s, q.SHA, nil))) &&
+		(q.Text == "" || require(v.withText(s, strings.ToLower(q.Text))))
 }
 
 func (c *cursor) id() fsm.BuildID { return c.segment.id(c.position) }
@@ -179,7 +192,12 @@ func (v *View) withText(s *segment, text string) (positions fsm.Bitmap) {
 	if !mayContain(v.read(s, x.Grams), needle) {
 		return positions
 	}
-	messages, position := v.read(s, x.Messages), 0
+	return withSubstring(v.read(s, x.Messages), needle, positions)
+}
+
+// withSubstring adds the positions of the messages that contain needle. A NUL follows each message.
+func withSubstring(messages, needle []byte, positions fsm.Bitmap) fsm.Bitmap {
+	position := 0
 	anchor := rarestByte(messages, needle)
 	for at := find(messages, needle, anchor); at >= 0; at = find(messages, needle, anchor) {
 		position += bytes.Count(messages[:at], []byte{0})
@@ -189,7 +207,7 @@ func (v *View) withText(s *segment, text string) (positions fsm.Bitmap) {
 	return positions
 }
 
-// mayContain reports whether a commit message of a segment with these grams may contain needle.
+// mayContain reports whether a message or term of a segment with these grams may contain needle.
 func mayContain(grams fsm.Bitmap, needle []byte) bool {
 	for rest := needle; len(rest) >= gramSize; rest = rest[1:] {
 		if !grams.Has(gram(rest)) {

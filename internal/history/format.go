@@ -87,9 +87,10 @@ type index struct {
 
 	Times []extent `json:"times"` // timesSize bytes for each position, in chunks of timesChunk positions
 
-	Grams    extent `json:"grams"`    // an fsm.Bitmap: hashes of the gramSize-byte substrings of Messages
+	Grams    extent `json:"grams"`    // an fsm.Bitmap: hashes of the gramSize-byte substrings of Messages and Terms
 	SHAs     extent `json:"shas"`     // the first shaPrefix characters for each position
 	Messages extent `json:"messages"` // in lower case, each followed by a NUL
+	Terms    extent `json:"terms"`    // termsOf each position, followed by a NUL; releases up to 211aa235 wrote none
 	Jobs     extent `json:"jobs"`     // pairs of uint16: a position, and an index of Outcomes
 	Blobs    extent `json:"blobs"`    // zstd; a CBOR array of storedBlob
 

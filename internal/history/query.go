@@ -20,8 +20,13 @@ type Query struct {
 	Event   fsm.Event
 	Class   Class  // the build must have all of these classes
 	Author  string // case-insensitive substring
-	Text    string // case-insensitive substring of the message or the author, or a prefix of the SHA
+	Text    string // case-insensitive substring of textOf or the author, or a prefix of the SHA
 	SHA     string
+
+	// Branch is like Ref, but also selects the pull requests from that branch; see branchTerm.
+	Branch string
+	// Workflow is one of fsm.WorkflowRun.Names. Status then applies to that run instead of the build.
+	Workflow string
 
 	// One of the build's jobs must have JobStatus and must have had its last attempt on JobNode.
 	JobStatus fsm.Status
@@ -34,12 +39,12 @@ type Query struct {
 func (q *Query) Matches(b *fsm.Build) bool {
 	c := &b.Commit
 	switch {
-	case q.Repo != "" && c.Repo != q.Repo, q.Ref != "" && c.Ref != q.Ref, !q.hasStatus(b),
+	case q.Repo != "" && c.Repo != q.Repo, q.Ref != "" && c.Ref != q.Ref, q.Workflow == "" && !q.hasStatus(b),
 		q.Event != "" && c.Event != q.Event, q.SHA != "" && c.SHA != q.SHA,
-		q.Visible != nil && !q.Visible(c.Repo), !q.Class.has(b):
+		q.Visible != nil && !q.Visible(c.Repo), !q.Class.has(b), !q.matchesTerms(b):
 		return false
 	}
-	return containsFold(c.Author, q.Author) && (containsFold(c.Message, q.Text) || containsFold(c.Author, q.Text) ||
+	return containsFold(c.Author, q.Author) && (containsFold(c.Author, q.Text) || containsFold(textOf(b), q.Text) ||
 		strings.HasPrefix(c.SHA, strings.ToLower(q.Text)))
 }
 

@@ -28,6 +28,7 @@ type Writer struct {
 	authors                    []string
 	authorIndex                map[string]int
 	times, shas, messages, job []byte
+	terms                      []byte
 }
 
 type repoRef struct{ repo, ref string }
@@ -56,7 +57,8 @@ func (w *Writer) Add(r *fsm.BuildRecord) {
 	}
 	w.index.LastEnded = max(w.index.LastEnded, unixNano(t.EndedAt))
 	w.shas = append(w.shas, (b.Commit.SHA + strings.Repeat(" ", shaPrefix))[:shaPrefix]...)
-	w.messages = append(append(w.messages, searchable(b.Commit.Message)...), 0)
+	w.messages = append(append(w.messages, searchable(textOf(b))...), 0)
+	w.terms = append(append(w.terms, termsOf(b)...), 0)
 	w.addJobs(position, r)
 }
 
@@ -151,7 +153,7 @@ func (w *Writer) Finish(renames int) ([]byte, *fsm.ArchiveBuilds) {
 		x.Keys = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(x.Keys, uint32(entry>>16)), uint16(entry))
 	}
 	var grams fsm.Bitmap
-	for message := range bytes.SplitSeq(w.messages, []byte{0}) {
+	for message := range bytes.SplitSeq(slices.Concat(w.messages, w.terms), []byte{0}) {
 		for ; len(message) >= gramSize; message = message[1:] {
 			grams.Set(gram(message))
 		}
@@ -160,6 +162,7 @@ func (w *Writer) Finish(renames int) ([]byte, *fsm.ArchiveBuilds) {
 		x.Times = append(x.Times, w.write(chunk))
 	}
 	x.Grams, x.SHAs, x.Messages, x.Jobs = w.write(grams), w.write(w.shas), w.write(w.messages), w.write(w.job)
+	x.Terms = w.write(w.terms)
 	x.Blobs = w.write(compressor().EncodeAll(must(encoding.Marshal(w.blobs)), nil))
 	at := w.write(must(encoding.Marshal(x)))
 	file := fmt.Append(must(binary.Append(w.file, binary.LittleEndian, at)), magic)

@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -47,6 +48,8 @@ const (
 	Workflows     = "workflows"
 	SkipWorkflows = "skip-workflows"
 	RunsOn        = "runs-on"
+
+	firstRunNumber = "first-run-number"
 
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
@@ -148,6 +151,12 @@ func jobSettings() []Definition {
 			Name: SkipWorkflows, Kind: KindList, Scope: Anywhere, Default: noEntries, None: noEntries,
 			Label: "Skipped workflows", Section: jobSection, Example: "codeql.yml", check: listOf(checkWorkflowPattern),
 			Summary: "File names of workflows that no event starts; * matches any text",
+		},
+		{
+			Name: firstRunNumber, Kind: KindList, Scope: Anywhere, Default: "1",
+			check: func(value string) error { _, err := jobspec.ParseFirstNumbers(value); return err },
+			Label: "First run number", Section: jobSection, Example: "release.yml=120",
+			Summary: "The lowest run_number of new runs: NUMBER for all workflows, or FILE=NUMBER",
 		},
 		{
 			Name: RunsOn, Kind: KindFile, Scope: Anywhere,

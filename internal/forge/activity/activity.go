@@ -161,4 +161,11 @@ type Run struct {
 	Protected bool `json:"protected,omitempty"`
 	// Chain names the workflows that have led to the event, the first one first. It ends with this run's.
 	Chain []string `json:"chain"`
+
+	// ID, Number and Attempt are those of a workflow's run. They are 0 for a pipeline file.
+	ID      uint64 `json:"id,omitempty" since:"12" optional:"true"`
+	Number  uint64 `json:"number,omitempty" since:"12" optional:"true"`
+	Attempt int    `json:"attempt,omitempty" since:"12" optional:"true"`
+	// Title is the run-name, or else the subject of a pushed commit or the title of a pull request. It may be empty.
+	Title string `json:"title,omitempty" since:"12" optional:"true"`
 }

@@ -85,7 +85,7 @@ func activityEvent(w *link.Work, run jobspec.Run, repo expr.Value) expr.Value {
 // runObject returns github.event.workflow_run.
 func runObject(w *link.Work, repo expr.Value) expr.Value {
 	a := w.Commit.Activity
-	id, run := expr.Num(float64(a.Run.Build)), a.Run
+	run := a.Run
 	var pulls []expr.Value
 	if run.PullRequest != 0 {
 		pulls = append(pulls, expr.Map().With("number", expr.Num(float64(run.PullRequest))).
@@ -95,7 +95,11 @@ func runObject(w *link.Work, repo expr.Value) expr.Value {
 	head := texts("id", run.SHA).Merge(recordOf(w.Commit).gitCommit)
 	return texts("name", a.Subject(), "path", run.Path, "status", activity.Completed, "conclusion", run.Conclusion,
 		"event", run.Event, "head_branch", run.Branch, "head_sha", run.SHA).
-		With("id", id).With("run_number", id).With("head_commit", head).With("actor", texts("login", w.Commit.Pusher)).
+		With("id", expr.Num(float64(cmp.Or(run.ID, run.Build)))).
+		With("run_number", expr.Num(float64(cmp.Or(run.Number, run.Build)))).
+		With("run_attempt", expr.Num(float64(max(run.Attempt, 1)))).
+		With("display_title", expr.Str(cmp.Or(run.Title, a.Subject()))).
+		With("head_commit", head).With("actor", texts("login", w.Commit.Pusher)).
 		With("pull_requests", expr.List(pulls...)).With("repository", repo).With("head_repository", headRepository(w, repo))
 }
 

@@ -16,6 +16,8 @@ type Assignment struct {
 	Needs []Result `json:"needs,omitempty"`
 	// Placeholder is the job that a follow-up plan job replaces.
 	Placeholder *Spec `json:"placeholder,omitempty"`
+	// Numbering is set for the first plan job.
+	Numbering *Numbering `json:"numbering,omitempty"`
 
 	Run     Run            `json:"run,omitzero"`
 	Runners Runners        `json:"runners,omitzero"`

@@ -2,6 +2,7 @@ package jobspec
 
 import (
 	"path"
+	"strconv"
 
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
@@ -20,14 +21,19 @@ type Facts struct {
 	Needs []Result
 }
 
-// Describe returns contexts with the members of github that describe the job and its file. It reads File, Workflow, Key and
-// EventInputs. github.job is null if Key is empty.
+// Describe returns contexts with the members of github that describe the job, its file and its run.
+// github.job is null if Key is empty.
 func (s *Spec) Describe(contexts expr.Value) expr.Value {
 	github := contexts.Get("github")
 	github = github.Merge(expr.Strings(map[string]string{
 		"workflow": s.Workflow, "workflow_sha": github.Get("sha").String(),
 		"workflow_ref": github.Get("repository").String() + "/" + s.File + "@" + github.Get("ref").String(),
 	}))
+	if s.RunID != 0 {
+		github = github.Merge(expr.Strings(map[string]string{
+			"run_id": strconv.FormatUint(uint64(s.RunID), 10), "run_number": strconv.FormatUint(s.RunNumber, 10),
+		}))
+	}
 	if s.Key != "" {
 		github = github.With("job", expr.Str(path.Base(s.Key)))
 	}

@@ -36,6 +36,12 @@ type Spec struct {
 	// errored without being placed, and does not trigger fail-fast.
 	Failure string `json:"failure,omitempty"`
 
+	// RunID, RunNumber and RunName are the run_id, run_number and run-name of the workflow. Without RunID, both numbers
+	// are Run.ID.
+	RunID     RunID  `json:"run_id,omitempty" since:"12" optional:"true"`
+	RunNumber uint64 `json:"run_number,omitempty" since:"12" optional:"true"`
+	RunName   string `json:"run_name,omitempty" since:"12" optional:"true"`
+
 	// NotRun, if set, is the reason why the job is not run here if it is reached. It never has a commit status.
 	NotRun string `json:"not_run,omitempty" since:"12"`
 	// MayNotRun is true for a placeholder whose jobs may have NotRun.

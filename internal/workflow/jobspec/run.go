@@ -6,7 +6,7 @@ const MaxPushChain = 3
 // Run holds the facts of the github context that are not in the build's commit.
 type Run struct {
 	ID      uint64 `json:"id,omitempty"`      // the build, or the first one that it retries
-	Attempt int    `json:"attempt,omitempty"` // 1, plus the number of retries of that build so far
+	Attempt int    `json:"attempt,omitempty"` // 1, plus the number of retries of the job's run or that build
 	// Actor is the user who started build ID, and TriggeringActor the one who started this retry. Each may be empty.
 	Actor           string `json:"actor,omitempty"`
 	TriggeringActor string `json:"triggering_actor,omitempty"`

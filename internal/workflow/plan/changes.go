@@ -94,7 +94,7 @@ func (p *planner) excludes(w *workflow.Workflow, id string) bool {
 		return excluded
 	}
 
-	p.setBase(baseOf(w, nil))
+	p.setBase(p.identify(baseOf(w, nil)))
 	d := p.declare(level{}, w, &w.Jobs[i])
 	condition, err := expr.ParseCondition(d.job.If, nil)
 	if err != nil {

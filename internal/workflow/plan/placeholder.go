@@ -163,7 +163,10 @@ func FollowUp(in Input) (pipeline.Pipeline, error) {
 	}
 	name, _, _ := strings.Cut(state.Level.Name, "/")
 	p := newPlanner(&in, name, a.Placeholder.File)
-	p.setBase(jobspec.Spec{File: a.Placeholder.File, Workflow: a.Placeholder.Workflow, EventInputs: a.Placeholder.EventInputs})
+	p.setBase(jobspec.Spec{
+		File: a.Placeholder.File, Workflow: a.Placeholder.Workflow, EventInputs: a.Placeholder.EventInputs,
+		RunID: a.Placeholder.RunID, RunNumber: a.Placeholder.RunNumber, RunName: a.Placeholder.RunName,
+	})
 	w, err := p.load(source{state.Level.Repo, state.Level.Path})
 	if err != nil {
 		return pipeline.Pipeline{}, err

@@ -186,7 +186,7 @@ func baseOf(w *workflow.Workflow, eventInputs map[string]string) jobspec.Spec {
 
 // start returns the jobs of a workflow that the build starts, and the name of its run.
 func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jobs []pipeline.Job, name string) {
-	p.setBase(baseOf(w, match.EventInputs))
+	p.setBase(p.identify(baseOf(w, match.EventInputs)))
 	if match.Failure != "" {
 		return p.failedWorkflow(errors.New(match.Failure)), ""
 	}
@@ -201,7 +201,21 @@ func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jo
 	if err != nil {
 		return p.failedWorkflow(err), ""
 	}
-	return jobs, name
+
+	for i := range jobs {
+		jobs[i].Workflow.RunName = name
+	}
+	return jobs, cmp.Or(name, display.Line(w.Name, maxTitle))
+}
+
+// identify returns base with the identity of the workflow's run. It sets the attempt for the run's expressions.
+func (p *planner) identify(base jobspec.Spec) jobspec.Spec {
+	index := slices.Index(p.input.pipelines, p.pipeline)
+	run := p.input.Work.Workflow.Numbering.Identify(uint64(p.input.Build), index, base.File)
+	base.RunID = run.ID
+	base.RunNumber = run.Number
+	p.attempt = run.Attempt
+	return base
 }
 
 func (p *planner) runName(w *workflow.Workflow, top level) (string, error) {
@@ -209,7 +223,7 @@ func (p *planner) runName(w *workflow.Workflow, top level) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: run-name: %w", w.Path, err)
 	}
-	return display.Line(cmp.Or(strings.TrimSpace(name), w.Name), maxTitle), nil
+	return display.Line(strings.TrimSpace(name), maxTitle), nil
 }
 
 // failedWorkflow returns the one job of a workflow that cannot start.

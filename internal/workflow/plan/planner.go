@@ -35,6 +35,7 @@ type planner struct {
 	pipeline string       // the first part of the jobs' names
 	base     jobspec.Spec // the fields that all jobs share
 	contexts expr.Value   // github and vars
+	attempt  int          // of the run, if it may differ from that of the plan job
 	rules    runson.Rules
 	files    map[source]*workflow.Workflow
 
@@ -65,7 +66,11 @@ func newPlanner(in *Input, name, file string) *planner {
 
 func (p *planner) setBase(base jobspec.Spec) {
 	p.base = base
-	p.contexts = event.WithWorkflow(event.Contexts(p.input.Work, p.input.Build, ""), &base)
+
+	work := *p.input.Work
+	work.Workflow = new(*work.Workflow)
+	work.Workflow.Run.Attempt = cmp.Or(p.attempt, work.Workflow.Run.Attempt)
+	p.contexts = event.WithWorkflow(event.Contexts(&work, p.input.Build, ""), &base)
 }
 
 // spend accounts for a job or a call. It reports whether planning may continue.

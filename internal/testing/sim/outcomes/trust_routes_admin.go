@@ -20,6 +20,7 @@ var settingValues = map[string]string{
 	"capabilities":        "docker",
 	"build-forks":         "true",
 	"token-permissions":   "write",
+	"first-run-number":    "100",
 	"skip-workflows":      "*",
 	"build-cache":         "go",
 	"bots":                "dependabot[bot]=*,update-bot=*",

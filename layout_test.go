@@ -268,6 +268,8 @@ var mayImport = map[string]string{
 	"internal/identity/tokenserver": `internal/job/credential internal/job/loopback`,
 	"internal/job/credential":       ``,
 
+	"internal/job/reportformat": "internal/lib/textfile internal/lib/xmlfile",
+
 	// Reading logs
 	"internal/job/workflowcmd": "",
 	"internal/job/outline":     "internal/job/workflowcmd joblog joblog/ansi",

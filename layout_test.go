@@ -136,7 +136,7 @@ var mayImport = map[string]string{
 
 	"pipeline/sketch":         "",
 	"internal/job/buildcache": "",
-	"junit":                   "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
+	"junit":                   "fsm internal/job/reportformat internal/job/testresult internal/lib/xmlfile joblog/mask",
 
 	// Workflows
 	"internal/workflow/expr":    "",
@@ -248,7 +248,7 @@ var mayImport = map[string]string{
 	"internal/job/imagebuild": "internal/lib/tlstrust pipeline",
 	"internal/imageshare":     "fsm internal/lib/backoff",
 	"internal/job/checkpoint": "",
-	"internal/job/coverage":   "fsm internal/lib/textfile internal/lib/xmlfile",
+	"internal/job/coverage":   "fsm internal/job/reportformat internal/lib/textfile internal/lib/xmlfile",
 	"internal/job/statustext": "fsm",
 	"internal/job/detach":     "",
 	"internal/job/script":     "",

@@ -244,7 +244,8 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	tx.clearVerdict(j) // there is one if the attempt waited at a manual step
 	j.recordCheckpoints(a, o)
 	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
-	a.Throttled, a.LogOneCopy, a.LogUnwritten, a.Coverage = o.Throttled, o.LogOneCopy, o.LogUnwritten, o.Coverage
+	a.Throttled, a.LogOneCopy, a.LogUnwritten = o.Throttled, o.LogOneCopy, o.LogUnwritten
+	a.Coverage = tx.trimCoverage(j, o.Coverage)
 	a.BuildCache = o.BuildCache
 	a.EnvironmentURL = o.EnvironmentURL
 	a.MemoryShortage = o.MemoryShortage && o.Cause == CauseNodeLost && tx.version >= stateversion.SafeDefaults

@@ -11,7 +11,8 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if r.Size() > MaxReport {
 		return r.CountsOnly(msgReportTooLarge.format(tx.version, r.Size(), MaxReport))
 	}
-	kept, budget := *r, MaxBuildReports-tx.reportBytes(j.ID.Build)
+	used, _ := tx.reportBytes(j.ID.Build)
+	kept, budget := *r, MaxBuildReports-used
 	kept.Slowest, kept.Passes, kept.PassTimes = nil, nil, nil
 	if kept.Size() > budget {
 		return r.CountsOnly(msgReportsTooLarge.format(tx.version, MaxBuildReports>>10))
@@ -31,17 +32,31 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	return &kept
 }
 
-// reportBytes returns the total size of a build's test reports.
-func (tx *txn) reportBytes(build BuildID) int {
-	n := 0
+// trimCoverage returns an attempt's coverage, without its lines if they exceed the build's budget.
+func (tx *txn) trimCoverage(j *Job, c *Coverage) *Coverage {
+	if c.size() == 0 { // as in every command before stateversion.SafeDefaults
+		return c
+	}
+	if _, used := tx.reportBytes(j.ID.Build); used+c.size() <= maxBuildCoverage {
+		return c
+	}
+
+	kept := *c
+	kept.Lines = nil
+	return &kept
+}
+
+// reportBytes returns the total sizes of a build's test reports and of its coverage.
+func (tx *txn) reportBytes(build BuildID) (tests, coverage int) {
 	it := tx.jobs.Root().Iterator()
 	it.SeekPrefix(build.key())
 	for _, j, ok := it.Next(); ok; _, j, ok = it.Next() {
 		for i := range j.Attempts {
 			if r := j.Attempts[i].Tests; r != nil {
-				n += r.Size()
+				tests += r.Size()
 			}
+			coverage += j.Attempts[i].Coverage.size()
 		}
 	}
-	return n
+	return tests, coverage
 }

@@ -71,7 +71,7 @@ func (r *JobResult) size() int {
 	if r.Tests != nil {
 		n += r.Tests.Size()
 	}
-	return n
+	return n + r.Coverage.size()
 }
 
 // ResultScopes returns the scopes in which the jobs of b look for results, in order. They store theirs in the first.

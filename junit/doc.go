@@ -11,5 +11,5 @@
 // Tools often copy characters that XML forbids from a test's output. These and invalid UTF-8 are read as U+FFFD.
 // Unknown entities are left unchanged.
 //
-// Start reading at Reports. split.go divides tests by their durations.
+// Start reading at Reports. identity.go says which runs are of one test. split.go divides tests by their durations.
 package junit

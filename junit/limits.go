@@ -12,11 +12,12 @@ import (
 // finish truncates sum to the size limits of the replicated state, and fills the remaining space with the tests
 // that passed and never failed.
 func (r *Reports) finish(sum fsm.TestReport) fsm.TestReport {
+	sum.Failures = r.index.stored(r.failures)
+	sum.Flaky = r.index.stored(r.reruns.flakyTests())
+	sum.Slowest = r.index.stored(r.slowest)
+
 	sum = truncateReport(sum)
-	for key := range r.failed {
-		delete(r.passed, testresult.Hash(key[0], key[1]))
-	}
-	testresult.SetPasses(&sum, r.passed)
+	testresult.SetPasses(&sum, r.index.passes())
 	return sum
 }
 

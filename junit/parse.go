@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,10 +20,13 @@ import (
 
 // Limits on reports.
 const (
-	MaxSize  = 32 << 20 // bytes
+	MaxSize  = 32 << 20 // bytes that Parse reads
 	MaxDepth = 64       // nested elements
 	MaxTests = 100_000  // in all reports of one attempt
 )
+
+// maxAdded limits the size of a report that Reports.Add reads, in bytes.
+const maxAdded = 256 << 20
 
 // result is the outcome of a test.
 type result int
@@ -42,29 +46,35 @@ type testCase struct {
 
 	file       string // the test's source file, if the report names it
 	outerSuite string // the enclosing testsuite, which some tools name after the file
+
+	scope, host string // see identity.go
+	state       *testState
+}
+
+// suite describes the enclosing suites. An inner suite's attributes replace those of an outer one.
+type suite struct {
+	name, file, host string
+	scopeFile, path  string // the parts of a scope: the file, and the names of all enclosing suites
 }
 
 // parser parses one report.
 type parser struct {
-	xml     *xml.Decoder
+	xml     *xmlfile.Decoder
 	secrets *mask.Set
 	emit    func(testCase) error // called for each test
-	suites  []string             // names of the enclosing suites
-	file    string               // the "file" of the innermost suite that has one
+	suite   suite
 	depth   int
 }
 
-var errTooLarge = fmt.Errorf("the report is larger than %d bytes", MaxSize)
-
-// limitedReader is like io.LimitedReader, but returns errTooLarge instead of io.EOF at the limit.
+// limitedReader is like io.LimitedReader, but returns an error instead of io.EOF at the limit.
 type limitedReader struct {
-	r    io.Reader
-	left int64
+	r           io.Reader
+	left, limit int64
 }
 
 func (l *limitedReader) Read(p []byte) (int, error) {
 	if l.left <= 0 {
-		return 0, errTooLarge
+		return 0, fmt.Errorf("the report is larger than %d bytes", l.limit)
 	}
 	n, err := l.r.Read(p[:min(int64(len(p)), l.left)])
 	l.left -= int64(n)
@@ -73,8 +83,8 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 
 // parse calls emit for each test in the report, and stops if emit returns an error. Secrets are masked in the tests,
 // but not in the returned error.
-func parse(r io.Reader, secrets *mask.Set, emit func(testCase) error) error {
-	decoder, err := xmlfile.NewDecoder(&limitedReader{r, MaxSize + 1})
+func parse(r io.Reader, limit int64, secrets *mask.Set, emit func(testCase) error) error {
+	decoder, err := xmlfile.NewDecoder(&limitedReader{r, limit + 1, limit})
 	if err != nil {
 		return err
 	}
@@ -112,10 +122,8 @@ func (p *parser) readSuite(start xml.StartElement) error {
 	}
 	defer func() { p.depth-- }()
 	if start.Name.Local == "testsuite" {
-		p.suites = append(p.suites, p.attr(start, "name"))
-		defer func() { p.suites = p.suites[:len(p.suites)-1] }()
-		defer func(outer string) { p.file = outer }(p.file)
-		p.file = cmp.Or(attr(start, "file"), p.file)
+		defer func(outer suite) { p.suite = outer }(p.suite)
+		p.enterSuite(start)
 	}
 	for {
 		token, err := p.token()
@@ -145,7 +153,9 @@ func (p *parser) child(start xml.StartElement) error {
 		if err != nil {
 			return err
 		}
-		return p.emit(testCase{TestCase: fsm.TestCase{Suite: p.suite(), Name: "(suite)", Text: text}, result: failed})
+		c := p.newTest(start, "(suite)")
+		c.result, c.Text = failed, text
+		return p.emit(c)
 	}
 	return p.skip()
 }
@@ -179,24 +189,37 @@ func (p *parser) skip() error {
 	return nil
 }
 
-func (p *parser) suite() string {
-	for i := len(p.suites) - 1; i >= 0; i-- {
-		if p.suites[i] != "" {
-			return p.suites[i]
-		}
+func (p *parser) enterSuite(start xml.StartElement) {
+	outer, name := p.suite, p.attr(start, "name")
+	p.suite = suite{
+		name:      cmp.Or(name, outer.name),
+		file:      cmp.Or(xmlfile.Attr(start, "file"), outer.file),
+		host:      cmp.Or(shorten(oneLine(p.attr(start, "hostname"))), outer.host),
+		scopeFile: cmp.Or(scopeName(p.attr(start, "file")), outer.scopeFile),
+		path:      joinScope(outer.path, scopeName(name)),
 	}
-	return ""
+}
+
+// newTest returns a test of the current suite.
+func (p *parser) newTest(start xml.StartElement, name string) testCase {
+	class := cmp.Or(p.attr(start, "classname"), p.suite.name)
+	scope := []string{cmp.Or(scopeName(p.attr(start, "file")), p.suite.scopeFile), p.suite.path}
+	scope = slices.DeleteFunc(scope, func(part string) bool { return part == class })
+
+	return testCase{
+		TestCase:   fsm.TestCase{Suite: class, Name: name},
+		file:       cmp.Or(xmlfile.Attr(start, "file"), p.suite.file),
+		outerSuite: p.suite.name,
+		scope:      joinScope(scope...),
+		host:       p.suite.host,
+	}
 }
 
 // readTestCase reads a testcase element to its end.
 func (p *parser) readTestCase(start xml.StartElement) error {
-	c := testCase{TestCase: fsm.TestCase{Suite: p.attr(start, "classname"), Name: p.attr(start, "name")}}
-	c.Time = parseSeconds(attr(start, "time"))
-	c.file, c.outerSuite = cmp.Or(attr(start, "file"), p.file), p.suite()
-	if c.Suite == "" {
-		c.Suite = p.suite()
-	}
-	if notRun(attr(start, "status")) || notRun(attr(start, "result")) {
+	c := p.newTest(start, p.attr(start, "name"))
+	c.Time = parseSeconds(xmlfile.Attr(start, "time"))
+	if notRun(xmlfile.Attr(start, "status")) || notRun(xmlfile.Attr(start, "result")) {
 		c.result = skipped
 	}
 	for {
@@ -275,16 +298,7 @@ func (p *parser) failureText(start xml.StartElement) (string, error) {
 
 // attr returns an attribute's value, masked and trimmed.
 func (p *parser) attr(e xml.StartElement, name string) string {
-	return strings.TrimSpace(maskSecrets(p.secrets, attr(e, name)))
-}
-
-func attr(e xml.StartElement, name string) string {
-	for _, a := range e.Attr {
-		if a.Name.Local == name {
-			return a.Value
-		}
-	}
-	return ""
+	return strings.TrimSpace(maskSecrets(p.secrets, xmlfile.Attr(e, name)))
 }
 
 const maxTestTime = 1000 * time.Hour

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/codepr/narwhal/fsm"
@@ -32,9 +31,11 @@ type Reports struct {
 
 	durations durationTotals
 
-	sum    fsm.TestReport
-	failed map[[2]string]bool       // failed tests; true once a test of the same name has passed
-	passed map[uint32]time.Duration // the longest duration of each passed test, by hash
+	index             testIndex
+	reruns            reruns
+	failures, slowest []testCase
+
+	sum    fsm.TestReport // without its lists of tests
 	broken int
 	tests  int
 	added  bool
@@ -47,7 +48,7 @@ var errTooManyTests = fmt.Errorf("the reports have more than %d tests", MaxTests
 func (r *Reports) Add(name string, in io.Reader) {
 	r.added = true
 	tests := r.tests
-	err := parse(in, r.Secrets, r.addTest)
+	err := r.read(in, maxAdded)
 	syntax, isSyntax := errors.AsType[*xml.SyntaxError](err)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF) || isSyntax && syntax.Msg == "unexpected EOF":
@@ -84,8 +85,13 @@ func (r *Reports) Report() *fsm.TestReport {
 // Parse reads one report. If it cannot read the report to its end, it returns the tests read so far and an error.
 func Parse(in io.Reader) (fsm.TestReport, error) {
 	var r Reports
-	err := parse(in, nil, r.addTest)
+	err := r.read(in, MaxSize)
 	return r.finish(r.sum), err
+}
+
+func (r *Reports) read(in io.Reader, limit int64) error {
+	defer r.reruns.endReport()
+	return parse(in, limit, r.Secrets, r.addTest)
 }
 
 func (r *Reports) addTest(c testCase) error {
@@ -102,6 +108,8 @@ func (r *Reports) addTest(c testCase) error {
 		c.Name = testresult.Unnamed
 	}
 	c.Text = display.Truncate(c.Text, fsm.MaxFailureText)
+	c.state = r.index.add(&c)
+
 	r.sum.Time += c.Time
 	switch c.result {
 	case skipped:
@@ -110,53 +118,29 @@ func (r *Reports) addTest(c testCase) error {
 	case failed:
 		r.fail(c)
 	case passed:
-		r.pass(c)
+		r.sum.Passed++
+		r.reruns.addPass(c)
 	}
 	if c.Time > 0 {
 		c.Text = ""
-		r.sum.Slowest = insertSlowest(r.sum.Slowest, c.TestCase)
+		r.slowest = insertSlowest(r.slowest, c)
 	}
 	return nil
 }
 
+// fail records a failure. It counts even if a rerun passes, because two different tests may share a name.
 func (r *Reports) fail(c testCase) {
 	r.sum.Failed++
-	if len(r.sum.Failures) < fsm.MaxFailures {
-		r.sum.Failures = append(r.sum.Failures, c.TestCase)
-	}
-	if r.failed == nil {
-		r.failed = make(map[[2]string]bool)
-	}
-	if key := [2]string{c.Suite, c.Name}; !r.failed[key] {
-		r.failed[key] = false
-	}
-}
-
-// pass records a passed test. If a test of the same name failed earlier, it is marked as flaky, because tools report
-// a rerun as a second test. The failure still counts, because two different tests may share a name.
-func (r *Reports) pass(c testCase) {
-	r.sum.Passed++
-	if r.passed == nil {
-		r.passed = make(map[uint32]time.Duration)
-	}
-	if c.exactName {
-		hash := testresult.Hash(c.Suite, c.Name)
-		r.passed[hash] = max(r.passed[hash], c.Time)
-	}
-	key := [2]string{c.Suite, c.Name}
-	if passedSince, failedBefore := r.failed[key]; failedBefore && !passedSince && c.exactName {
-		r.failed[key] = true
-		c.flaky, c.Text = true, ""
-	}
-	if c.flaky && len(r.sum.Flaky) < fsm.MaxFlaky {
-		r.sum.Flaky = append(r.sum.Flaky, c.TestCase)
+	r.reruns.addFailure(c)
+	if len(r.failures) < fsm.MaxFailures {
+		r.failures = append(r.failures, c)
 	}
 }
 
 // insertSlowest adds c to the list of slowest tests, which is sorted by descending time. On a tie, the earlier test
 // comes first.
-func insertSlowest(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
-	i, _ := slices.BinarySearchFunc(slowest, c, func(a, b fsm.TestCase) int {
+func insertSlowest(slowest []testCase, c testCase) []testCase {
+	i, _ := slices.BinarySearchFunc(slowest, c, func(a, b testCase) int {
 		return cmp.Or(cmp.Compare(b.Time, a.Time), -1)
 	})
 	if i == fsm.MaxSlowest {

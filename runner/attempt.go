@@ -178,6 +178,8 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 		lost.LogUnwritten = o.LogUnwritten // a full disk can cause both
 		return lost, nil
 	}
+
+	r.addMergeBase(a, &o, sysLog.logf)
 	return o, nil
 }
 

@@ -18,7 +18,7 @@ const (
 )
 
 // truncateOutcome shrinks an outcome to fit in a Raft log entry. It omits the least important data first: test
-// durations, then test output, then test names, then steps. The message lists the omitted data.
+// durations and covered lines, then test output, then test names, then steps. The message lists the omitted data.
 func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	o.Message = display.Truncate(o.Message, maxMessage)
 	o.Steps = slices.Clone(o.Steps)
@@ -28,6 +28,10 @@ func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	}
 	if outcomeSize(o) <= maxOutcome {
 		return o
+	}
+	if o.Coverage != nil {
+		o.Coverage = new(*o.Coverage)
+		o.Coverage.Lines = nil
 	}
 	if o.Durations = nil; o.Tests != nil && outcomeSize(o) > maxOutcome {
 		o.Tests = withoutTestOutput(*o.Tests)

@@ -52,7 +52,7 @@ func (at *archiveTransfer) summarizeCoverage(ctx context.Context, t executor.Tas
 		}
 	}
 	err := at.eachReport(ctx, t, coverage.ArchiveFile, func(name string, r io.Reader) {
-		if err := reports.Add(r); err != nil && ctx.Err() == nil {
+		if err := reports.Add(name, r); err != nil && ctx.Err() == nil {
 			warn(name, err)
 		}
 	})

@@ -19,7 +19,7 @@ func TestCoverageSummary(t *testing.T) {
 		"a.info": "SF:a.js\nDA:1,1\nDA:2,0\nDA:3,0\nend_of_record\n", "b.info": "SF:a.js\nDA:1,1\nDA:2,1\nDA:3,0\nend_of_record\n",
 	}
 	fx.writeOutput(task, coverage.ArchiveFile, reports)
-	if o := fx.mustCollect(task, passedOutcome); o.Coverage == nil || *o.Coverage != (fsm.Coverage{Covered: 2, Total: 3}) {
+	if o := fx.mustCollect(task, passedOutcome); o.Coverage == nil || o.Coverage.Covered != 2 || o.Coverage.Total != 3 {
 		t.Errorf("with two reports: %+v", o.Coverage)
 	}
 	reports["c.info"] = "SF:a.js\nDA:"

@@ -175,13 +175,14 @@ func (c *cluster) finish(job fsm.JobID, n int, o fsm.Outcome) {
 
 // outcome returns the outcome with these results: "+a" is a passed test, "-a" a failed one and "~a" a skipped one.
 // "!lint" is a failed step and "=lint" a passed one. "counts" reduces the report to its totals, "reused" makes it that
-// of job 1.1, and "canceled", "shortage" and "errored" set the status.
+// of job 1.1, and "canceled", "shortage" and "errored" set the status. "+a@f" is a test in the file f.
 func outcome(results string) fsm.Outcome {
 	o, reports := fsm.Outcome{Status: fsm.Passed}, junit.Reports{}
 	for word := range strings.FieldsSeq(results) {
 		if child, ok := map[byte]string{'+': "", '-': "<failure/>", '~': "<skipped/>"}[word[0]]; ok {
+			name, file, _ := strings.Cut(word[1:], "@")
 			reports.Add("report.xml", strings.NewReader(
-				fmt.Sprintf(`<testsuite name="s"><testcase name=%q time="1">%s</testcase></testsuite>`, word[1:], child)))
+				fmt.Sprintf(`<testsuite name="s"><testcase name=%q file=%q time="1">%s</testcase></testsuite>`, name, file, child)))
 		}
 		if status, ok := map[byte]fsm.Status{'=': fsm.Passed, '!': fsm.Failed}[word[0]]; ok {
 			o.Steps = append(o.Steps, fsm.StepResult{Name: word[1:], Status: status})

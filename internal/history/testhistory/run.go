@@ -146,9 +146,23 @@ func resultOf(s subject, a *fsm.Attempt) testresult.Result {
 // ran reports whether a status shows that the test ran.
 func ran(s testresult.Status) bool { return s == testresult.Passed || s == testresult.Failed }
 
+// recordedAs returns the name that t has in the group's reports. It has no scope in those of older releases, and in those
+// from before a second test got its name.
+func (g *jobGroup) recordedAs(t testresult.Test) testresult.Test {
+	hasRun := func(t testresult.Test) bool {
+		return slices.ContainsFunc(g.runs, func(r Run) bool { return ran(t.In(r.Attempt.Tests).Status) })
+	}
+	if plain, ok := t.WithoutScope(); ok && !hasRun(t) && hasRun(plain) {
+		return plain
+	}
+	return t
+}
+
 // result returns the result of s in the group's build. That is the latest run of s, or a failure if it ran in several
 // shards and failed in one.
 func (g *jobGroup) result(s subject) (found Result) {
+	s.test = g.recordedAs(s.test)
+
 	var decided *fsm.Job
 	for _, r := range g.runs {
 		if r.Job == decided {

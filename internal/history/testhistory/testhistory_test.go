@@ -40,6 +40,9 @@ func TestMarksOfTests(t *testing.T) {
 	checkScenarios(t, marks, map[string]scenario{
 		"new and existing":             {"main a|t: +x +y; main b|t: +x -y; pr c|t: -x -y", "x new failure 2; y also fails on main 2"},
 		"on main":                      {"main a|t: +x +y; main b|t: +x -y; main c|t: -x -y", "x new failure 2; y already failing 2"},
+		"one name in two files":        {"main a|t: -x@f +x@g; pr b|t: -x@f -x@g", "x also fails on main 1; x new failure 1"},
+		"stored without its file":      {"main a|t: +x; main b|t: -x; main c|t: -x@f +x@g; pr d|t: -x@f +x@g", "x also fails on main 2"},
+		"moved to another file":        {"main a|t: -x@f; pr b|t: -x@g", "x also fails on main 1"},
 		"no base":                      {"dev a|t: +x; pr b|t: -x", ""},
 		"added test":                   {"main a|t: +y; pr b|t: -x", "x new failure 1"},
 		"fixed on main":                {"main a|t: -x; main b|t: +x; pr c|t: -x", "x new failure 2"},

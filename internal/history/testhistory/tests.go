@@ -14,9 +14,9 @@ func (w *Window) Results(t testresult.Test) (results []Result) {
 	recordedIn := make(map[string]bool)
 	for _, b := range w.builds {
 		for _, g := range b.groups {
-			s, before := subject{job: g.name, test: t}, len(results)
+			s, before := subject{job: g.name, test: g.recordedAs(t)}, len(results)
 			for _, r := range g.runs {
-				if result := t.In(r.Attempt.Tests); ran(result.Status) {
+				if result := s.test.In(r.Attempt.Tests); ran(result.Status) {
 					results = append(results, Result{r, result, g.name, w.flakes.at(b, s)})
 				}
 			}

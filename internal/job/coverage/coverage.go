@@ -1,10 +1,10 @@
-// Package coverage merges a job's coverage reports: Cobertura XML, LCOV and Go profiles. The caller finds and opens the
-// files.
+// Package coverage merges coverage reports: Cobertura XML, JaCoCo XML, LCOV and Go profiles. The caller finds and opens
+// the files.
 //
 // Invariant: a line that several reports list counts once, and is covered if any of them covers it. Reports come from
 // jobs and are untrusted. Only hashes of their file names are kept, so the result cannot contain a secret.
 //
-// Start reading at [Reports.Add].
+// Start reading at [Reports.Add], which merges the reports of a job. [Total] merges those of a build.
 package coverage
 
 import (
@@ -12,7 +12,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"math"
 	"path"
@@ -20,48 +19,50 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/job/reportformat"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // ArchiveFile is the name of the archive of coverage reports in an attempt's output directory.
 const ArchiveFile = "coverage.tar.zst"
 
-const (
-	maxRegions = 2_000_000 // in all reports of an attempt; they then take about 80 MB
-	maxLine    = 1 << 20   // bytes; LCOV has the mangled names of functions
-	headSize   = 4 << 10   // bytes from which the format is detected
-)
+const maxLine = 1 << 20 // bytes; LCOV has the mangled names of functions
 
 var (
-	errTooMany   = fmt.Errorf("the reports list more than %d lines; exclude generated and vendored code", maxRegions)
 	errTruncated = errors.New("the report ends unexpectedly; check that the tool that writes it has finished")
-	errFormat    = errors.New("unknown format; write Cobertura XML, LCOV or a Go profile")
+	errFormat    = errors.New("unknown format; write Cobertura XML, JaCoCo XML, LCOV or a Go profile")
 )
-
-var seed = maphash.MakeSeed()
-
-// region is a line of a source file, or a block of a Go profile.
-type region struct {
-	file    uint64 // a hash that identifies the file
-	line    int
-	goBlock [3]int // the start column, the end line and the end column
-}
 
 // Reports merges the reports of one attempt. The zero value is ready to use.
 type Reports struct {
-	covered map[uint64]bool // by the hash of a region
-	sum     fsm.Coverage
+	fileSet
+	byKey map[fileKey]*file
+
+	origin  nameHash // the directory of the current report
+	current file     // the part of a source file that is being read
 }
 
-// Sum returns the totals so far.
-func (r *Reports) Sum() fsm.Coverage { return r.sum }
+// Sum returns the totals and the lines so far.
+func (r *Reports) Sum() fsm.Coverage {
+	files := r.distinct()
+	covered, total := count(files)
+	if total == 0 {
+		return fsm.Coverage{}
+	}
+	return fsm.Coverage{Covered: covered, Total: total, Lines: encodeLines(files)}
+}
 
-// Add reads a report, whose content shows its format. If it cannot read the report to its end, it keeps what it has
-// read and returns an error. The error may quote the report.
-func (r *Reports) Add(report io.Reader) error {
-	in := bufio.NewReaderSize(report, headSize)
-	head, err := in.Peek(headSize)
+// Add reads a report, whose content shows its format. name is its path in the workspace. If Add cannot read the report
+// to its end, it keeps the source files that it has read and returns an error. The error may quote the report.
+func (r *Reports) Add(name string, report io.Reader) error {
+	if r.isFull() {
+		return errTooMany
+	}
+	r.origin = hashName(path.Dir(name))
+	r.startFile("")
+
+	in := bufio.NewReaderSize(report, reportformat.HeadSize)
+	head, err := in.Peek(reportformat.HeadSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -70,7 +71,7 @@ func (r *Reports) Add(report io.Reader) error {
 	case text == "":
 		return errors.New("the report is empty; check the command that writes it")
 	case strings.HasPrefix(text, "<"):
-		return r.addCobertura(in)
+		return r.addXML(in)
 	case strings.HasPrefix(text, goHeader):
 		return r.addGoProfile(in)
 	default:
@@ -78,45 +79,49 @@ func (r *Reports) Add(report io.Reader) error {
 	}
 }
 
-// add records a region that has size lines or statements.
-func (r *Reports) add(at region, size int, covered bool) error {
-	key := maphash.Comparable(seed, at)
-	wasCovered, known := r.covered[key]
-	if !known {
-		if len(r.covered) == maxRegions {
-			return errTooMany
-		}
-		r.sum.Total += size
+// startFile starts a source file that its path identifies.
+func (r *Reports) startFile(name string) {
+	r.current = file{name: hashName(name), base: hashName(path.Base(name)), regions: r.current.regions[:0]}
+}
+
+// startRelativeFile starts a source file whose path is relative to an unknown directory.
+func (r *Reports) startRelativeFile(name string) {
+	r.startFile(name)
+	r.current.origin = r.origin
+}
+
+func (r *Reports) addRegion(at region) error {
+	if len(r.current.regions) == maxRegions {
+		return errTooMany
 	}
-	if covered && !wasCovered {
-		r.sum.Covered = min(r.sum.Covered+size, r.sum.Total) // two reports may disagree about the size
-	}
-	if r.covered == nil {
-		r.covered = make(map[uint64]bool)
-	}
-	r.covered[key] = covered || wasCovered
+	r.current.add(at)
 	return nil
+}
+
+// endFile merges the current source file with the earlier ones.
+func (r *Reports) endFile() error {
+	part := r.current
+	r.current = file{regions: part.regions[:0]}
+	if len(part.regions) == 0 {
+		return nil
+	}
+	if r.byKey == nil {
+		r.byKey = make(map[fileKey]*file)
+	}
+
+	key := part.key()
+	if r.byKey[key] == nil {
+		r.byKey[key] = r.newFile(&part)
+	}
+	return r.merge(r.byKey[key], &part)
 }
 
 // parseLine parses the number of a source line, and how often it ran. JavaScript tools write large counts as 1e+21,
 // and gcov writes negative ones after a race between threads.
-func parseLine(number, count string) (line int, covered, ok bool) {
-	line, err := strconv.Atoi(strings.TrimSpace(number))
+func parseLine(number, count string) (region, bool) {
+	line, err := strconv.ParseUint(strings.TrimSpace(number), 10, 32)
 	hits, hitsErr := strconv.ParseFloat(strings.TrimSpace(count), 64)
-	return line, hits > 0, err == nil && hitsErr == nil && line >= 0 && !math.IsNaN(hits)
-}
-
-// workspace matches the start of a path in a job's workspace: in a container, or with the process executor.
-var workspace = lazyregexp.New(`^(?:/narwhal|(?:/.*?)??/attempts/[^/]+)/src(?:/|$)`)
-
-// sourcePath returns the form of a path in which reports are compared, and whether the path is absolute. It removes
-// the workspace, because with the process executor that is different in each job.
-func sourcePath(name string) (clean string, absolute bool) {
-	clean = path.Clean(strings.ReplaceAll(strings.TrimSpace(name), `\`, "/"))
-	if prefix := workspace.FindString(clean); prefix != "" {
-		return "/" + clean[len(prefix):], true
-	}
-	return clean, path.IsAbs(clean)
+	return region{line: uint32(line), size: 1, covered: hits > 0}, err == nil && hitsErr == nil && !math.IsNaN(hits)
 }
 
 // eachLine calls f with each line of a text report that is not blank, without the space around it.

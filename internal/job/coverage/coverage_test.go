@@ -7,14 +7,12 @@ import (
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
-
-	"github.com/codepr/narwhal/fsm"
 )
 
 // samples returns a report in each format. Each covers 3 of 5 lines.
 func samples(t testing.TB) map[string]string {
 	all := make(map[string]string)
-	for _, name := range []string{"cobertura.xml", "lcov.info", "go.cov"} {
+	for _, name := range []string{"cobertura.xml", "lcov.info", "go.cov", "jacoco.xml"} {
 		data, err := os.ReadFile("testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
@@ -28,12 +26,12 @@ func wantSum(t *testing.T, covered, total int, reports ...string) {
 	t.Helper()
 	var r Reports
 	for _, report := range reports {
-		if err := r.Add(strings.NewReader(report)); err != nil {
+		if err := r.Add("report", strings.NewReader(report)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, want := r.Sum(), (fsm.Coverage{Covered: covered, Total: total}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
+	if got := r.Sum(); got.Covered != covered || got.Total != total {
+		t.Errorf("got %+v, want %d of %d", got, covered, total)
 	}
 }
 
@@ -88,6 +86,7 @@ func TestMerge(t *testing.T) {
 		"one source directory":      {[]string{cobertura("/attempts/7.1-1/src", "src/x.py", 1, 0), cobertura("/attempts/7.2-1/src/src", "x.py", 0, 1)}, 2, 2},
 		"the root as the source":    {[]string{cobertura("/", "attempts/7.1-1/src/x.cs", 1, 0), cobertura("/", "attempts/7.2-1/src/x.cs", 0, 1)}, 2, 2},
 		"one file in two formats":   {[]string{cobertura("/narwhal/src", "src/a.c", 1, 0), lcov("/narwhal/src/src/a.c", 0, 0)}, 1, 2},
+		"one result in two formats": {[]string{cobertura("/narwhal/src", "src/a.js", 1, 0), lcov("src/a.js", 1, 0)}, 1, 2},
 		"Go packages":               {[]string{"mode: set\nm/a.go:1.1,2.2 4 0\n", "mode: count\nm/a.go:1.1,2.2 4 7\nm/a.go:2.2,3.1 1 0\n"}, 4, 5},
 		"no code":                   {[]string{"mode: set\n", "TN:\n", "<coverage/>"}, 0, 0},
 	} {
@@ -100,7 +99,8 @@ func TestBadReports(t *testing.T) {
 	for report, want := range map[string]string{
 		" \n":                                "the report is empty",
 		`{"total": 3}`:                       "unknown format",
-		`<report name="jacoco"/>`:            "the root element is <report>",
+		"<report><line nr='1'/>":             `"nr" and "ci"`,
+		"<html/>":                            "the root element is <html>",
 		"<coverage><project/>":               "Clover",
 		all["cobertura.xml"][:600]:           "ends unexpectedly",
 		all["lcov.info"][:48]:                "ends unexpectedly",
@@ -112,7 +112,7 @@ func TestBadReports(t *testing.T) {
 		"mode: set\na:1.1,2.2 99999999999 1": "too many statements",
 		strings.Repeat("x", maxLine+1):       "line 1 is longer than",
 	} {
-		if err := new(Reports).Add(strings.NewReader(report)); err == nil || !strings.Contains(err.Error(), want) {
+		if err := new(Reports).Add("report", strings.NewReader(report)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: got %v, want %q", report, err, want)
 		}
 	}
@@ -124,7 +124,7 @@ func FuzzAdd(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, report string) {
 		var r Reports
-		_ = r.Add(strings.NewReader(report)) // most inputs are invalid
+		_ = r.Add("report", strings.NewReader(report)) // most inputs are invalid
 		if sum := r.Sum(); sum.Covered < 0 || sum.Covered > sum.Total {
 			t.Errorf("impossible result %+v", sum)
 		}
@@ -145,7 +145,7 @@ func BenchmarkAdd(b *testing.B) {
 	for name, report := range map[string]string{"lcov": lcovs.String(), "cobertura": classes.String(), "go": "mode: set\n" + blocks.String()} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if err := new(Reports).Add(strings.NewReader(report)); err != nil {
+				if err := new(Reports).Add("report", strings.NewReader(report)); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"strings"
 
@@ -48,16 +47,23 @@ func (r *Reports) addGoBlocks(blocks io.Reader) error {
 		return fmt.Errorf("%w; give each run of go test its own -coverprofile", err)
 	}
 	for _, f := range files {
-		file := maphash.String(seed, f.FileName)
-		for _, b := range f.Blocks {
-			if b.NumStmt > maxStatements {
-				return errors.New("a block has too many statements: the profile is damaged")
-			}
-			at := region{file, b.StartLine, [3]int{b.StartCol, b.EndLine, b.EndCol}}
-			if err := r.add(at, b.NumStmt, b.Count > 0); err != nil {
-				return err
-			}
+		if err := r.addGoFile(f); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+func (r *Reports) addGoFile(f *cover.Profile) error {
+	r.startFile(f.FileName)
+	for _, b := range f.Blocks {
+		if b.NumStmt > maxStatements {
+			return errors.New("a block has too many statements: the profile is damaged")
+		}
+
+		// In generated code, blocks can differ only in their ends.
+		block := uint32(b.StartCol)<<16 | uint32(uint8(b.EndLine))<<8 | uint32(uint8(b.EndCol))
+		r.current.add(region{line: uint32(b.StartLine), block: block, size: uint32(b.NumStmt), covered: b.Count > 0})
+	}
+	return r.endFile()
 }

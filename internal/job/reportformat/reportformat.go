@@ -1,4 +1,4 @@
-// Package reportformat recognizes a test or coverage report by its first bytes.
+// Package reportformat recognizes a test or coverage report by its first bytes, and normalizes the paths in it.
 //
 // Invariant: a file is a report only if it starts like one. Source code or a log that quotes a report is not.
 // Start reading at Detect.
@@ -79,7 +79,7 @@ func detectXML(head []byte) Format {
 }
 
 // nextElement returns the next start tag. Its name is empty if there is none.
-func nextElement(decoder *xml.Decoder) xml.StartElement {
+func nextElement(decoder *xmlfile.Decoder) xml.StartElement {
 	for {
 		token, err := decoder.RawToken()
 		if start, ok := token.(xml.StartElement); ok || err != nil {

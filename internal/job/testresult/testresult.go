@@ -84,6 +84,26 @@ type Test struct {
 // New returns the test with a name.
 func New(suite, name string) Test { return Test{suite, name, Hash(suite, name)} }
 
+const scopeStart = " (in "
+
+// WithScope returns the suite of a test that only its scope, such as its file, distinguishes from another test.
+func WithScope(suite, scope string) string {
+	if scope == "" {
+		return suite
+	}
+	return suite + scopeStart + scope + ")"
+}
+
+// WithoutScope returns the test as it is named in a report that does not distinguish it from another one. ok is false if
+// it has no scope.
+func (t Test) WithoutScope() (plain Test, ok bool) {
+	suite, _, ok := strings.Cut(t.Suite, scopeStart)
+	if !ok {
+		return t, false
+	}
+	return New(suite, t.Name), true
+}
+
 // Result is one test's result in a report.
 type Result struct {
 	Status Status

@@ -105,8 +105,7 @@ func (s *sanitizer) next() ([]byte, error) {
 // reference handles an "&". It replaces a numeric reference to a forbidden character with U+FFFD, and otherwise
 // passes the "&" through.
 func (s *sanitizer) reference() ([]byte, error) {
-	const longest = len("&#x0010ffff;")
-	buf, _ := s.in.Peek(longest)
+	buf, _ := s.in.Peek(maxReference)
 	end := bytes.IndexByte(buf, ';')
 	if end > 2 && buf[1] == '#' {
 		digits, base := string(buf[2:end]), 10

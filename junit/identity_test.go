@@ -1,0 +1,76 @@
+package junit_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/testresult"
+	"github.com/codepr/narwhal/joblog/mask"
+	"github.com/codepr/narwhal/junit"
+)
+
+const (
+	failingCase = `<testcase classname="c" name="pays"><failure message="no"/></testcase>`
+	passingCase = `<testcase classname="c" name="pays"/>`
+	flakyCase   = `<testcase classname="c" name="pays"><flakyFailure/></testcase>`
+	otherCase   = `<testcase classname="c" name="ships"/>`
+)
+
+func in(attribute, value, content string) string {
+	return fmt.Sprintf("<testsuite %s=%q>%s</testsuite>", attribute, value, content)
+}
+
+func summarize(reports ...string) *fsm.TestReport {
+	r := junit.Reports{Secrets: mask.New([]string{"top-secret"})}
+	for _, report := range reports {
+		r.Add("a.xml", strings.NewReader("<testsuites>"+report+"</testsuites>"))
+	}
+	return r.Report()
+}
+
+func TestTestsWithTheSameName(t *testing.T) {
+	const workspace = "/data/attempts/7.1-1/src/"
+	for name, c := range map[string]struct{ report, failure, passedSuite string }{
+		"a unique name": {in("file", "a.js", in("hostname", "3f9a", failingCase)), "c: no", ""},
+		"browsers": {
+			in("hostname", "chromium", failingCase) + in("hostname", "firefox", passingCase), "c: on chromium: no", "",
+		},
+		"flaky on another host": {
+			in("hostname", "top-secret", failingCase) + in("hostname", "b", flakyCase), "c: on ***: no", "",
+		},
+		"files": {
+			in("file", workspace+"a.js", failingCase) + `<testcase classname="c" name="pays" file="top-secret.js"/>`,
+			"c (in a.js): no", "c (in ***.js)",
+		},
+		"outer suites": {
+			in("name", "cart", in("name", "card", failingCase)) + in("name", "shop", in("name", "card", passingCase)),
+			"c (in cart › card): no", "c (in shop › card)",
+		},
+	} {
+		r := summarize(c.report)
+		f := r.Failures[0]
+		if f.Suite+": "+f.Text != c.failure || testresult.New(f.Suite, f.Name).In(r).Status != testresult.Failed {
+			t.Errorf("%s: failures %+v, flaky tests %+v", name, r.Failures, r.Flaky)
+		}
+		if c.passedSuite != "" && testresult.New(c.passedSuite, "pays").In(r).Status != testresult.Passed {
+			t.Errorf("%s: the test in %q has not passed", name, c.passedSuite)
+		}
+	}
+
+	long := strings.Repeat("n", 300)
+	r := summarize(in("name", long+"1", failingCase) + in("name", long+"2", failingCase))
+	if a, b := r.Failures[0].Suite, r.Failures[1].Suite; a == b || len(a) > 256 {
+		t.Errorf("long suites are stored as %q and %q", a, b)
+	}
+}
+
+func TestRerunInAnotherReport(t *testing.T) {
+	if r := summarize(failingCase+otherCase, passingCase); len(r.Flaky) != 1 {
+		t.Errorf("after a rerun of the failures: flaky tests %+v", r.Flaky)
+	}
+	if r := summarize(failingCase+otherCase, passingCase+otherCase); len(r.Flaky) != 0 {
+		t.Errorf("after another variant of all tests: flaky tests %+v", r.Flaky)
+	}
+}

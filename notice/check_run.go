@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -82,6 +84,9 @@ func (nt *Notifier) checkOf(ctx context.Context, status forge.Status, n *fsm.Not
 	check := forge.Check{Status: status, ExternalID: fmt.Sprint(n.Build.ID), Conclusion: conclusions[n.Build.Result()]}
 	if j := n.Job; j != nil {
 		check.ExternalID, check.Conclusion = j.Job.String(), conclusions[j.Status]
+		if j.Workflow != "" && isCheckName(j.Name) {
+			check.Name, check.FormerName = j.Name, status.Name
+		}
 		if j.Matrix > 0 {
 			check.ExternalID = fmt.Sprint(j.Job.Build)
 		}
@@ -99,6 +104,11 @@ func (nt *Notifier) checkOf(ctx context.Context, status forge.Status, n *fsm.Not
 	}
 	check.Summary = r.text(forge.MaxCheckSummary)
 	return check
+}
+
+// isCheckName reports whether a check run can have a name. Unlike that of a commit status, it can contain emoji.
+func isCheckName(name string) bool {
+	return utf8.RuneCountInString(name) <= maxStatusName && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
 // addDetails adds the failures, annotations and summaries of the jobs that a check run describes. That of a build has

@@ -1,9 +1,11 @@
 package notice
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -17,7 +19,7 @@ func TestWorkflowStatusNames(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			fx := newFixture(t)
-			forge, cloneURL := fx.startForge(kind, "right")
+			f, cloneURL := fx.startForge(kind, "right")
 			fx.plan(fx.push(cloneURL, sha), pipeline.Job{Name: "ci/test (1.26)", Pipeline: "ci", Workflow: &jobspec.Spec{
 				File: "ci.yml", Workflow: "CI", Key: "test", Title: "test (1.26)", RunsIf: jobspec.Succeeded,
 			}}, pipeline.Job{Name: "lint/lint", Pipeline: "lint", Skip: "false", Workflow: &jobspec.Spec{
@@ -26,7 +28,7 @@ func TestWorkflowStatusNames(t *testing.T) {
 			fx.runJob(1, fsm.Passed)
 			fx.startNotifier()
 			fx.waitForDelivery()
-			if got := statesByName(forge); len(got) != 3 || got[want[0]] != "success" || got[want[1]] != "success" {
+			if got := statesByName(f); len(got) != 3 || got[want[0]] != "success" || got[want[1]] != "success" {
 				t.Errorf("got %q, want the build's status and a success for %q", got, want)
 			}
 		})
@@ -43,4 +45,56 @@ func TestEventsThatShareAStatusShareALane(t *testing.T) {
 	if push := of(fsm.EventPush, "test"); push != of(fsm.EventPullRequest, "Test") || push == of(fsm.EventPush, "lint") {
 		t.Error("the lanes differ from the statuses")
 	}
+}
+
+// titledJobs returns the jobs of a workflow with these names at GitHub.
+func titledJobs(titles ...string) (jobs []pipeline.Job) {
+	for i, title := range titles {
+		key := fmt.Sprint("job", i)
+		jobs = append(jobs, pipeline.Job{Name: "ci/" + key, Pipeline: "ci", Workflow: &jobspec.Spec{
+			File: "ci.yml", Workflow: "CI", Key: key, Title: title, RunsIf: jobspec.Succeeded,
+		}})
+	}
+	return jobs
+}
+
+func TestOnlyCheckRunsKeepEmoji(t *testing.T) {
+	titles := []string{"🧪 Tests", "⚙\ufe0f Build", "👩\u200d💻 Review", "two  spaces"}
+	for _, permission := range []string{"write", ""} {
+		fx, f := startApp(t, permission, false)
+		fx.plan(fx.push(f.CloneURL("acme/api"), sha), titledJobs(titles...)...)
+		fx.startNotifier()
+		fx.waitForDelivery()
+
+		for _, title := range titles {
+			_, isCheck := f.LatestCheckRuns(sha)[title]
+			_, isStatus := statesByName(f)[statusName(title)]
+			if isCheck != (permission == "write") || isStatus == isCheck {
+				t.Errorf("checks=%q: %q is a check run: %t, a status: %t", permission, title, isCheck, isStatus)
+			}
+		}
+	}
+}
+
+func TestCheckRunOfAnEarlierReleaseIsCompleted(t *testing.T) {
+	const title = "🧪 Tests"
+	fx, f := startApp(t, "write", false)
+	client, err := forge.New(forge.Config{Kind: fsm.KindGitHub, APIURL: f.URL + f.Path(), AppID: f.App.ID, Secret: f.App.Key()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	known, err := client.(forge.App).Checks(t.Context(), "acme/api", sha)
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := forge.Check{Status: forge.Status{SHA: sha, Name: statusName(title)}}
+	if _, err := client.(forge.App).SetCheck(t.Context(), "acme/api", known, old); err != nil {
+		t.Fatal(err)
+	}
+
+	fx.plan(fx.push(f.CloneURL("acme/api"), sha), titledJobs(title)...)
+	fx.runJob(1, fsm.Passed)
+	fx.startNotifier()
+	fx.waitForDelivery()
+	wantChecks(t, f, map[string]string{"": "success 1", title: "success 1.1"})
 }

@@ -19,6 +19,8 @@ const (
 // Check is a check run. The Description of its Status is the title.
 type Check struct {
 	Status
+	// FormerName is the name that an earlier release has given to the check run. An unfinished one is renamed.
+	FormerName string
 	// Conclusion is set if State is a result. It is GitHub's word, such as "success", "neutral" or "cancelled".
 	Conclusion string
 	// ExternalID comes back in the webhook for a re-run.
@@ -89,6 +91,11 @@ func newCommitChecks(runs []*github.CheckRun, statuses []*github.RepoStatus) *Co
 // SetCheck creates a new check run unless an unfinished one has the name. GitHub does not reopen a completed run, and
 // shows the newest of each name.
 func (g *gitHubApp) SetCheck(ctx context.Context, repo string, known *CommitChecks, c Check) (code int, err error) {
+	if id, ok := known.open[c.FormerName]; ok && known.open[c.Name] == 0 {
+		delete(known.open, c.FormerName)
+		known.open[c.Name] = id
+	}
+
 	update := c.request()
 	err = g.call(ctx, repo, func(api *github.Client, owner, name string) (err error) {
 		var run *github.CheckRun

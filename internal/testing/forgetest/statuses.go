@@ -134,8 +134,8 @@ func (f *Forge) validate(s *Status) (status int, message string) {
 		return http.StatusUnprocessableEntity, "state does not have a valid value"
 	case utf8.RuneCountInString(s.Description) > maxDescription:
 		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", maxDescription)
-	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
-		return http.StatusUnprocessableEntity, "description contains a four-byte character"
+	case f.Kind == "github" && strings.ContainsFunc(s.Context+s.Description, func(r rune) bool { return r > 0xFFFF }):
+		return http.StatusUnprocessableEntity, "context or description contains a four-byte character"
 	case f.Kind == "github" && f.countStatuses(s) >= maxGitHubStatuses:
 		return http.StatusUnprocessableEntity, "the commit has the maximum number of statuses with this context"
 	case strings.ContainsRune(s.Description, 0):

@@ -53,13 +53,13 @@ func (in *instance) header() (pipeline.Job, error) {
 // title returns GitHub's name for the job. The values of the matrix are appended unless "name" has an expression.
 func (in *instance) title() (string, error) {
 	if !expr.HasExpression(expr.Str(in.job.Name)) {
-		return display.Line(in.combination.title(cmp.Or(in.job.Name, in.job.ID)), maxLine), nil
+		return titleLine(in.combination.title(cmp.Or(in.job.Name, in.job.ID))), nil
 	}
 	name, err := in.scope.Text(in.job.Name)
 	if name = strings.TrimSpace(name); name == "" || err != nil {
 		name = in.combination.title(in.job.ID)
 	}
-	return display.Line(name, maxLine), err
+	return titleLine(name), err
 }
 
 // plan returns the job of a declaration that has steps. After an error it continues, because a placeholder needs the

@@ -75,7 +75,7 @@ func (d *decl) single(runsIf jobspec.States) pipeline.Job {
 	if text, ok := d.textIfKnown(d.scope, title, "github", "vars", "inputs"); ok {
 		title = text
 	}
-	job := d.newJob(d.level, d.job.ID, display.Line(cmp.Or(title, d.job.ID), maxLine))
+	job := d.newJob(d.level, d.job.ID, titleLine(cmp.Or(title, d.job.ID)))
 	job.Needs, job.Workflow.RunsIf = d.after, runsIf
 	job.Disabled = d.scope.Disables(d.job.If)
 	if allowed, err := toBool(d.job.ContinueOnError, false); err == nil {

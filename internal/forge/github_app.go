@@ -102,32 +102,49 @@ func outdatesInstallation(err error) bool {
 // findInstallation reads and caches the installation that covers a repository. If that is the same as old, which may
 // be nil, it keeps old's token.
 func (g *gitHubApp) findInstallation(ctx context.Context, owner, name string, old *installation) (*installation, error) {
-	found, _, err := g.api.Apps.GetRepositoryInstallation(ctx, owner, name)
+	found, err := g.readInstallation(ctx, owner, name)
 	if err != nil {
 		return nil, fmt.Errorf("find the App's installation for %s/%s: %w", owner, name, err)
 	}
-	in, err := g.signIn(found)
+	api, err := g.signIn(found.ID)
 	if err != nil {
 		return nil, err
 	}
+
+	in := &installation{id: found.ID, api: api, permissions: found.Permissions, readAt: time.Now()}
 	if old != nil && old.id == in.id && maps.Equal(old.permissions, in.permissions) {
 		in.api = old.api
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.byOwner[strings.ToLower(found.GetAccount().GetLogin())] = in // not owner, if the repository was transferred
+	g.byOwner[strings.ToLower(found.Account.Login)] = in // not owner, if the repository was transferred
 	return in, nil
 }
 
-func (g *gitHubApp) signIn(found *github.Installation) (*installation, error) {
-	tokens, err := ghinstallation.New(g.transport, g.cfg.AppID, found.GetID(), []byte(g.cfg.Secret))
+// installationRecord replaces the library's type, which drops the permissions that it does not know.
+type installationRecord struct {
+	ID          int64
+	Account     struct{ Login string }
+	Permissions map[string]string
+}
+
+func (g *gitHubApp) readInstallation(ctx context.Context, owner, name string) (found installationRecord, err error) {
+	req, err := g.api.NewRequest(ctx, http.MethodGet, "repos/"+owner+"/"+name+"/installation", nil)
+	if err == nil {
+		_, err = g.api.Do(req, &found)
+	}
+	return found, err
+}
+
+// signIn returns a client that is authenticated as an installation.
+func (g *gitHubApp) signIn(id int64) (*github.Client, error) {
+	tokens, err := ghinstallation.New(g.transport, g.cfg.AppID, id, []byte(g.cfg.Secret))
 	if err != nil {
 		return nil, err
 	}
+
 	tokens.BaseURL = g.transport.baseURL()
-	api, err := newGitHubAPI(g.transport, tokens)
-	permissions := recode[map[string]string](found.GetPermissions())
-	return &installation{id: found.GetID(), api: api, permissions: permissions, readAt: time.Now()}, err
+	return newGitHubAPI(g.transport, tokens)
 }
 
 // installations returns the installations that are not suspended.
@@ -155,12 +172,12 @@ func (g *gitHubApp) Repositories(ctx context.Context) ([]Repository, error) {
 	}
 	var all []Repository
 	for _, found := range installations {
-		in, err := g.signIn(found)
+		api, err := g.signIn(found.GetID())
 		if err != nil {
 			return nil, err
 		}
 		repos, err := gitHubPages(func(page *github.ListOptions) ([]*github.Repository, *github.Response, error) {
-			list, resp, err := in.api.Apps.ListRepos(ctx, page)
+			list, resp, err := api.Apps.ListRepos(ctx, page)
 			return list.GetRepositories(), resp, err
 		})
 		if err != nil {
@@ -183,9 +200,7 @@ func (g *gitHubApp) CloneLogin(ctx context.Context, repo string) (user, password
 		return gitHubGitUser, token.GetToken(), nil
 	}
 	err = g.requestToken(ctx, repo, func(in *installation, _, name string) (err error) {
-		token, _, err = g.api.Apps.CreateInstallationToken(ctx, in.id, &github.InstallationTokenOptions{
-			Repositories: []string{name}, Permissions: &github.InstallationPermissions{Contents: new("read")},
-		})
+		token, err = g.newToken(ctx, in, name, map[string]string{"contents": "read"})
 		return err
 	})
 	if err != nil {

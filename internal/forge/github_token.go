@@ -2,8 +2,8 @@ package forge
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -46,10 +46,7 @@ func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Toke
 				request[key], granted[scope] = level, level
 			}
 		}
-		opts := &github.InstallationTokenOptions{
-			Repositories: []string{name}, Permissions: recode[*github.InstallationPermissions](request),
-		}
-		created, _, err := g.api.Apps.CreateInstallationToken(ctx, in.id, opts)
+		created, err := g.newToken(ctx, in, name, request)
 		if err != nil {
 			return err
 		}
@@ -61,6 +58,25 @@ func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Toke
 		token = Token{Value: created.GetToken(), ExpiresAt: created.GetExpiresAt().UTC(), Permissions: granted}
 		return nil
 	})
+	return token, err
+}
+
+// newToken creates a token for one repository. The library's request has no field for some permissions.
+func (g *gitHubApp) newToken(
+	ctx context.Context, in *installation, name string, permissions map[string]string,
+) (token *github.InstallationToken, err error) {
+	body := struct {
+		Repositories []string          `json:"repositories"`
+		Permissions  map[string]string `json:"permissions"`
+	}{[]string{name}, permissions}
+
+	req, err := g.api.NewRequest(ctx, http.MethodPost, fmt.Sprintf("app/installations/%d/access_tokens", in.id), body)
+	if err != nil {
+		return nil, err
+	}
+
+	token = new(github.InstallationToken)
+	_, err = g.api.Do(req, token)
 	return token, err
 }
 
@@ -118,16 +134,4 @@ func (g *gitHubApp) RevokeToken(ctx context.Context, token string) error {
 		return nil
 	}
 	return err
-}
-
-// permissionSet is either form of an installation's permissions.
-type permissionSet interface {
-	map[string]string | *github.InstallationPermissions
-}
-
-// recode converts between the library's struct of permissions and a map by their JSON names.
-func recode[To, From permissionSet](from From) (to To) {
-	data, _ := json.Marshal(from) // both forms hold only strings, so neither call can fail
-	_ = json.Unmarshal(data, &to)
-	return to
 }

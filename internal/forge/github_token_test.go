@@ -4,8 +4,11 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/codepr/narwhal/internal/job/credential"
 )
 
 func TestAppTokenHasOnlyTheRequest(t *testing.T) {
@@ -60,5 +63,22 @@ func TestTokenWorksUntilItIsRevoked(t *testing.T) {
 	}
 	if _, err = job.Repository(t.Context(), "acme/api"); StatusCode(err) != http.StatusUnauthorized {
 		t.Errorf("a revoked token: %v", err)
+	}
+}
+
+func TestAppTokenCanHaveEveryScope(t *testing.T) {
+	fake, client := startApp(t, time.Hour)
+	request := TokenRequest{Repo: "acme/api", Permissions: make(map[string]string)}
+	for _, scope := range credential.Scopes {
+		request.Permissions[scope] = "read"
+		fake.SetAppPermission(strings.ReplaceAll(scope, "-", "_"), "write")
+	}
+
+	token, err := client.(App).CreateToken(t.Context(), request)
+	must(t, err)
+
+	issued := fake.InstallationTokens()[0].Permissions
+	if !maps.Equal(token.Permissions, request.Permissions) || len(issued) != len(credential.Scopes)+1 {
+		t.Errorf("the token reports %v, and has %v", token.Permissions, issued)
 	}
 }

@@ -18,6 +18,8 @@ import (
 const (
 	// settingTokenCeiling holds a credential.Ceiling. Only the cluster's admins set it.
 	settingTokenCeiling = "token-permissions"
+	// settingWorkflowPermissions is the level that a workflow's job without "permissions" asks for.
+	settingWorkflowPermissions = "workflow-permissions"
 
 	sealedInJobToken SealedKind = "job_token"
 )
@@ -40,22 +42,39 @@ func (p policy) restrictsToken(repo string) bool {
 }
 
 // usesRestrictedToken reports whether a job asks for such a permission.
-func (p policy) usesRestrictedToken(j *Job) bool {
-	request, _ := j.tokenRequest()
+func (p policy) usesRestrictedToken(b *Build, j *Job) bool {
+	request, _ := p.tokenRequest(b, j)
 	return p.tokenCeiling(j.Repo).Favors(request)
 }
 
 // tokenRequest returns the permissions that a job asks for. The defaults of actions read the token, so a job with
 // actions wants one even if it has no permissions.
-func (j *Job) tokenRequest() (request credential.Permissions, wanted bool) {
+func (p policy) tokenRequest(b *Build, j *Job) (request credential.Permissions, wanted bool) {
 	request = j.Spec.Credentials.ForgePermissions()
 	switch {
 	case j.workflow() == nil && !j.expressionsReadToken():
 		return request, len(request.Listed()) > 0
+	case request == nil && j.workflow() != nil && p.writesByDefault(b):
+		return credential.Permissions{credential.AnyScope: credential.Write}, true
 	case request == nil:
 		return defaultPermissions, true
 	}
 	return request, true
+}
+
+// writesByDefault applies settingWorkflowPermissions. As on GitHub, it does not cover forks and bots.
+func (p policy) writesByDefault(b *Build) bool {
+	if p.version < stateversion.SafeDefaults {
+		return false
+	}
+
+	for _, scope := range SecretScopes(b.Commit.Repo) {
+		if setting, ok := p.settings.Get(nameKey(scope, settingWorkflowPermissions)); ok {
+			_, isBot := p.botOf(b)
+			return setting.Value == credential.Write.String() && !isBot && !p.isFork(b)
+		}
+	}
+	return false
 }
 
 // expressionsReadToken reports whether a job of narwhal.yml has an action or an expression that reads the token.
@@ -68,7 +87,7 @@ func (s *State) grantForgeToken(g *grant.Grant, b *Build, j *Job) {
 	usesStored := s.limitStoredToken(g, b, j)
 	s.policy().grantRegistryToken(g, b, j, usesStored)
 
-	request, wanted := j.tokenRequest()
+	request, wanted := s.policy().tokenRequest(b, j)
 	if usesStored || !wanted {
 		return
 	}

@@ -130,3 +130,30 @@ func TestJobTokenSurvivesUntilItIsDeleted(t *testing.T) {
 		t.Errorf("after the deletion: %q", got)
 	}
 }
+
+func TestWorkflowsThatWriteByDefault(t *testing.T) {
+	job, push := workflowJob("ci/release"), request(EventPush, mainRef, nil)
+	ofBot := request(EventPush, topicRef, func(add *AddBuild) { add.Commit.Pusher = "dependabot[bot]" })
+	for name, c := range map[string]struct {
+		job  pipeline.Job
+		add  Command
+		want string
+	}{
+		"protected ref":   {job, push, "contents: write, issues: write"},
+		"other ref":       {job, request(EventPush, topicRef, nil), "contents: read, issues: write"},
+		"bot":             {job, ofBot, "contents: read"},
+		"own permissions": {withPermissions(job, credential.Permissions{"issues": credential.Read}), push, "issues: read"},
+	} {
+		env := newAppEnv(t)
+		env.configure("", settingTokenCeiling, "contents=read,issues=write,contents=write:protected", "")
+		env.configure("acme/**", settingWorkflowPermissions, "write", "")
+
+		g := env.JobGrant(env.plan(c.add, atHead, c.job))
+		if got := g.ForgeToken.Permissions.String(); got != c.want || len(g.Withheld) > 0 {
+			t.Errorf("%s: got %q and withheld %v, want %q", name, got, g.Withheld, c.want)
+		}
+		if needsAdmin := g.Shell.Reason != "" && g.Shell.Scope == ""; needsAdmin != (c.add.AddBuild.Commit.Ref == mainRef) {
+			t.Errorf("%s: shell = %+v", name, g.Shell)
+		}
+	}
+}

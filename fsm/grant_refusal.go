@@ -144,7 +144,7 @@ func (p policy) privileges(b *Build, j *Job) (all []limit, privileged bool) {
 	if p.hasProtectedIdentity(b, j) {
 		all = append(all, limit{protectedOnly, j.Repo})
 	}
-	if (p.usesRestrictedCapability(j) || p.usesRestrictedToken(j)) && p.whyRefused(capabilityLimit, b) == "" {
+	if (p.usesRestrictedCapability(j) || p.usesRestrictedToken(b, j)) && p.whyRefused(capabilityLimit, b) == "" {
 		all = append(all, capabilityLimit)
 	}
 	if len(all) == 0 && !privileged || p.certainlyRefused(b, j) {

@@ -209,6 +209,12 @@ func jobSettings() []Definition {
 			Summary: "The most that a job's token from a GitHub App may do: none, or entries as [SCOPE=]read|write[:protected]",
 		},
 		{
+			Name: "workflow-permissions", Kind: KindChoice, Scope: Anywhere, Default: "read", Restricted: true,
+			Label: "GITHUB_TOKEN of workflows without permissions", Section: accessSection,
+			Options: []Option{{"read", "Read contents"}, {"write", "Read and write"}},
+			Summary: "What the token of a workflow's job without permissions may do, within token-permissions",
+		},
+		{
 			Name: AllowTriggers, Kind: KindList, Scope: Anywhere, check: checkTriggerSources,
 			Label: "Triggers from other repositories", Section: accessSection, Example: "acme/*",
 			Summary: "Repositories whose jobs may start builds of this one: names, OWNER/* or *",

@@ -24,6 +24,8 @@ var settingValues = map[string]string{
 	"skip-workflows":      "*",
 	"build-cache":         "go",
 	"bots":                "dependabot[bot]=*,update-bot=*",
+
+	"workflow-permissions": "write",
 }
 
 var settingNames = slices.Sorted(maps.Keys(settingValues))

@@ -20,6 +20,8 @@ type Deletion struct {
 	Head string `json:"head,omitempty"`
 	// Tag is set instead of Branch and Head. Only this package's queues get such a deletion.
 	Tag string `json:"tag,omitempty"`
+	// Dequeued repeats Head if GitHub's merge queue has discarded the branch without merging it.
+	Dequeued string `json:"dequeued,omitempty"`
 }
 
 // subject names the ref in messages.
@@ -30,9 +32,17 @@ func (d Deletion) subject() string {
 	return "branch " + d.Branch
 }
 
+// reason describes the deletion in the record of its webhook.
+func (d Deletion) reason() string {
+	if d.Dequeued != "" {
+		return "the merge queue discarded " + d.subject()
+	}
+	return "the push deleted " + d.subject()
+}
+
 // Key returns the deletion's message ID in the commit queue.
 func (d Deletion) Key() string {
-	sum := sha256.Sum256([]byte(d.Repo + "\x00" + d.Branch + "\x00" + d.Head + d.Tag))
+	sum := sha256.Sum256([]byte(d.Repo + "\x00" + d.Branch + "\x00" + d.Head + d.Tag + d.Dequeued))
 	return "deletion-" + hex.EncodeToString(sum[:16])
 }
 
@@ -48,8 +58,10 @@ func CheckDeletion(d Deletion) error {
 	if err := checkRef("branch", "refs/heads/"+d.Branch); err != nil {
 		return err
 	}
-	if d.Head != "" {
-		return checkSHA(d.Head)
+	for _, sha := range []string{d.Head, d.Dequeued} {
+		if err := checkSHA(sha); sha != "" && err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -80,7 +92,7 @@ func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d
 	if superseded(d) {
 		return false, nil
 	}
-	drop := &fsm.DropSchedules{Repo: d.Repo, Branch: d.Branch, Tag: d.Tag, By: fsm.ByWebhook}
+	drop := &fsm.DropSchedules{Repo: d.Repo, Branch: d.Branch, Tag: d.Tag, Dequeued: d.Dequeued, By: fsm.ByWebhook}
 	result, err := p.Propose(ctx, fsm.Command{At: time.Now().UTC(), DropSchedules: drop})
 	if err == nil {
 		err = result.Err

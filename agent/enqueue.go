@@ -38,7 +38,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 	defer cancel()
 	outcome := inbox.Outcome{Status: inbox.Accepted}
 	if event.deleted != nil {
-		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted "+event.deleted.subject()
+		outcome.Key, outcome.Reason = event.deleted.Key(), event.deleted.reason()
 		if err = forget(ctx, h.queue, *event.deleted, d.ForgeID); errors.Is(err, activity.ErrIgnored) {
 			return inbox.Outcome{Status: inbox.Ignored, Reason: outcome.Reason}, nil
 		}

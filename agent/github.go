@@ -145,6 +145,9 @@ var queueBranch = lazyregexp.New(`/pr-([0-9]{1,9})-[0-9a-f]+$`)
 // Before stays empty: base_sha is the previous entry of the queue, and a path filter that
 // started there would miss the changes of the other pull requests in the group.
 func fromMergeGroup(e *github.MergeGroupEvent) parsedEvent {
+	if d, ok := discardedGroup(e); ok {
+		return parsedEvent{deleted: &d}
+	}
 	if e.GetAction() != "checks_requested" {
 		return parsedEvent{ignored: "the merge group action " + oneLine(e.GetAction(), 40) + " does not start a build"}
 	}
@@ -159,6 +162,16 @@ func fromMergeGroup(e *github.MergeGroupEvent) parsedEvent {
 		c.PullRequest, _ = strconv.Atoi(found[1]) // at most nine digits
 	}
 	return parsedEvent{commit: c}
+}
+
+// discardedGroup returns the deletion of a merge group whose result is no longer needed. The commit of a merged group
+// is on the base branch, so its remaining jobs still count.
+func discardedGroup(e *github.MergeGroupEvent) (_ Deletion, ok bool) {
+	head := fsm.Commit{Ref: e.GetMergeGroup().GetHeadRef(), SHA: e.GetMergeGroup().GetHeadSHA()}
+	isDiscarded := e.GetAction() == "destroyed" && (e.GetReason() == "dequeued" || e.GetReason() == "invalidated")
+
+	d := Deletion{Repo: e.GetRepo().GetFullName(), Branch: head.Branch(), Head: head.SHA, Dequeued: head.SHA}
+	return d, isDiscarded && head.InMergeQueue()
 }
 
 func author(names ...string) string {

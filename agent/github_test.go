@@ -21,11 +21,22 @@ func TestMergeGroup(t *testing.T) {
 	if written := fsm.New().CacheScopes(got)[0]; written != "pull/"+want.Ref {
 		t.Errorf("the build writes to cache scope %s, want the pull request's scope", written)
 	}
+}
 
-	var q recordingQueue
-	destroyed := editedPayload(t, "merge_group", "checks_requested", "destroyed")
-	status, body, _ := post(t, testConfig(), &q, githubRequest("merge_group", destroyed, acmeSecret))
-	if status != http.StatusOK || len(q.commits) > 0 {
-		t.Errorf("destroyed group: response %d %s, queued %v", status, body, q.commits)
+func TestDestroyedMergeGroup(t *testing.T) {
+	discarded := &Deletion{
+		Repo: "acme/api", Branch: "gh-readonly-queue/main/pr-17-" + beforeSHA, Head: headSHA, Dequeued: headSHA,
+	}
+	for reason, want := range map[string]*Deletion{"dequeued": discarded, "invalidated": discarded, "merged": nil} {
+		destroyed := editedPayload(t, "merge_group", "checks_requested", `destroyed", "reason": "`+reason)
+		if got, err := parseGitHub("merge_group", []byte(destroyed)); err != nil || !reflect.DeepEqual(got.deleted, want) {
+			t.Errorf("%s: got %+v, %v", reason, got.deleted, err)
+		}
+
+		var q recordingQueue
+		status, body, _ := post(t, testConfig(), &q, githubRequest("merge_group", destroyed, acmeSecret))
+		if status >= http.StatusMultipleChoices || len(q.commits) > 0 {
+			t.Errorf("%s: response %d %s, queued %v", reason, status, body, q.commits)
+		}
 	}
 }

@@ -306,6 +306,8 @@ type DropSchedules struct {
 	By     string `json:"by"`
 	// Tag, instead of Branch, reports a deleted tag. It has no schedules, but its results stop counting.
 	Tag string `json:"tag,omitempty" since:"12"`
+	// Dequeued is the head of Branch if GitHub's merge queue has discarded it. Its builds are canceled.
+	Dequeued string `json:"dequeued,omitempty" since:"12" optional:"true"`
 }
 
 // UpdateRefs records the result of polling a remote. Each update is a compare-and-swap on the stored SHA, so a push

@@ -90,6 +90,7 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 		return nil
 	}
 
+	tx.cancelMergeGroup(c)
 	tx.deleteSchedules(c.Repo, c.Branch, c.By)
 	if tx.version >= stateversion.Heads {
 		tx.markUnscheduled(c.Repo, c.Branch)

@@ -128,6 +128,13 @@ func (w *world) enqueue(a *action) {
 	for _, d := range both {
 		w.deliver(d)
 	}
+
+	if a.Claim { // the actor takes the pull request out again
+		w.deliver(delivery{"github", "merge_group", appRepo, object{
+			"action": "destroyed", "reason": "dequeued", "repository": repoObject(appRepo, cloneURL(appRepo)),
+			"merge_group": object{"head_ref": branch.name, "head_sha": head.sha},
+		}})
+	}
 }
 
 // dispatchable describes the workflows among the files of a commit that a request can start.

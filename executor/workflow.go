@@ -43,6 +43,8 @@ func (t *Task) loadWorkflow() *fsm.Outcome {
 	if err != nil {
 		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: fmt.Sprintf("%s: %v", spec.File, err)}
 	}
+
+	t.workflow.Contexts = event.WithJob(t.workflow.Contexts, spec, t.Ref.Job.Build, t.Env["NARWHAL_URL"])
 	return nil
 }
 

@@ -18,6 +18,7 @@ func (w *Workflow) Unsupported() (errs, warnings pipeline.Errors) {
 	r.unsupportedEvents(w.On)
 	r.filterPatterns(w.source.get("on"))
 	r.unsupportedSettings(w.source)
+	r.unfilledContexts(w.source, w.eventWithoutWebhook())
 	for i := range w.Jobs {
 		r.unsupportedJob(w, &w.Jobs[i])
 	}
@@ -36,6 +37,7 @@ func (w *Workflow) UnsupportedIn(job *Job) pipeline.Errors {
 func (a *Action) Unsupported() (errs, warnings pipeline.Errors) {
 	r := &report{path: a.path, warnings: slices.Clone(a.warnings)}
 	r.unsupportedSteps(a.source.get("runs", "steps"))
+	r.unfilledContexts(a.source, "")
 	return Sorted(r.errs), Sorted(r.warnings)
 }
 

@@ -45,6 +45,13 @@ var unsupportedCases = []struct {
 	{file: inSteps("- uses: github/codeql-action/init@v3")},
 	{file: inSteps("- uses: ./../x"), err: "6:13 leaves the repository", inJob: true},
 	{file: inSteps("- {run: a, background: true}"), err: "6:16 same time", inJob: true},
+	{file: inSteps("- run: echo $GITHUB_SERVER_URL/a/b/actions/runs/$GITHUB_RUN_ID"), warning: "6:12 job.build_url"},
+	{file: inSteps("- run: echo https://github.com/a/b/actions/runs/${{ github.run_id }}"), warning: "6:12 job.build_url"},
+	{file: inSteps("- run: echo https://github.com/a/b/actions/runs/123")},
+	{file: inSteps("- run: gh api repos/a/b/actions/runs/$GITHUB_RUN_ID")},
+	{file: inSteps("- {if: job.check_run_id, run: a}"), warning: "6:12 job.check_run_id"},
+	{file: inSteps("- run: echo check_run_id ${{ toJSON(job) }} ${{ github.actor_id }}")},
+	{file: "on: workflow_dispatch\nenv: {A: '${{ github.actor_id }}'}\n" + oneJob, warning: "2:10 no webhook"},
 	{file: inSteps("- wait-all:"), err: "6:7 same time", inJob: true},
 	{file: inSteps("- parallel: [{run: a}]"), err: "6:7 same time", inJob: true},
 }

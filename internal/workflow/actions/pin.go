@@ -50,6 +50,7 @@ type Steps struct {
 func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) error {
 	spec := job.StepRuntime()
 	spec.Actions, spec.Checkouts, spec.Docker = nil, nil, nil
+	spec.Called.Pin(steps.Origin)
 	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: defaultServer(r.settings(), spec.File),
 		placeholder: job.Deferred != nil, ofWorkflow: job.Workflow != nil}
 	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, reached: expr.True, values: values{

@@ -22,6 +22,8 @@ type Spec struct {
 	RunsIf States `json:"runs_if,omitempty"`
 	// Calls has an entry for each ID in Key before the job's own, outermost first. The job runs only if they all start.
 	Calls []Call `json:"calls,omitempty"`
+	// Called is the reusable workflow that has the job's steps. It is zero if Calls is empty, or if it is not known.
+	Called Source `json:"called,omitzero" since:"12" optional:"true"`
 	// Environments lists those to which the jobs of a placeholder can deploy.
 	Environments []string `json:"environments,omitempty"`
 	// MaxParallel limits the running jobs of a matrix. 0 means no limit.

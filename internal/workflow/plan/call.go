@@ -147,6 +147,16 @@ func remoteName(from source) string {
 	return uses.Repo + "/" + from.path + "@" + uses.Ref
 }
 
+// called returns jobspec.Spec.Called for the jobs of a level. Input.Prepare pins it.
+func (lv level) called() jobspec.Source {
+	if len(lv.Calls) == 0 {
+		return jobspec.Source{}
+	}
+
+	uses, _ := jobspec.ParseUses(lv.Repo) // zero for the build's own repository
+	return jobspec.Source{Repo: uses.Repo, Path: lv.Path, Ref: uses.Ref}
+}
+
 // inputs returns the inputs context of the called workflow. It is complete even if there is an error.
 func (in *instance) inputs(declared []workflow.Input) (inputs expr.Value, failure error) {
 	fields := make([]expr.Field, len(declared))

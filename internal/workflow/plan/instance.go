@@ -83,6 +83,7 @@ func (in *instance) plan() pipeline.Job {
 	fail(&job, in.at("services", in.setServices(&job)))
 	fail(&job, in.setProgram(&job, lateEnv))
 	job.Steps, job.Credentials = in.stepNames(), in.credentials()
+	job.Workflow.Called = in.level.called()
 	in.warnWithheldIDTokens()
 	steps := Steps{Repo: in.level.Repo, File: in.file.Path, List: in.job.Steps, Contexts: in.scope.Contexts}
 	if !in.ended {

@@ -21,7 +21,7 @@ import (
 // absolute, as the steps see them.
 type Job struct {
 	Program workflow.Program `json:"program"`
-	// Contexts is an object with github, vars, matrix, strategy, inputs and needs.
+	// Contexts is an object with github, vars, matrix, strategy, inputs, needs and the constant part of job.
 	Contexts expr.Value `json:"contexts,omitzero"`
 
 	// Root contains the workspace and the job's other directories. It may be empty.

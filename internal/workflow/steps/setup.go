@@ -108,7 +108,7 @@ func (r *runner) runnerContext(debug bool) expr.Value {
 }
 
 func (r *runner) jobContext() expr.Value {
-	job := expr.Map(text("status", statusSuccess))
+	job := expr.Map(text("status", statusSuccess)).Merge(r.job.Contexts.Get("job"))
 	if !r.Hooks.Container.IsNull() {
 		job = job.With("container", r.Hooks.Container)
 	}

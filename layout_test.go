@@ -136,7 +136,7 @@ var mayImport = map[string]string{
 
 	"pipeline/sketch":         "",
 	"internal/job/buildcache": "",
-	"junit":                   "fsm internal/job/reportformat internal/job/testresult internal/lib/xmlfile joblog/mask",
+	"junit":                   "fsm internal/job/reportformat internal/job/testoutput internal/job/testresult internal/lib/xmlfile joblog/mask",
 
 	// Workflows
 	"internal/workflow/expr":    "",
@@ -207,10 +207,14 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs
+	"internal/job/reportfinder": "archive internal/job/reportformat",
+	"internal/job/testoutput":   "fsm joblog joblog/ansi",
+
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
+		internal/job/reportfinder internal/job/testoutput
 		joblog junit link pipeline runner/internal/failure internal/job/grant
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
@@ -219,13 +223,13 @@ var mayImport = map[string]string{
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
 		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
-		internal/lib/cgroupmem
+		internal/lib/cgroupmem internal/job/reportfinder
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
-		internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
+		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr

@@ -41,6 +41,7 @@ func TestWorkflowScenarios(t *testing.T) {
 		"retry":             (*workflowSuite).testRetryOfFailedJob,
 		"environment":       (*workflowSuite).testEnvironment,
 		"upload":            (*workflowSuite).testUpload,
+		"detected tests":    (*workflowSuite).testDetectedTests,
 		"one fetch":         (*workflowSuite).testActionIsFetchedOnce,
 		"moved tag":         (*workflowSuite).testMovedTag,
 		"action host down":  (*workflowSuite).testActionHostDown,

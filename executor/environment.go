@@ -76,7 +76,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 	s := supervise.Task{
 		Dir: dir, Timeout: spec.Timeout, Grace: grace, LogLimit: logLimit,
 		Restore: t.Restore, Caches: t.Caches, Artifacts: artifacts(spec.Artifacts),
-		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit,
+		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit, DetectReports: t.Work.DetectReports,
 		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit, MaskKey: t.MaskKey.Public(),
 	}
 	if !t.Work.FromFork() { // as with secrets, the variables stay unset

@@ -23,6 +23,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/addmask"
+	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/supervise"
@@ -92,7 +93,7 @@ const (
 	InDir         = supervise.InDir
 	OutDir        = supervise.OutDir
 	ArtifactsFile = "artifacts.tar.zst"
-	JUnitFile     = "junit.tar.zst"
+	JUnitFile     = reportfinder.TestsFile
 )
 
 // CheckpointFile returns the name in OutDir of the checkpoint after the step with the given index.

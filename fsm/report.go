@@ -2,7 +2,7 @@ package fsm
 
 import "time"
 
-// TestReport summarizes an attempt's JUnit reports.
+// TestReport summarizes an attempt's JUnit reports, or the tests in its output.
 type TestReport struct {
 	Passed  int           `json:"passed"`
 	Failed  int           `json:"failed"` // failures and errors
@@ -21,11 +21,17 @@ type TestReport struct {
 	PassTimes []byte `json:"-" cbor:"pass_times,omitempty" since:"11" optional:"true"`
 	// Broken explains what is missing from the report: files that could not be read, and details that were omitted.
 	Broken []string `json:"broken,omitempty"`
+	// FromOutput is true if the tests were read from the log, which may not list those that passed. Passes then also
+	// identifies the suites that ran to their end.
+	FromOutput bool `json:"from_output,omitempty" since:"12" optional:"true"`
 }
 
 // CountsOnly returns a report with only the totals of r. reason is recorded in Broken.
 func (r *TestReport) CountsOnly(reason string) *TestReport {
-	return &TestReport{Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped, Time: r.Time, Broken: []string{reason}}
+	return &TestReport{
+		Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped, Time: r.Time, Broken: []string{reason},
+		FromOutput: r.FromOutput,
+	}
 }
 
 // TestCase is one test in a report.

@@ -226,6 +226,9 @@ type Work struct {
 	// Workflow is set for a plan job, and for a job whose Spec has a StepRuntime.
 	Workflow *jobspec.Assignment `json:"workflow,omitempty"`
 
+	// DetectReports makes the node search for the reports that Spec does not list, and for tests in the log.
+	DetectReports bool `json:"detect_reports,omitempty"`
+
 	// The settings of the repository. If one is zero, the node's flag or the default applies.
 	Variables     map[string]string `json:"variables,omitempty"`      // the pipeline's env overrides them
 	CABundle      string            `json:"ca_bundle,omitempty"`      // PEM certificates that git and the job also trust

@@ -102,16 +102,10 @@ func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, lo
 // collect saves the job's test reports, artifacts and caches, and returns the updated outcome. It fails only if ctx
 // is done, and can then be called again.
 func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
-	if spec := t.Work.Spec.Artifacts; spec != nil {
-		if len(spec.JUnit) > 0 {
-			o.Tests, o.Durations = at.summarizeTests(ctx, t)
-		}
-		if len(spec.Coverage) > 0 {
-			o.Coverage = at.summarizeCoverage(ctx, t, logf)
-		}
-		if len(artifactsToSave(spec, o.Status)) > 0 {
-			o = at.collectArtifacts(ctx, t, o, logf)
-		}
+	at.collectReports(ctx, t, &o, logf)
+
+	if spec := t.Work.Spec.Artifacts; spec != nil && len(artifactsToSave(spec, o.Status)) > 0 {
+		o = at.collectArtifacts(ctx, t, o, logf)
 	}
 	if t.Work.Spec.RunsActions() {
 		o = at.collectUploads(ctx, t, o, logf)

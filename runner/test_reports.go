@@ -10,12 +10,28 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/coverage"
+	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/junit"
 )
 
-// reportLimits limit the unpacked test reports of one job, and its coverage reports.
-var reportLimits = archive.Limits{Bytes: 256 << 20, Entries: 10_000}
+// collectReports adds the job's tests and coverage to its outcome.
+func (at *archiveTransfer) collectReports(ctx context.Context, t executor.Task, o *fsm.Outcome, logf logFunc) {
+	spec := t.Work.Spec.Artifacts
+	declaresTests := spec != nil && len(spec.JUnit) > 0
+	declaresCoverage := spec != nil && len(spec.Coverage) > 0
+
+	if declaresTests || t.Work.DetectReports {
+		o.Tests, o.Durations = at.summarizeTests(ctx, t)
+	}
+	if t.Work.DetectReports {
+		o.Tests = withPrintedTests(ctx, t, o, declaresTests)
+	}
+
+	if declaresCoverage || t.Work.DetectReports {
+		o.Coverage = at.summarizeCoverage(ctx, t, logf)
+	}
+}
 
 // summarizeTests summarizes the job's JUnit reports, with its secrets masked. It returns nil if there are none.
 // Unreadable reports are listed in the summary. For a parallel job, it also returns the durations of the tests.
@@ -29,11 +45,15 @@ func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) 
 	if err != nil {
 		summary.Broken("test reports", err)
 	}
-	r := summary.Report()
-	if !t.SecretsKnown() {
-		r = r.CountsOnly("test details were omitted because the job's secrets could not be decrypted to mask them")
+	return withoutUnmasked(t, summary.Report()), summary.Durations(fsm.MaxDurations / max(shards, 1))
+}
+
+// withoutUnmasked reduces a report to its counts if the job has secrets that this node cannot mask.
+func withoutUnmasked(t executor.Task, r *fsm.TestReport) *fsm.TestReport {
+	if r == nil || t.SecretsKnown() {
+		return r
 	}
-	return r, summary.Durations(fsm.MaxDurations / max(shards, 1))
+	return r.CountsOnly("test details were omitted because the job's secrets could not be decrypted to mask them")
 }
 
 // summarizeCoverage merges the job's coverage reports. It returns nil if they list no code. An unreadable report
@@ -74,7 +94,7 @@ func (at *archiveTransfer) eachReport(ctx context.Context, t executor.Task, file
 	if err != nil {
 		return err
 	}
-	err = archive.Each(ctx, f, reportLimits, func(e archive.Entry, r io.Reader) error {
+	err = archive.Each(ctx, f, reportfinder.Limits, func(e archive.Entry, r io.Reader) error {
 		if e.Mode.IsRegular() {
 			add(e.Path, r)
 		}

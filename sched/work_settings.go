@@ -17,6 +17,7 @@ func addSettings(w *link.Work, s *fsm.State, j *fsm.Job) {
 		w.Protocols = protocols
 	}
 	if w.Spec != nil {
+		w.DetectReports, _ = values.Bool(settings.DetectReports)
 		if tools := s.BuildCacheTools(j); !slices.Equal(tools, w.Spec.BuildCache) {
 			spec := *w.Spec
 			spec.BuildCache, w.Spec = tools, &spec

@@ -15,6 +15,14 @@ func (r *run) stepLog(i int) sink {
 	return r.stepLogs[i]
 }
 
+// maskWithReports masks a value that the node may not know, in the log and in the job's reports.
+func (r *run) maskWithReports(value string) {
+	if r.addedMasks.Add(value) != nil {
+		r.mask.Add(value)
+		r.reportsUnmasked.Store(true)
+	}
+}
+
 // checkAddedMasks fails step i if one of its values was not masked, so that later steps do not print it.
 func (r *run) checkAddedMasks(i int, res exitResult) exitResult {
 	if r.stepLogs[i] == nil || !passed(res) {

@@ -31,6 +31,10 @@ type Saved struct {
 
 // restore unpacks the job's caches, input artifacts and checkpoint. It runs before the first step.
 func (r *run) restore(ctx context.Context) error {
+	if r.reports != nil && (len(r.task.Restore) > 0 || r.task.Resume != nil) {
+		defer r.reports.Restoring()()
+	}
+
 	if slices.ContainsFunc(r.task.Steps, func(s Step) bool { return s.Checkpoint }) {
 		r.checkoutRefs = packedRefsDigest(r.task.Dir)
 	}
@@ -98,6 +102,8 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 	case ctx.Err() != nil || res.status == fsm.Canceled || !anyStepRan:
 		return res // do not delay a cancellation; a job that ran no step has no output
 	}
+	defer r.saveDetectedReports(ctx) // last, when the result is final
+
 	saveCtx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
 	if passed(res) {

@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/addmask"
+	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/commands"
@@ -47,6 +49,9 @@ type run struct {
 	ownership      *ownership // nil unless Task.Chown is set
 	values         *jobValues
 	runtime        *runtimeSteps // nil without Task.Runtime
+
+	reports         *reportfinder.Finder // nil without Task.DetectReports
+	reportsUnmasked atomic.Bool          // the node lacks a masked value, so no reports are detected
 
 	node       *channel.Client
 	buildCache buildCache // set before the first step
@@ -200,6 +205,7 @@ func (r *run) runJob(ctx context.Context) exitResult {
 		return internalError("%v", err)
 	}
 	defer closeFn()
+	defer r.startDetection()()
 	r.background.Go(r.forwardCancel)
 	res := r.runWithTimeout(ctx)
 	r.cleanUp(ctx)

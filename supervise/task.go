@@ -122,6 +122,8 @@ type Task struct {
 	// Caches are packed if all steps pass.
 	Caches    []Cache    `json:"caches,omitempty"`
 	Artifacts *Artifacts `json:"artifacts,omitempty"`
+	// DetectReports also saves the reports that the steps write, for each kind that Artifacts does not list.
+	DetectReports bool `json:"detect_reports,omitempty"`
 	// BuildCache is nil unless the job's tools use the cluster as their remote cache.
 	BuildCache *buildcache.Spec `json:"build_cache,omitempty"`
 	// CacheLimit is the maximum size of a cache archive in bytes. ArtifactsLimit is the same for the artifacts

@@ -23,7 +23,7 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 	}
 	job := r.task.runtime()
 	checkouts := r.newCheckoutMover()
-	docker := &nativedocker.Runner{Job: job, Mask: func(value string) { r.mask.Add(value) }}
+	docker := &nativedocker.Runner{Job: job, Mask: r.maskWithReports}
 	hooks.Native = func(ctx context.Context, step *steps.NativeStep) (bool, error) {
 		if handled, err := checkouts.Run(ctx, step); handled || err != nil {
 			return handled, err

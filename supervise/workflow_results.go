@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 	"github.com/codepr/narwhal/internal/workflow/results"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
@@ -13,8 +14,9 @@ import (
 
 // actionServices provides the caches, the artifacts and the tool cache to the JavaScript actions of a workflow's job.
 type actionServices struct {
-	config results.Config
-	tools  *toolcache.Cache
+	config  results.Config
+	tools   *toolcache.Cache
+	reports *reportfinder.Finder // may be nil
 
 	mu     sync.Mutex
 	server *results.Server // nil until the first action runs
@@ -33,6 +35,12 @@ func (r *run) newActionServices() *actionServices {
 			Printf: r.log.Printf,
 		},
 	}
+	if r.reports != nil {
+		s.reports = r.reports
+		s.config.Uploading = r.reports.Uploading
+		s.config.Downloading = r.reports.Downloading
+	}
+
 	err := os.MkdirAll(s.tools.Dir, 0o755)
 	if err == nil && s.tools.Dir != toolcache.StandardDir {
 		err = s.tools.Seed(toolcache.StandardDir)
@@ -55,6 +63,14 @@ func (s *actionServices) beforeAction(
 	if main {
 		after = s.tools.Restore(ctx, uses, env)
 	}
+	if main && s.reports != nil && reportfinder.Restores(uses) {
+		saveTools, restored := after, s.reports.Restoring()
+		after = func() {
+			restored()
+			saveTools()
+		}
+	}
+
 	extra = server.Env(uses, func(name string) string { return lookupEnv(env, name) })
 	if changed := nativedocker.WithoutGitHubCache(uses, env); changed != nil {
 		s.tools.Printf("the cache type=gha is not used, because BuildKit cannot reach it; use type=registry")

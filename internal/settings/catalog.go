@@ -36,6 +36,7 @@ const (
 	DefaultCPU    = "default-cpu"
 	DefaultMemory = "default-memory"
 	BuildCache    = buildcache.Setting
+	DetectReports = "detect-reports"
 	CABundle      = "ca-bundle"
 	QueueLimit    = fsm.QueueLimitSetting
 	ProtectedRefs = fsm.ProtectedRefsSetting
@@ -183,6 +184,11 @@ func jobSettings() []Definition {
 			Name: BuildCache, Kind: KindList, Scope: Anywhere, Default: buildcache.None, None: buildcache.None,
 			Label: "Build cache", Section: jobSection, Options: buildCacheOptions, check: checkBuildCache,
 			Summary: "Tools that use the cluster as their remote cache, in workflows and in jobs without build_cache",
+		},
+		{
+			Name: DetectReports, Kind: KindBool, Scope: Anywhere, Default: "true",
+			Label: "Detect tests and coverage", Section: jobSection,
+			Summary: "Find the test and coverage reports that a job writes, or else the tests in its output",
 		},
 		{
 			Name: CABundle, Kind: KindFile, Scope: Anywhere, Restricted: true, normalize: normalizeCertificates,

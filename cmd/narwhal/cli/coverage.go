@@ -31,7 +31,7 @@ pull request's target, or else the default branch.`,
 			return err
 		}
 		if len(coverage.Jobs) == 0 && !r.machineReadable() {
-			r.infof("build %d has no coverage; list the files under artifacts.reports.coverage in narwhal.yml", id)
+			r.infof("build %d has no coverage; write a report into the workspace, with detect-reports on", id)
 			return nil
 		}
 		return r.print(coverage, func(w io.Writer) { showCoverage(w, coverage) })

@@ -50,7 +50,7 @@ narwhal repo tests acme/api TestRefund --suite billing`,
 			return err
 		}
 		if len(tests.Failing)+len(tests.Flaky)+len(tests.Slow) == 0 && !r.machineReadable() {
-			r.infof("no failing, flaky or slow tests in %s; list JUnit files under artifacts.reports.junit in narwhal.yml",
+			r.infof("no failing, flaky or slow tests in %s; write JUnit files into the workspace, with detect-reports on",
 				buildsOfRef(tests.Builds, tests.Ref))
 			return nil
 		}

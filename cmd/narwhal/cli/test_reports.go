@@ -19,11 +19,11 @@ func testsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tests BUILD",
 		Short: "Show the test results of a build",
-		Long: `Show the results from a build's JUnit reports: the numbers of passed, failed and
-skipped tests, the failure messages, the slowest tests and the flaky tests. A
-test is flaky if it failed in one run of a job and passed in another with the
-same commit, ref and inputs. Each failure is marked as new, as also failing on
-the default branch, or as flaky, if that is known.`,
+		Long: `Show the results from a build's JUnit reports, or from its output: the numbers
+of passed, failed and skipped tests, the failure messages, the slowest tests and
+the flaky tests. A test is flaky if it failed in one run of a job and passed in
+another with the same commit, ref and inputs. Each failure is marked as new, as
+also failing on the default branch, or as flaky, if that is known.`,
 		Example: `narwhal build tests 42`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -33,7 +33,7 @@ the default branch, or as flaky, if that is known.`,
 			return err
 		}
 		if len(tests.Jobs) == 0 && !r.machineReadable() {
-			r.infof("build %d has no test reports; list JUnit files under artifacts.reports.junit in narwhal.yml", id)
+			r.infof("build %d has no test reports; write JUnit files into the workspace, with detect-reports on", id)
 			return nil
 		}
 		return r.print(tests, func(w io.Writer) { showTests(w, tests) })
@@ -43,7 +43,11 @@ the default branch, or as flaky, if that is known.`,
 func showTests(w io.Writer, tests api.BuildTests) {
 	terminal.Row(w, "JOB", "NAME", "PASSED", "FAILED", "SKIPPED", "TIME")
 	for _, j := range tests.Jobs {
-		terminal.Row(w, j.Job, j.Name, j.Report.Passed, j.Report.Failed, j.Report.Skipped,
+		passed := fmt.Sprint(j.Report.Passed)
+		if j.Report.FromOutput && j.Report.Passed == 0 { // go test counts them only with -v
+			passed = "-"
+		}
+		terminal.Row(w, j.Job, j.Name, passed, j.Report.Failed, j.Report.Skipped,
 			j.Report.Time.Round(time.Millisecond))
 	}
 	for _, j := range tests.Jobs {

@@ -114,7 +114,8 @@ func (b *build) passes(s subject, job string) bool {
 	passed, failed := false, false
 	for _, r := range g.runs {
 		status := resultOf(s, r.Attempt).Status
-		if status == testresult.Passed && r.Job.Name == job {
+		passedUnnamed := status == testresult.NotFailed && passedWithoutReport(r.Attempt) && len(g.jobs) == 1
+		if (status == testresult.Passed || passedUnnamed) && r.Job.Name == job {
 			return true
 		}
 		passed, failed = passed || status == testresult.Passed, failed || status == testresult.Failed

@@ -126,11 +126,23 @@ func FirstFailedStep(a *fsm.Attempt) (first int, ok bool) {
 	return first, ok
 }
 
+// passedWithoutReport reports whether an attempt has no failed step and no JUnit report. Many tools print only the tests
+// that fail, so nothing else shows that such a test is fixed.
+func passedWithoutReport(a *fsm.Attempt) bool {
+	allowedFailure := slices.ContainsFunc(a.Steps, func(s fsm.StepResult) bool { return s.Allowed })
+	return a.Status == fsm.Passed && !allowedFailure && (a.Tests == nil || a.Tests.FromOutput)
+}
+
 // resultOf returns the result of s in an attempt.
 func resultOf(s subject, a *fsm.Attempt) testresult.Result {
 	if s.isTest() {
-		return s.test.In(a.Tests)
+		result := s.test.In(a.Tests)
+		if result.Status == testresult.Unknown && passedWithoutReport(a) {
+			result.Status = testresult.NotFailed
+		}
+		return result
 	}
+
 	stepPassed := func(step fsm.StepResult) bool { return step.Name == s.step && step.Status == fsm.Passed }
 	switch step, failed := failedStep(a); {
 	case failed && step == s.step:

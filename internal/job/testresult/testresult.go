@@ -5,6 +5,7 @@
 package testresult
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
@@ -25,7 +26,7 @@ type Status string
 const (
 	Passed Status = "passed"
 	Failed Status = "failed"
-	// NotFailed means that the test is not among the failures, and that the report had no room to record a pass.
+	// NotFailed means that the test is not among the failures, and that the report does not record each pass.
 	NotFailed Status = "not_failed"
 	// NotRun means that the test was skipped, or is not in the report.
 	NotRun Status = "not_run"
@@ -44,6 +45,9 @@ func Hash(suite, name string) uint32 {
 	sum := sha256.Sum256([]byte(suite + "\x00" + name))
 	return binary.BigEndian.Uint32(sum[:])
 }
+
+// SuiteHash returns the hash with which a report from a job's output records that a suite ran to its end.
+func SuiteHash(suite string) uint32 { return Hash(suite, "") }
 
 // SetPasses stores the hashes and durations of the passed tests in the space that r has left. If not all hashes fit, it
 // keeps the lowest, so that every run keeps the same tests. It omits the durations if they would displace a hash.
@@ -124,9 +128,8 @@ func (t Test) In(r *fsm.TestReport) Result {
 		return Result{Failed, c.Time, c.Text}
 	}
 	n := len(r.Passes) / hashSize
-	at := func(i int) uint32 { return binary.BigEndian.Uint32(r.Passes[hashSize*i:]) }
-	i := sort.Search(n, func(i int) bool { return at(i) >= t.hash })
-	recorded, slow := i < n && at(i) == t.hash, t.find(r.Slowest)
+	i, recorded := searchPasses(r, t.hash)
+	slow := t.find(r.Slowest)
 	switch {
 	case !recorded && r.Failed > len(r.Failures):
 		return Result{}
@@ -136,10 +139,27 @@ func (t Test) In(r *fsm.TestReport) Result {
 		return Result{Status: Passed, Time: decodeTime(r.PassTimes[i])}
 	case recorded:
 		return Result{Status: Passed}
+	case r.FromOutput:
+		return t.notPrinted(r)
 	case n < r.Passed && (i == n || !t.hasExactName()):
 		return Result{Status: NotFailed}
 	}
 	return Result{Status: NotRun}
+}
+
+// notPrinted returns the result of a test that a job's output does not name. The job may have stopped before it.
+func (t Test) notPrinted(r *fsm.TestReport) Result {
+	if _, finished := searchPasses(r, SuiteHash(t.Suite)); finished {
+		return Result{Status: NotFailed}
+	}
+	return Result{}
+}
+
+// searchPasses returns the index that a hash has or would have in r.Passes.
+func searchPasses(r *fsm.TestReport, hash uint32) (i int, found bool) {
+	return sort.Find(len(r.Passes)/hashSize, func(i int) int {
+		return cmp.Compare(hash, binary.BigEndian.Uint32(r.Passes[hashSize*i:]))
+	})
 }
 
 func (t Test) find(list []fsm.TestCase) *fsm.TestCase {

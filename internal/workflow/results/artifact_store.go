@@ -87,7 +87,7 @@ func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint
 			return fill(func(e archive.Entry, content io.Reader) error {
 				e.Path, e.Subsets = a.Name+"/"+e.Path, a.Subset()
 				a.Bytes += e.Size
-				return add(e, content)
+				return add(e, s.Uploading.wrap(e, content))
 			})
 		})
 	})
@@ -169,7 +169,7 @@ func (s *artifactStore) open(ctx context.Context, a channel.Artifact) (*zipFile,
 		if err != nil {
 			return nil, err
 		}
-		z, err := writeZip(ctx, s.scratch, path, a.Name)
+		z, err := writeZip(ctx, s.scratch, path, a.Name, s.Downloading)
 		if err == nil {
 			s.zips.put(a.ID, z)
 		}

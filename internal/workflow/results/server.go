@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/job/loopback"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
@@ -37,6 +38,18 @@ type Config struct {
 	Mask func(values ...string)
 	// Warnf reports a problem that the clients do not show.
 	Warnf func(format string, args ...any)
+	// Uploading and Downloading see each file of an artifact. They may be nil.
+	Uploading, Downloading FileObserver
+}
+
+// FileObserver returns a reader that has the same content.
+type FileObserver func(e archive.Entry, content io.Reader) io.Reader
+
+func (o FileObserver) wrap(e archive.Entry, content io.Reader) io.Reader {
+	if o == nil {
+		return content
+	}
+	return o(e, content)
 }
 
 // Server is a running server.

@@ -76,11 +76,11 @@ const (
 
 // writeZip writes one artifact of an archive as a zip file. It reads the archive twice, because the clients unzip a
 // stream, and therefore need the size and the checksum before each file.
-func writeZip(ctx context.Context, files *scratch, from, name string) (*zipFile, error) {
+func writeZip(ctx context.Context, files *scratch, from, name string, observer FileObserver) (*zipFile, error) {
 	var sums []uint32
-	err := eachFile(ctx, from, name, func(_ archive.Entry, content io.Reader) error {
+	err := eachFile(ctx, from, name, func(e archive.Entry, content io.Reader) error {
 		sum := crc32.NewIEEE()
-		_, err := io.Copy(sum, content)
+		_, err := io.Copy(sum, observer.wrap(e, content))
 		sums = append(sums, sum.Sum32())
 		return err
 	})

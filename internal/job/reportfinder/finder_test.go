@@ -138,6 +138,12 @@ func TestReportAmongManyFiles(t *testing.T) {
 	}
 }
 
+func TestOverwrittenReportAmongManyDirectories(t *testing.T) {
+	f := start(t, fmt.Sprintf("seq %d | xargs mkdir; report target/surefire-reports/a.xml", maxOldLeaves))
+	shell(t, f.workspace, "report target/surefire-reports/a.xml")
+	expectReports(t, f, "target/surefire-reports/a.xml")
+}
+
 // BenchmarkFind searches 100,000 files in 5,000 directories, and packs the one report. Every twentieth file is XML.
 // Either all files are committed, or the job has written them.
 func BenchmarkFind(b *testing.B) {

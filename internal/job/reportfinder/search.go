@@ -5,7 +5,6 @@ package reportfinder
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"io"
 	"os"
@@ -20,7 +19,7 @@ import (
 
 // Limits on the files that are examined and are not new reports.
 const (
-	maxLikelyMisses = 2000
+	maxLikelyMisses = 1000
 	maxOtherMisses  = 500
 )
 
@@ -28,6 +27,7 @@ const (
 type search struct {
 	history history
 	root    *os.Root
+	top     int // root as a file descriptor
 	head    [reportformat.HeadSize]byte
 
 	written   []Report // sorted by name
@@ -37,64 +37,44 @@ type search struct {
 }
 
 func (s *search) run(ctx context.Context, root *os.Root) {
-	w := &walker{since: s.history.start}
-	w.walk(ctx, root)
-
-	s.root = root
-	s.checkouts = w.checkouts
-	s.truncated = w.visited.Load() > maxDirectories
-
-	var ranked [4][]*directory
-	for _, d := range w.dirs {
-		rank := d.rank()
-		ranked[rank] = append(ranked[rank], d)
+	top, err := root.Open(".")
+	if err != nil {
+		return
 	}
+	defer top.Close()
+	s.root = root
+	s.top = int(top.Fd())
+
+	w := &walker{since: s.history.start}
+	dirs := w.walk(ctx, s.top)
+	s.truncated = w.visited.Load() > maxDirectories
+	sortByRank(dirs)
 
 	likely, other := maxLikelyMisses, maxOtherMisses
-	for _, dirs := range ranked {
-		slices.SortFunc(dirs, func(a, b *directory) int {
-			return cmp.Or(a.depth-b.depth, strings.Compare(a.path, b.path))
-		})
-
-		for _, d := range dirs {
-			if !s.examineAll(ctx, d.path, d.likely, &likely) && d.changed {
-				s.truncated = true
-			}
-			s.examineAll(ctx, d.path, d.other, &other)
+	for _, d := range dirs {
+		if d.isCheckout {
+			s.checkouts = append(s.checkouts, d.path)
 		}
+		if !s.examineAll(ctx, d, d.likely, &likely) && d.changed {
+			s.truncated = true
+		}
+		s.examineAll(ctx, d, d.other, &other)
 	}
 
 	slices.SortFunc(s.written, func(a, b Report) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// rank is lower for a directory that is more likely to have a new report.
-func (d *directory) rank() (rank int) {
-	if !d.changed {
-		rank += 2
-	}
-	if d.depth > 0 && !suggestsReport(d.path) && !slices.ContainsFunc(d.likely, suggestsReport) {
-		rank++
-	}
-	return rank
-}
-
-func suggestsReport(name string) bool {
-	name = strings.ToLower(name)
-	words := []string{"junit", "report", "result", "cov", "jacoco", "test-"}
-	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(name, word) })
-}
-
 // examineAll examines files of a directory, and subtracts the misses from budget. It returns false if that runs out.
-func (s *search) examineAll(ctx context.Context, dir string, names []string, budget *int) bool {
+func (s *search) examineAll(ctx context.Context, d *directory, names []string, budget *int) bool {
 	if len(names) == 0 || *budget == 0 {
 		return len(names) == 0
 	}
 
-	parent, err := s.root.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
-	if err != nil {
+	parent, ok := d.reopen(s.top)
+	if !ok {
 		return true
 	}
-	defer parent.Close()
+	defer closeFD(parent)
 
 	slices.Sort(names)
 	for _, suggestive := range []bool{true, false} {
@@ -103,7 +83,7 @@ func (s *search) examineAll(ctx context.Context, dir string, names []string, bud
 			case suggestsReport(name) != suggestive:
 			case *budget == 0 || len(s.written) > 2*Limits.Entries || ctx.Err() != nil:
 				return false
-			case !s.examine(int(parent.Fd()), path.Join(dir, name)):
+			case !s.examine(parent, path.Join(d.path, name)):
 				*budget--
 			}
 		}
@@ -130,7 +110,7 @@ func (s *search) examine(parent int, name string) bool {
 		return false
 	}
 	n, _ := unix.Read(fd, s.head[:]) // an unreadable file has no format
-	_ = unix.Close(fd)               // opened read-only
+	closeFD(fd)
 
 	file.Format = formatOf(s.head[:max(n, 0)])
 	if file.Format == reportformat.Unknown {

@@ -19,7 +19,8 @@ const module = "github.com/codepr/narwhal/"
 // an interface, and internal/node connects them.
 var mayImport = map[string]string{
 	// Commands
-	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
+	"cmd/narwhal": `api internal/job/causetext joblog/book
+		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
 		executor fsm internal/backup internal/worker/tunnel internal/history/testhistory
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/dockerproxy
@@ -31,7 +32,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
 		cmd/narwhal/internal/localsource cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination
-		internal/doctor internal/job/outline internal/job/statustext internal/job/testlist internal/lib/backoff
+		internal/doctor internal/job/causetext internal/job/statustext internal/job/testlist internal/lib/backoff
 		internal/lib/bootstraptoken internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
 		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot
 		internal/workflow internal/workflow/lint cmd/narwhal/internal/durationflag`,
@@ -53,7 +54,7 @@ var mayImport = map[string]string{
 	"internal/node": `access agent api bucket bundle cluster copies executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/jobtoken internal/forge/repos
 		internal/worker/gateway internal/worker/tunnel internal/history internal/history/testhistory internal/identity
-		internal/job/credential internal/job/outline internal/lib/backoff
+		internal/job/causetext internal/job/credential internal/job/outline internal/lib/backoff
 		internal/lib/bootstraptoken internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
 		internal/node/activities internal/node/autoscale internal/node/connector internal/node/discovery internal/node/https
 		internal/node/latepush internal/node/mirroring internal/node/pullrequests internal/node/rotation internal/node/trigger
@@ -278,6 +279,7 @@ var mayImport = map[string]string{
 	"internal/job/workflowcmd": "",
 	"internal/job/outline":     "internal/job/workflowcmd joblog joblog/ansi",
 	"internal/job/addmask":     "joblog/mask",
+	"internal/job/causetext":   "api internal/job/outline joblog/ansi",
 	"internal/job/errorline":   "joblog/ansi",
 
 	// Storage
@@ -298,7 +300,7 @@ var mayImport = map[string]string{
 	// API and UI
 	"api": `access archive blob bundle fsm inbox internal/forge/activity internal/forge/health internal/forge/repos internal/forge/webhooksig
 		internal/history internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
-		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff
+		internal/job/coverage internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow
 		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity internal/job/buildcache

@@ -11,7 +11,9 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history/testhistory"
+	"github.com/codepr/narwhal/internal/job/errorline"
 	"github.com/codepr/narwhal/internal/job/outline"
+	"github.com/codepr/narwhal/joblog/book"
 )
 
 // causeTimeout limits the wait for a log. The failed tests are known without it.
@@ -80,50 +82,74 @@ func (h *logHandler) jobCause(ctx context.Context, in *causeInput) (*struct{ Bod
 	if prob != nil {
 		return nil, prob
 	}
-	_, stepFailed := testhistory.FirstFailedStep(&a)
-	out := JobCause{Job: id, Attempt: a.N, Failed: stepFailed || a.Status == fsm.Failed || a.Status == fsm.Errored}
 	j, _ := stateOf(ctx).Job(id) // find has checked it
-	if out.Failed {
-		out.addTests(ctx, j, a)
+
+	var marks FailureMarks
+	if hasFailed(a) && a.N == len(j.Attempts) { // only the last attempt has marks
+		marks = failureMarksOf(ctx, id.Build)
 	}
+	out := newJobCause(j, a, marks)
 	if ok {
-		h.addFromLog(ctx, &out, j, a)
+		h.indexes.addFromLog(ctx, &out, j, a)
 	}
 	return &struct{ Body JobCause }{out}, nil
 }
 
-// addTests adds the failed tests and the marks. Only the last attempt of a job has marks.
-func (c *JobCause) addTests(ctx context.Context, j *fsm.Job, a fsm.Attempt) {
-	var marks FailureMarks
-	if a.N == len(j.Attempts) {
-		marks = failureMarksOf(ctx, j.ID.Build)
+// Cause returns the cause of the last attempt of a job in state, without marks. It checks no permissions.
+func (s *Server) Cause(ctx context.Context, state *fsm.State, j *fsm.Job) JobCause {
+	a, ok := j.Current()
+	c := newJobCause(j, a, nil)
+	if ok {
+		ctx = withHistory(context.WithValue(ctx, stateKey, state), s.deps.History, state)
+		s.indexes.addFromLog(ctx, &c, j, a)
 	}
+	return c
+}
+
+// CauseInLog is Server.Cause for a caller that has the attempt's log, and no earlier builds.
+func CauseInLog(state *fsm.State, j *fsm.Job, log *book.Index) JobCause {
+	a, _ := j.Current()
+	c := newJobCause(j, a, nil)
+	c.addAnnotations(log, fsm.Commit{})
+	if c.Failed && log.Lines() > 0 {
+		job, a := withLoggedSteps(state, j, a, log)
+		c.addExcerpt(log, job, a, findFirstError(log, a))
+	}
+	return c
+}
+
+func hasFailed(a fsm.Attempt) bool {
+	_, stepFailed := testhistory.FirstFailedStep(&a)
+	return stepFailed || a.Status == fsm.Failed || a.Status == fsm.Errored
+}
+
+// newJobCause returns the parts of a cause that need no log.
+func newJobCause(j *fsm.Job, a fsm.Attempt, marks FailureMarks) JobCause {
+	c := JobCause{Job: j.ID, Attempt: a.N, Failed: hasFailed(a)}
 	c.Mark = marks.Of(j.ID, "", "")
-	if a.Tests == nil {
-		return
+	if !c.Failed || a.Tests == nil {
+		return c
 	}
+
 	for _, t := range a.Tests.Failures {
 		message := strings.TrimPrefix(strings.TrimSpace(t.Text), "Failed\n") // Go's reporters start each message so
 		c.Tests = append(c.Tests, FailedTest{t.Suite, t.Name, message, marks.Of(j.ID, t.Suite, t.Name)})
 	}
 	c.MoreTests = max(0, a.Tests.Failed-len(c.Tests))
+	return c
 }
 
 // addFromLog adds the annotations and the excerpt.
-func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a fsm.Attempt) {
+func (indexes *logIndexCache) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a fsm.Attempt) {
 	b, ok := stateOf(ctx).Build(c.Job.Build)
 	if !ok || j.Kind == fsm.KindPlan && a.Cause == fsm.CauseConfig {
 		return // the plan job's reason lists the errors in the pipeline file
 	}
 	ctx, cancel := context.WithTimeout(ctx, causeTimeout)
 	defer cancel()
-	log, err := h.indexes.index(ctx, c.Job, a, 0)
-	for _, found := range log.Outline().Annotations() {
-		if view := c.annotation(found, b.Commit); !view.Duplicate || view.File != "" || view.Title != "" {
-			c.Annotations = append(c.Annotations, view)
-		}
-	}
-	c.MoreAnnotations = log.Outline().Omitted
+	log, err := indexes.index(ctx, c.Job, a, 0)
+	c.addAnnotations(log, b.Commit)
+
 	// A partial log would show the wrong lines as the last ones. A lost attempt has no others.
 	if err != nil && (a.Cause != fsm.CauseNodeLost || log.Lines() == 0) {
 		c.LogError = err.Error()
@@ -133,15 +159,35 @@ func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a 
 		return
 	}
 	if c.Failed && log.Lines() > 0 {
-		job := jobView(stateOf(ctx), j)
-		job.useLoggedSteps(log.Outline().Headings)
-		a.Steps = withOmittedSteps(a.Steps, job.Steps)
-		c.Annotations = failedOutputOf(log, a).ownErrorsFirst(c.Annotations)
-		c.Excerpt = c.excerpt(log, a, h.indexes.firstError(c.Job, a, log))
-		if step, ok := testhistory.FirstFailedStep(&a); ok {
-			c.Excerpt.Step = stepName(job, step)
+		job, a := withLoggedSteps(stateOf(ctx), j, a, log)
+		c.addExcerpt(log, job, a, indexes.firstError(c.Job, a, log))
+		indexes.useNewLines(ctx, c.Excerpt, j, a, log)
+	}
+}
+
+func (c *JobCause) addAnnotations(log *book.Index, commit fsm.Commit) {
+	for _, found := range log.Outline().Annotations() {
+		if view := c.annotation(found, commit); !view.Duplicate || view.File != "" || view.Title != "" {
+			c.Annotations = append(c.Annotations, view)
 		}
 	}
+	c.MoreAnnotations = log.Outline().Omitted
+}
+
+func (c *JobCause) addExcerpt(log *book.Index, job Job, a fsm.Attempt, found errorline.Result) {
+	c.Annotations = failedOutputOf(log, a).ownErrorsFirst(c.Annotations)
+	c.Excerpt = c.excerpt(log, a, found)
+	if step, ok := testhistory.FirstFailedStep(&a); ok {
+		c.Excerpt.Step = stepName(job, step)
+	}
+}
+
+// withLoggedSteps returns a job and its attempt with the steps that the log has.
+func withLoggedSteps(state *fsm.State, j *fsm.Job, a fsm.Attempt, log *book.Index) (Job, fsm.Attempt) {
+	job := jobView(state, j)
+	job.useLoggedSteps(log.Outline().Headings)
+	a.Steps = withOmittedSteps(a.Steps, job.Steps)
+	return job, a
 }
 
 // withOmittedSteps returns an attempt's steps at the indexes that its log uses. A result that was too large to store

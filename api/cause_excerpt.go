@@ -28,8 +28,9 @@ type LogExcerpt struct {
 	Command      []ExcerptLine `json:"command,omitempty" doc:"First lines of the failed command"`
 	MoreCommand  int           `json:"more_command,omitempty" doc:"Number of further lines of the command"`
 	Output       []ExcerptLine `json:"output,omitempty"`
-	Line         int           `json:"line" doc:"Number of the line with the first error, or else of the last line"`
-	IsFirstError bool          `json:"is_first_error" doc:"An error was recognised; otherwise output has the last lines"`
+	Line         int           `json:"line" doc:"Number of the line with the first error, of the first new line, or else of the last line"`
+	IsFirstError bool          `json:"is_first_error" doc:"An error was recognised; otherwise output has the new or the last lines"`
+	ComparedWith *fsm.JobID    `json:"compared_with,omitempty" doc:"The last run that passed, if output has only lines that its log lacks"`
 	// Duplicate tells clients to fold or leave out the lines.
 	Duplicate bool `json:"duplicate,omitempty" doc:"A failed test or an annotation already shows the error"`
 }
@@ -78,11 +79,13 @@ func findFirstError(log *book.Index, a fsm.Attempt) errorline.Result {
 		}
 	}
 	found := finder.Result()
-	if cause := a.Steps[out.step].Cause; (cause == fsm.CauseTimeout || cause == fsm.CauseOOM) && !found.Test {
+	if wasStopped(a.Steps[out.step]) && !found.Test {
 		return errorline.Result{}
 	}
 	return found
 }
+
+func wasStopped(s fsm.StepResult) bool { return s.Cause == fsm.CauseTimeout || s.Cause == fsm.CauseOOM }
 
 // excerpt returns the failed command, and its lines around the first error or else its last lines.
 func (c *JobCause) excerpt(log *book.Index, a fsm.Attempt, found errorline.Result) *LogExcerpt {

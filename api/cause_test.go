@@ -190,3 +190,27 @@ func TestCauseWithOmittedSteps(t *testing.T) {
 		t.Errorf("excerpt = %+v, want line 2 of the second step", e)
 	}
 }
+
+func TestCauseHasTheLinesThatThePassedLogLacks(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	cleanUp := slices.Repeat([]string{"0\tremoving a file"}, 30)
+	failed := slices.Concat([]string{"0\tready in 2.5s", "0\tthe schema has drifted", "1\tanother step"}, cleanUp)
+	passed := causeAfter(t, w, fsm.Outcome{Status: fsm.Passed}, "0\tready in 1.1s", cleanUp[0]).Job
+
+	for range 2 { // an earlier failure hides nothing
+		e := causeAfter(t, w, failedStep(fsm.CauseFailure), failed...).Excerpt
+		if e.ComparedWith == nil || *e.ComparedWith != passed || e.Line != 2 || !slices.Equal(lineNumbers(e.Output), []int{2}) {
+			t.Errorf("excerpt = %+v, want line 2", e)
+		}
+	}
+
+	for name, c := range map[string]api.JobCause{
+		"a timeout":     causeAfter(t, w, failedStep(fsm.CauseTimeout), failed...),
+		"no new line":   causeAfter(t, w, failedStep(fsm.CauseFailure), cleanUp...),
+		"a known error": causeAfter(t, w, failedStep(fsm.CauseFailure), "0\ta.c:1:1: error: no type"),
+	} {
+		if c.Excerpt.ComparedWith != nil || len(c.Excerpt.Output) == 0 {
+			t.Errorf("%s: %+v", name, c.Excerpt)
+		}
+	}
+}

@@ -1,27 +1,32 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/history/testhistory"
+	"github.com/codepr/narwhal/internal/job/coverage"
 )
 
-// Limits on the search for a job's earlier coverage.
-const (
-	maxCoverageBases = 30 // builds of the base branch
-	maxRetryChain    = 30 // retries of retries
-)
-
-// BuildCoverage holds the coverage of the jobs of a build. It has no total, because jobs may cover the same lines.
+// BuildCoverage holds the coverage of a build and of its jobs.
 type BuildCoverage struct {
 	Build fsm.BuildID   `json:"build"`
 	Jobs  []JobCoverage `json:"jobs"`
+
+	Total   *TotalCoverage `json:"total,omitempty"`
+	NoTotal string         `json:"no_total,omitempty" doc:"Why the jobs could not be merged"`
+}
+
+// TotalCoverage is the coverage of all jobs of a build. A line counts once, and is covered if any job covers it.
+type TotalCoverage struct {
+	Covered int           `json:"covered"`
+	Total   int           `json:"total"`
+	Partial string        `json:"partial,omitempty" doc:"Why the figure may lack some tests, and is not compared"`
+	Base    *BaseCoverage `json:"base,omitempty" doc:"The same jobs on the base branch; absent if no recent build has them"`
 }
 
 // JobCoverage holds the coverage of the last attempt of a job.
@@ -34,13 +39,15 @@ type JobCoverage struct {
 	Base    *BaseCoverage `json:"base,omitempty" doc:"The same job on the base branch; absent if no recent build has it"`
 }
 
-// BaseCoverage is the coverage to which a job's is compared.
+// BaseCoverage is the coverage to which a job's or a build's is compared.
 type BaseCoverage struct {
 	Build   fsm.BuildID `json:"build"`
 	Branch  string      `json:"branch"`
 	Covered int         `json:"covered"`
 	Total   int         `json:"total"`
 	Change  float64     `json:"change" doc:"The job's coverage minus this one, in percentage points"`
+
+	IsMergeBase bool `json:"is_merge_base,omitempty" doc:"The build is of the newest commit that both branches contain"`
 }
 
 func registerCoverage(reg *registrar) {
@@ -57,12 +64,18 @@ func buildCoverage(ctx context.Context, in *buildInput) (*struct{ Body BuildCove
 		return nil, buildNotFound(in.ID)
 	}
 	out := BuildCoverage{Build: b.ID, Jobs: []JobCoverage{}}
-	for j := range state.Jobs(b.ID) {
+	record := state.Record(b)
+	for _, j := range record.Jobs {
 		if c, ok := coverageOf(j); ok {
 			out.Jobs = append(out.Jobs, c)
 		}
 	}
-	addBaseCoverage(ctx, b, out.Jobs)
+
+	var err error
+	if out.Total, err = totalCoverageOf(record); err != nil {
+		out.NoTotal = err.Error()
+	}
+	out.addBases(ctx, record)
 	return &struct{ Body BuildCoverage }{out}, nil
 }
 
@@ -84,71 +97,36 @@ func coverageOf(j *fsm.Job) (JobCoverage, bool) {
 	return c, true
 }
 
-// addBaseCoverage compares the jobs to those of the same name on the base branch: a pull request's target, or else the
-// default branch. It prefers the build of the commit that b's changes start from, and otherwise takes the newest one
-// before b. Only builds of that branch's head count, so no other ref and no upload can supply a base.
-func addBaseCoverage(ctx context.Context, b *fsm.Build, jobs []JobCoverage) {
-	pending := make(map[string]*JobCoverage)
-	for i := range jobs {
-		if jobs[i].Partial == "" {
-			pending[jobs[i].Name] = &jobs[i]
+// totalCoverageOf merges the coverage of a build's jobs. It returns nil if none has coverage.
+func totalCoverageOf(record *fsm.BuildRecord) (*TotalCoverage, error) {
+	var all []*fsm.Coverage
+	for _, j := range record.Jobs {
+		if a, _ := j.Current(); a.Coverage != nil {
+			all = append(all, a.Coverage)
 		}
 	}
-	if len(pending) == 0 {
-		return
+
+	covered, total, err := coverage.Total(all)
+	if err != nil || total <= 0 {
+		return nil, err
 	}
-	ref := stateOf(ctx).DefaultRef(b.Commit.Repo)
-	if b.Commit.PullRequest != 0 && b.Commit.Base != "" {
-		ref = "refs/heads/" + b.Commit.Base
-	}
-	q := history.Query{Repo: b.Commit.Repo, Ref: ref, Class: history.ClassHead, Before: sourceChosenAt(ctx, b)}
-	start, searched := cmp.Or(b.Merge.Base, b.Commit.Before), 0
-	for base := range records(ctx, q) {
-		sha := base.Build.Commit.SHA
-		if (sha != b.Commit.SHA || b.Commit.Ref != ref) && testhistory.Comparable(b, base.Build) {
-			setBaseCoverage(pending, base, start == "" || sha == start)
-		}
-		if searched++; len(pending) == 0 || searched == maxCoverageBases {
-			return
-		}
-	}
+	return &TotalCoverage{Covered: covered, Total: total, Partial: whyTotalIsPartial(record)}, nil
 }
 
-// sourceChosenAt returns the first build in b's chain of retries that ran the same code. A retry that merges a pull
-// request into a newer base runs other code.
-func sourceChosenAt(ctx context.Context, b *fsm.Build) fsm.BuildID {
-	lookup := buildLookup(ctx)
-	for range maxRetryChain {
-		if b.RetryOf == 0 {
-			break
-		}
-		retried, ok := lookup(b.RetryOf)
-		if !ok || retried.Merge.Base != b.Merge.Base {
-			break
-		}
-		b = retried
+// whyTotalIsPartial returns TotalCoverage.Partial.
+func whyTotalIsPartial(record *fsm.BuildRecord) string {
+	if !record.Build.Result().Terminal() {
+		return "the build has not finished"
 	}
-	return b.ID
-}
 
-// setBaseCoverage uses base for the pending jobs that have no base yet. If final is true, it also replaces a base,
-// and the job is no longer pending.
-func setBaseCoverage(pending map[string]*JobCoverage, base *fsm.BuildRecord, final bool) {
-	for _, j := range base.Jobs {
-		c := pending[j.Name]
-		if c == nil || c.Base != nil && !final {
-			continue
-		}
-		earlier, ok := coverageOf(j)
-		if !ok || earlier.Partial != "" {
-			continue
-		}
-		c.Base = &BaseCoverage{
-			Build: base.Build.ID, Branch: base.Build.Commit.Branch(), Covered: earlier.Covered, Total: earlier.Total,
-			Change: 100 * (float64(c.Covered)/float64(c.Total) - float64(earlier.Covered)/float64(earlier.Total)),
-		}
-		if final {
-			delete(pending, j.Name)
+	names := namesWithCoverage(record)
+	for _, j := range record.Jobs {
+		switch a, _ := j.Current(); {
+		case a.Coverage != nil && a.Coverage.Incomplete:
+			return "a report could not be read"
+		case j.Status != fsm.Passed && slices.Contains(names, testhistory.GroupName(j)): // also a shard without a report
+			return "a job did not pass"
 		}
 	}
+	return ""
 }

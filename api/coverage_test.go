@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/coverage"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -129,4 +130,66 @@ func TestCoverageBaseOfARetry(t *testing.T) {
 	third := w.pass(fsm.Commit{SHA: commitNamed("3")}, 100)
 	w.wantBase("merged again", pass(pull, merged, mergedInto("3")), third)
 	w.wantBase("retried twice", pass(old, pass(old, second, fsm.Merge{}), fsm.Merge{}), first)
+}
+
+func TestCoverageBaseIsTheMergeBase(t *testing.T) {
+	w := coverageWorld{newWorld(t, nil, "a")}
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	first := w.pass(fsm.Commit{SHA: commitNamed("1")}, 100)
+	w.add(fsm.Commit{SHA: commitNamed("2")}, fsm.Failed, fsm.Coverage{})
+	for i := range 35 {
+		w.pass(fsm.Commit{SHA: fmt.Sprintf("%040d", i+1)}, 150)
+	}
+
+	branch := fsm.Commit{SHA: commitNamed("f"), Ref: "refs/heads/topic"}
+	w.wantBase("an old merge base", w.add(branch, fsm.Passed, fsm.Coverage{MergeBase: commitNamed("1")}), first)
+	w.wantBase("a failed merge base", w.add(branch, fsm.Passed, fsm.Coverage{MergeBase: commitNamed("2")}), first)
+}
+
+// totalOf adds a build of main with one job for each result, and returns its coverage.
+func (w coverageWorld) totalOf(results ...*fsm.Coverage) (got api.BuildCoverage) {
+	w.T.Helper()
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://example.org/acme/api.git", SHA: fmt.Sprintf("%040d", w.Index),
+		Ref: "refs/heads/main", Event: fsm.EventPush,
+	}
+	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.SHA, Commit: c}}).Build
+	w.Plan(id, []string{"a", "b", "c"}[:len(results)]...)
+	for i, result := range results {
+		w.Assign(job(id, uint32(i+1)), "a")
+		w.Finish(job(id, uint32(i+1)), fsm.Outcome{Status: fsm.Passed, Coverage: result})
+	}
+
+	w.Nodes["a"].Call("GET", fmt.Sprintf("/api/v1/builds/%d/coverage", id), "").Want(200).Decode(&got)
+	return got
+}
+
+func TestCoverageOfABuild(t *testing.T) {
+	w := coverageWorld{newWorld(t, nil, "a")}
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	covers := func(line int) *fsm.Coverage {
+		var r coverage.Reports
+		report := fmt.Sprintf("SF:a.js\nDA:1,0\nDA:2,0\nDA:3,0\nDA:4,0\nDA:%d,1\nend_of_record", line)
+		if err := r.Add("lcov.info", strings.NewReader(report)); err != nil {
+			t.Fatal(err)
+		}
+		return new(r.Sum())
+	}
+
+	first := w.totalOf(covers(1), covers(1))
+	if got := w.totalOf(covers(1), covers(2), covers(3)).Total; *got != (api.TotalCoverage{Covered: 3, Total: 4}) {
+		t.Errorf("with another job: %+v", got)
+	}
+	if got := w.totalOf(covers(1), covers(2)).Total.Base; got == nil || got.Build != first.Build || got.Change != 25 {
+		t.Errorf("with the same jobs: the base is %+v", got)
+	}
+
+	large := covers(1)
+	*large.Lines = append(*large.Lines, make([]byte, 100<<10)...)
+	if got := w.totalOf(large, large); got.Total == nil {
+		t.Errorf("within the build's limit: %+v", got)
+	}
+	if got := w.totalOf(large, large, large); got.Total != nil || got.NoTotal == "" || len(got.Jobs) != 3 {
+		t.Errorf("above the build's limit: %+v", got)
+	}
 }

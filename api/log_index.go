@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -48,6 +49,8 @@ type cachedIndex struct {
 	searchMu   sync.Mutex // guards the fields below
 	searched   int64      // offset of the end of the log in which firstError was found
 	firstError errorline.Result
+
+	newLines atomic.Pointer[newLines] // nil until the log has been compared
 }
 
 func (c *logIndexCache) entry(job fsm.JobID, a fsm.Attempt) *cachedIndex {

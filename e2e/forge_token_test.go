@@ -196,6 +196,14 @@ jobs:
 	if len(run.Output.Annotations) != 1 || !strings.Contains(run.Output.Summary, "got 1") {
 		t.Errorf("output = %+v", run.Output)
 	}
+	if body := s.fake.Comments(r.path, number)[0].Body; strings.Contains(body, "got 1") || strings.Contains(body, "wrong") {
+		t.Errorf("the comment quotes a private log:\n%s", body)
+	}
+
+	r.set("pull-request-logs", "true")
+	s.fake.Rerequest(t, s.developer.Login, run)
+	run = awaitResult("failure", "Error: README:1: wrong")
+
 	must(t, os.WriteFile(fixed, nil, 0o600))
 	s.fake.Rerequest(t, s.developer.Login, run)
 	awaitResult("success", "passed")

@@ -127,7 +127,7 @@ jobs:
       - run: echo cause; exit 1
       - {run: seq 20, if: always()}
 `})
-	wantOutput(t, co.output(t, 1), `last lines of ci/test:\n.*\nnarwhal:   cause\nnarwhal: ci/test: `)
+	wantOutput(t, co.output(t, 1), `ci/test failed\n  Last lines.*:\n.*\n +\d+ \| cause\n\z`)
 }
 
 var ranLine = regexp.MustCompile(`(?m)\| ran (.*)$`)

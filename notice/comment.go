@@ -3,13 +3,21 @@ package notice
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // maxComment is below GitHub's limit of 65,536 characters, the lowest of the forges.
 const maxComment = 60_000
+
+// Limits on the causes in a comment.
+const (
+	maxCauses     = 5
+	maxCauseBytes = 6_000
+)
 
 // commentPermissions names the permission that a comment needs on each forge.
 var commentPermissions = map[fsm.TargetKind]string{
@@ -25,8 +33,27 @@ func (nt *Notifier) setComment(ctx context.Context, client forge.Client, project
 	failed := b.Result() == fsm.Failed || b.Result() == fsm.Errored
 	if failed {
 		r.failedJobs(s, b, page)
+		nt.addCauses(ctx, &r, s, b)
 	}
 	return http.StatusOK, forge.UpdateComment(ctx, client, project, b.Commit.PullRequest, r.text(maxComment), failed)
+}
+
+// addCauses adds the causes of the jobs that failed first.
+func (nt *Notifier) addCauses(ctx context.Context, r *report, s *fsm.State, b *fsm.Build) {
+	if nt.cfg.Cause == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, annotationTimeout)
+	defer cancel()
+
+	failed := slices.DeleteFunc(slices.Collect(s.Jobs(b.ID)), func(j *fsm.Job) bool { return !failsBuild(j) })
+	slices.SortStableFunc(failed, func(a, b *fsm.Job) int { return a.EndedAt.Compare(b.EndedAt) })
+	for _, j := range failed[:min(len(failed), maxCauses)] {
+		if cause := nt.cfg.Cause(ctx, s, j); cause != "" {
+			r.line("\nCause in %s:", code(j.Name))
+			r.block(display.Truncate(cause, maxCauseBytes))
+		}
+	}
 }
 
 // explainCommentResult adds the operation and the probable fix to the result of a comment that the forge refused.

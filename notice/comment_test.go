@@ -2,6 +2,7 @@ package notice
 
 import (
 	"bytes"
+	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -35,7 +36,9 @@ func TestPullRequestComment(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			fx := newFixture(t)
 			f, url := fx.startForge(kind, "right")
-			fx.startNotifier()
+			nt := fx.notifier()
+			nt.cfg.Cause = func(context.Context, *fsm.State, *fsm.Job) string { return "  ```\n  @otter\n" }
+			fx.start(nt)
 			want := func(step string, texts ...string) {
 				t.Helper()
 				fx.waitForDelivery()
@@ -55,7 +58,8 @@ func TestPullRequestComment(t *testing.T) {
 			fx.endJob(fx.pushToPullRequest(url, "2"), fsm.Outcome{Status: fsm.Passed})
 			want("before any failure")
 			fx.endJob(fx.pushToPullRequest(url, "3"), failedWith(fsm.TestCase{Suite: "api", Name: "TestParse"}))
-			want("after a failure", "[Build 3](http://narwhal.example.com/builds/3) failed", "  - `TestParse` in `api`")
+			want("after a failure", "[Build 3](http://narwhal.example.com/builds/3) failed", "  - `TestParse` in `api`",
+				"Cause in `test`:\n\n````\n  ```\n  @otter\n````")
 			older, head := fx.pushToPullRequest(url, "4"), fx.pushToPullRequest(url, "5")
 			fx.endJob(head, fsm.Outcome{Status: fsm.Passed})
 			fx.endJob(older, failedWith())
@@ -83,7 +87,8 @@ func TestRefusedCommentKeepsTheStatus(t *testing.T) {
 func TestReportKeepsUsersTextInCode(t *testing.T) {
 	outsideCode := regexp.MustCompile(`(?s)<code>.*?</code>|</?(p|pre)>|\s`)
 	for _, text := range []string{
-		"@otter", "`@otter", "a` @otter `b", "``` @otter ``", "x\n\n/close", "x\r/close", "\n```\n@otter", "<img src=x>",
+		"@otter", "`@otter", "a` @otter `b", "``` @otter ``", "x\n\n/close", "x\r/close", "a\n``\x00`\n@otter",
+		"\n```\n@otter", "<img src=x>",
 		"[a](http://example.com)", `\`, "\u202e@otter", "`\u200b` @otter", "~~~\n@otter", strings.Repeat("`", 300) + "@otter",
 	} {
 		var r report

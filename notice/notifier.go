@@ -34,6 +34,9 @@ type Config struct {
 	Series string
 	// Annotations returns the annotations in the log of an attempt, as far as it can be read. Optional.
 	Annotations func(ctx context.Context, job fsm.JobID, a fsm.Attempt) []outline.Annotation
+	// Cause returns why a job has failed, as plain text for a pull request's comment. It returns "" unless everyone who
+	// can read the pull request may read that text. Optional.
+	Cause func(ctx context.Context, s *fsm.State, j *fsm.Job) string
 	// Posted is called after each request with its start time, end time and result. It must not block. Optional.
 	Posted func(target *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, answer fsm.DeliveryResult)
 	Log    *slog.Logger

@@ -24,7 +24,9 @@ func (r *report) line(format string, args ...any) { fmt.Fprintf(r, format+"\n", 
 
 // block adds text as a code block.
 func (r *report) block(text string) {
-	if text = strings.TrimSpace(text); text != "" {
+	// Removing these bytes later could join two runs of backticks into a fence.
+	text = strings.ReplaceAll(strings.ToValidUTF8(text, ""), "\x00", "")
+	if text = strings.Trim(text, "\r\n"); strings.TrimSpace(text) != "" {
 		fence := backticks(text, 3)
 		r.line("\n%s\n%s\n%s", fence, text, fence)
 	}
@@ -61,12 +63,16 @@ func (r *report) text(limit int) string {
 	return text[:max(0, strings.LastIndexByte(text[:limit-len(more)], '\n'))] + more
 }
 
+func failsBuild(j *fsm.Job) bool {
+	return (j.Status == fsm.Failed || j.Status == fsm.Errored) && !j.Allowed()
+}
+
 // failedJobs lists the jobs of b that have failed, each with its failed tests. page is the URL of b.
 func (r *report) failedJobs(s *fsm.State, b *fsm.Build, page string) {
 	r.line("")
 	failed := 0
 	for j := range s.Jobs(b.ID) {
-		if j.Status != fsm.Failed && j.Status != fsm.Errored || j.Allowed() {
+		if !failsBuild(j) {
 			continue
 		}
 		failed++

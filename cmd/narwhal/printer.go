@@ -11,11 +11,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history/testhistory"
+	"github.com/codepr/narwhal/internal/job/causetext"
 	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/joblog/book"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -30,47 +33,24 @@ type printer struct {
 	width int             // of the column of job names, in terminal columns
 }
 
-// tag holds the prefix and the recent lines of one job.
+// tag holds the prefix and the log of one job.
 type tag struct {
 	name    string
-	code    string   // the color of the name
-	last    []string // at most lastLines lines
-	partial bool     // the last line is incomplete
-	step    int      // the step that printed the last line
-	// untilEndOf holds, by step, the value of last after the step's last line.
-	untilEndOf map[int][]string
+	code    string // the color of the name
+	attempt int    // the latest one that has printed a line
+	log     book.Index
 }
 
-// remember keeps a step's line or command for the summary.
-func (t *tag) remember(l joblog.Line) {
-	if t.partial && t.step == l.Step {
-		t.last[len(t.last)-1] += l.Text
-	} else {
-		t.last = append(t.last[max(len(t.last)-lastLines+1, 0):], l.Text)
+// remember keeps a line of the job's latest attempt for the summary.
+func (t *tag) remember(attempt int, l joblog.Line) {
+	if attempt > t.attempt {
+		t.attempt = attempt
+		t.log = book.Index{}
 	}
-	t.partial, t.step = l.Partial, l.Step
-	if t.untilEndOf == nil {
-		t.untilEndOf = make(map[int][]string)
+	if attempt == t.attempt {
+		t.log.Add(l)
 	}
-	if l.Command {
-		l.Step = l.CommandStep
-	}
-	t.untilEndOf[l.Step] = t.last
 }
-
-// linesOfFailure returns the lines that the summary repeats for a failed job. They omit the steps that ran after the
-// failure, such as post steps.
-func (t *tag) linesOfFailure(j *fsm.Job) []string {
-	a, _ := j.Current()
-	if step, ok := testhistory.FirstFailedStep(&a); ok && t.untilEndOf[step] != nil {
-		return t.untilEndOf[step]
-	}
-	return t.last
-}
-
-// lastLines is how many lines of a failed job the summary repeats. It does so only if several jobs ran, because their
-// output is then interleaved.
-const lastLines = 10
 
 // maxNameWidth is the length of the longest job name that widens the column of names.
 const maxNameWidth = 32
@@ -108,9 +88,7 @@ func (p *printer) Line(job string, attempt int, l joblog.Line) {
 		t = &tag{name: terminal.Plain(job)}
 		p.tags[job] = t
 	}
-	if l.Step != joblog.Narwhal || l.Command {
-		t.remember(l)
-	}
+	t.remember(attempt, l)
 	prefix := p.out.Paint(t.code, terminal.Pad(t.name, p.width)+" |") + " "
 	// Write errors are ignored: if the reader is gone, SIGPIPE ends the process.
 	if l.Step != joblog.Narwhal {
@@ -144,16 +122,12 @@ func (p *printer) pipelineErrors(errs pipeline.Errors) {
 	}
 }
 
-// Summary prints each job's result, then the last lines and the error of each failed job, and then the build's result.
+// Summary prints each job's result, the error of each failed job, the build's result, and last the causes.
 func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var failed []*fsm.Job
-	ran := 0
 	for j := range s.Jobs(b.ID) {
-		if len(j.Attempts) > 0 && j.Kind != fsm.KindPlan {
-			ran++
-		}
 		if j.Status == fsm.Failed || j.Status == fsm.Errored {
 			failed = append(failed, j)
 		}
@@ -165,12 +139,6 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 		}
 	}
 	for _, j := range failed {
-		if t := p.tags[j.Name]; t != nil && len(t.last) > 0 && ran > 1 {
-			fmt.Fprintf(p.err, "narwhal: last lines of %s:\n", terminal.Plain(j.Name))
-			for _, line := range t.linesOfFailure(j) {
-				fmt.Fprintf(p.err, "narwhal:   %s\n", terminal.Plain(line))
-			}
-		}
 		for line := range strings.Lines(j.Message) {
 			text := terminal.Plain(strings.TrimRight(line, "\n"))
 			if j.Kind != fsm.KindPlan {
@@ -185,6 +153,26 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 	}
 	text = statustext.WithNotRun(text, b.NotRunHere)
 	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(b.Outcome()), text))
+
+	for _, j := range failed {
+		p.printCause(s, j)
+	}
+}
+
+// printCause prints why a job has made the build fail. If no command has failed, the job's error is the whole cause.
+func (p *printer) printCause(s *fsm.State, j *fsm.Job) {
+	a, _ := j.Current()
+	t := p.tags[j.Name]
+	step, stepFailed := testhistory.FirstFailedStep(&a)
+	if !stepFailed || t == nil || t.log.Last(step) == 0 || j.Allowed() {
+		return
+	}
+
+	heading := terminal.Plain(j.Name + " " + statustext.Of(j.Status, j.Cause, j.Message))
+	fmt.Fprintf(p.err, "\n%s\n", p.err.Paint(terminal.Red, heading))
+	for line := range strings.Lines(causetext.Of(new(api.CauseInLog(s, j, &t.log)))) {
+		fmt.Fprintln(p.err, terminal.Plain(strings.TrimSuffix(line, "\n")))
+	}
 }
 
 // printResult prints one line with a job's status and duration.

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/causetext"
 	"github.com/codepr/narwhal/internal/job/outline"
+	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/notice"
 )
 
@@ -13,7 +15,7 @@ func (n *node) newNotifier() *notice.Notifier {
 	id := n.cluster.Identity()
 	cfg := notice.Config{
 		Watch: n.replica.Watch, Propose: n.proposer.Propose, URL: n.cfg.API.URL, Cluster: id.ClusterID, Series: id.Series(),
-		Open: n.openClusterSecret, Annotations: n.annotations,
+		Open: n.openClusterSecret, Annotations: n.annotations, Cause: n.commentCause,
 		Log: n.log.With("part", "notices"),
 	}
 	if n.traces != nil {
@@ -29,6 +31,20 @@ func (n *node) annotations(ctx context.Context, job fsm.JobID, a fsm.Attempt) []
 		n.log.Debug("cannot read all annotations of a job", "job", job, "error", err)
 	}
 	return log.Outline().Annotations()
+}
+
+// commentCause returns the cause of a job's failure for the comment on its pull request. The readers of a pull request
+// need no role here, so it returns "" unless the logs are public or an admin has allowed it.
+func (n *node) commentCause(ctx context.Context, s *fsm.State, j *fsm.Job) string {
+	isAllowed, _ := settings.For(s, j.Repo).Bool(settings.CommentLogs)
+	isPublic := settings.NewPolicy(s.Settings(), s.RenamedPublicRead()).IsPublic(j.Repo, n.cfg.API.PublicRead)
+	if !isAllowed && !isPublic {
+		return ""
+	}
+
+	cause := n.api.Cause(ctx, s, j)
+	cause.LogError = "" // it may name nodes
+	return causetext.Of(&cause)
 }
 
 // openClusterSecret decrypts a value that belongs to no repository, such as a forge's token.

@@ -31,6 +31,7 @@ const (
 	BuildForks    = fsm.BuildForksSetting
 	PublicRead    = "public-read"
 	Comments      = "pull-request-comments"
+	CommentLogs   = "pull-request-logs"
 
 	DefaultImage  = "default-image"
 	DefaultCPU    = "default-cpu"
@@ -121,6 +122,11 @@ func intakeSettings() []Definition {
 			Name: Comments, Kind: KindBool, Scope: Anywhere, Default: "false",
 			Label: "Comment on pull requests", Section: forgeSection,
 			Summary: "List the failed jobs and tests in one comment on each pull request",
+		},
+		{
+			Name: CommentLogs, Kind: KindBool, Scope: Anywhere, Default: "false", Restricted: true,
+			Label: "Quote private logs in the comment", Section: forgeSection,
+			Summary: "Show the cause of a failure to everyone who can read the pull request, even if the logs are not public",
 		},
 		{
 			Name: BuildForks, Kind: KindChoice, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,

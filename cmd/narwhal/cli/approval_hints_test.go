@@ -35,7 +35,7 @@ var wantHints = []string{
 func TestShowBuildListsPendingApprovals(t *testing.T) {
 	var out bytes.Buffer
 	table := terminal.NewTable(terminal.Stream{Writer: &out})
-	showBuild(table, buildAwaitingApproval(1), nil)
+	showBuild(table, buildAwaitingApproval(1))
 	if err := table.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -55,9 +55,10 @@ narwhal build 42 --template '{{.status}}'`,
 			return err
 		}
 		if err := r.print(b, func(w io.Writer) {
-			showBuild(w, b, r.causes(ctx, b))
+			showBuild(w, b)
 			showOutputs(w, b.Jobs)
 			showInputs(w, r.declaredInputs(ctx, b))
+			showCauses(w, r.causes(ctx, b))
 		}); err != nil {
 			return err
 		}
@@ -104,7 +105,7 @@ func parseBuild(text string) (fsm.BuildID, error) {
 	return fsm.BuildID(id), nil
 }
 
-func showBuild(w io.Writer, b api.Build, causes []jobCause) {
+func showBuild(w io.Writer, b api.Build) {
 	terminal.Row(w, fmt.Sprintf("build %d", b.ID), buildOutcome(&b, b.Cause))
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
@@ -148,7 +149,6 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	for _, warning := range b.Warnings {
 		terminal.Row(w, terminal.Warning("warning"), warning.String())
 	}
-	showCauses(w, causes)
 	showJobs(w, b)
 }
 

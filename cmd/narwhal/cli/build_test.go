@@ -17,7 +17,7 @@ func TestShowBuildMarksForks(t *testing.T) {
 	for _, fork := range []bool{false, true} {
 		var out strings.Builder
 		table := terminal.NewTable(terminal.Stream{Writer: &out})
-		showBuild(table, api.Build{ID: 4, Fork: fork}, nil)
+		showBuild(table, api.Build{ID: 4, Fork: fork})
 		if err := table.Flush(); err != nil || strings.Contains(out.String(), "fork") != fork {
 			t.Errorf("fork = %v: error %v, output:\n%s", fork, err, out.String())
 		}
@@ -51,7 +51,7 @@ func TestShowBuildDuringOutage(t *testing.T) {
 
 	var out strings.Builder
 	table := terminal.NewTable(terminal.Stream{Writer: &out})
-	showBuild(table, api.Build{ID: 4, Jobs: []api.Job{job}}, nil)
+	showBuild(table, api.Build{ID: 4, Jobs: []api.Job{job}})
 	if err := table.Flush(); err != nil {
 		t.Fatal(err)
 	}

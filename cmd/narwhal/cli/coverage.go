@@ -19,9 +19,9 @@ func coverageCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "coverage BUILD",
 		Short: "Show the coverage of a build",
-		Long: `Show the coverage of each job that has artifacts.reports.coverage, and its
-change in percentage points against the same job on the base branch. That is a
-pull request's target, or else the default branch.`,
+		Long: `Show the coverage of each job and of all jobs together, and its change in
+percentage points against the merge base. The base branch is a pull request's
+target, or else the default branch.`,
 		Example: `narwhal build coverage 42`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -41,10 +41,25 @@ pull request's target, or else the default branch.`,
 func showCoverage(w io.Writer, coverage api.BuildCoverage) {
 	terminal.Row(w, "JOB", "NAME", "COVERAGE", "CHANGE")
 	for _, j := range coverage.Jobs {
-		change := "not compared: " + cmp.Or(j.Partial, "no earlier result")
-		if base := j.Base; base != nil {
-			change = fmt.Sprintf("%s against %s (build %d)", display.Change(base.Change), base.Branch, base.Build)
-		}
-		terminal.Row(w, j.Job, j.Name, display.Coverage(j.Covered, j.Total), change)
+		terminal.Row(w, j.Job, j.Name, display.Coverage(j.Covered, j.Total), coverageChange(j.Base, j.Partial))
 	}
+
+	switch t := coverage.Total; {
+	case coverage.NoTotal != "":
+		fmt.Fprintf(w, "no total: %s\n", coverage.NoTotal)
+	case t != nil && len(coverage.Jobs) > 1:
+		terminal.Row(w, "", "total", display.Coverage(t.Covered, t.Total), coverageChange(t.Base, t.Partial))
+	}
+}
+
+func coverageChange(base *api.BaseCoverage, partial string) string {
+	if base == nil {
+		return "not compared: " + cmp.Or(partial, "no earlier result")
+	}
+
+	build := fmt.Sprintf("build %d", base.Build)
+	if base.IsMergeBase {
+		build += ", the merge base"
+	}
+	return fmt.Sprintf("%s against %s (%s)", display.Change(base.Change), base.Branch, build)
 }

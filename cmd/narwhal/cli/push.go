@@ -160,7 +160,7 @@ func (r *remote) watchToEnd(ctx context.Context, id fsm.BuildID) error {
 			return err
 		}
 	}
-	r.printCauses(ctx, b)
 	r.printResult(b)
+	r.printCauses(ctx, b)
 	return buildExitError(b)
 }

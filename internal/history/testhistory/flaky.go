@@ -131,7 +131,7 @@ func (g *jobGroup) keeps(job string) bool {
 // FlakyIn returns the tests of a job's report that it lists as flaky, or that are flaky in a window from ReadCommit.
 // They are sorted by name.
 func (w *Window) FlakyIn(j *fsm.Job, report *fsm.TestReport) []fsm.TestCase {
-	name, tests := groupName(j), slices.Clone(report.Flaky)
+	name, tests := GroupName(j), slices.Clone(report.Flaky)
 	for s, all := range w.flakes {
 		if s.job != name || !s.isTest() {
 			continue

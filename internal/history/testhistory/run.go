@@ -11,7 +11,7 @@ import (
 
 // subject is something that fails or passes in a job: a test or, if the job names no failed test, a step.
 type subject struct {
-	job  string // see groupName
+	job  string // see GroupName
 	test testresult.Test
 	step string // empty for a test, and for a job that failed outside its steps
 }
@@ -42,8 +42,8 @@ type jobGroup struct {
 	runs  []Run // those that took place in this build; a job's latest attempt comes first
 }
 
-// groupName returns "test" for the job "test (2/4)", and "test (1.26)" for "test (1.26, 2/4)".
-func groupName(j *fsm.Job) string {
+// GroupName returns "test" for the job "test (2/4)", and "test (1.26)" for "test (1.26, 2/4)".
+func GroupName(j *fsm.Job) string {
 	if j.Spec == nil || j.Spec.Shard.Total == 0 {
 		return j.Name
 	}

@@ -133,7 +133,7 @@ func (r Reader) newBuild(record *fsm.BuildRecord) *build {
 		if j.Kind != fsm.KindRun {
 			continue
 		}
-		name := groupName(j)
+		name := GroupName(j)
 		g := b.byName[name]
 		if g == nil {
 			g = &jobGroup{build: b, name: name}

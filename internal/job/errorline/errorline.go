@@ -4,6 +4,7 @@
 // Invariant: the work for a line is limited, and so is the total work of matching patterns, whatever the output is.
 //
 // Start reading at Finder.Add, and then at rules. To support a tool, add a rule and a sample in testdata.
+// If no rule matches, NewLines compares the output with that of a passed run.
 package errorline
 
 import (

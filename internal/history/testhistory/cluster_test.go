@@ -175,7 +175,7 @@ func (c *cluster) finish(job fsm.JobID, n int, o fsm.Outcome) {
 
 // outcome returns the outcome with these results: "+a" is a passed test, "-a" a failed one and "~a" a skipped one.
 // "!lint" is a failed step and "=lint" a passed one. "counts" reduces the report to its totals, "reused" makes it that
-// of job 1.1, and "canceled", "shortage" and "errored" set the status. "+a@f" is a test in the file f.
+// of job 1.1, and "canceled", "shortage" and "errored" set the status. "printed" marks the tests as from the output. "+a@f" is a test in the file f.
 func outcome(results string) fsm.Outcome {
 	o, reports := fsm.Outcome{Status: fsm.Passed}, junit.Reports{}
 	for word := range strings.FieldsSeq(results) {
@@ -194,6 +194,8 @@ func outcome(results string) fsm.Outcome {
 	switch o.Tests = reports.Report(); {
 	case strings.Contains(results, "counts"):
 		o.Tests = o.Tests.CountsOnly("too large")
+	case strings.Contains(results, "printed"):
+		o.Tests.FromOutput = true
 	case strings.Contains(results, "reused"):
 		o.Reuse = &fsm.ReuseReport{From: &fsm.JobID{Build: 1, Seq: 1}}
 	case strings.Contains(results, "canceled"):

@@ -99,7 +99,7 @@ func (f flakes) add(g *jobGroup, r Run, sameSource *sourceRuns) {
 	}
 	for _, s := range g.failures(r) {
 		if sameSource.anyPasses(s, r.Job.Name) {
-			result := resultOf(s, r.Attempt)
+			result := g.resultOf(s, r.Attempt)
 			record(s, fsm.TestCase{Suite: s.test.Suite, Name: s.test.Name, Time: result.Time, Text: result.Text})
 		}
 	}
@@ -111,11 +111,14 @@ func (b *build) passes(s subject, job string) bool {
 	if g == nil {
 		return false
 	}
+	if g.passesUnnamed(s, job) {
+		return true
+	}
+
 	passed, failed := false, false
 	for _, r := range g.runs {
-		status := resultOf(s, r.Attempt).Status
-		passedUnnamed := status == testresult.NotFailed && passedWithoutReport(r.Attempt) && len(g.jobs) == 1
-		if (status == testresult.Passed || passedUnnamed) && r.Job.Name == job {
+		status := g.resultOf(s, r.Attempt).Status
+		if status == testresult.Passed && r.Job.Name == job {
 			return true
 		}
 		passed, failed = passed || status == testresult.Passed, failed || status == testresult.Failed

@@ -40,6 +40,8 @@ type jobGroup struct {
 	name  string
 	jobs  []*fsm.Job
 	runs  []Run // those that took place in this build; a job's latest attempt comes first
+
+	usesReports bool // see markReportUsers
 }
 
 // GroupName returns "test" for the job "test (2/4)", and "test (1.26)" for "test (1.26, 2/4)".
@@ -126,18 +128,11 @@ func FirstFailedStep(a *fsm.Attempt) (first int, ok bool) {
 	return first, ok
 }
 
-// passedWithoutReport reports whether an attempt has no failed step and no JUnit report. Many tools print only the tests
-// that fail, so nothing else shows that such a test is fixed.
-func passedWithoutReport(a *fsm.Attempt) bool {
-	allowedFailure := slices.ContainsFunc(a.Steps, func(s fsm.StepResult) bool { return s.Allowed })
-	return a.Status == fsm.Passed && !allowedFailure && (a.Tests == nil || a.Tests.FromOutput)
-}
-
 // resultOf returns the result of s in an attempt.
-func resultOf(s subject, a *fsm.Attempt) testresult.Result {
+func (g *jobGroup) resultOf(s subject, a *fsm.Attempt) testresult.Result {
 	if s.isTest() {
 		result := s.test.In(a.Tests)
-		if result.Status == testresult.Unknown && passedWithoutReport(a) {
+		if result.Status == testresult.Unknown && g.passedWithoutReport(a) {
 			result.Status = testresult.NotFailed
 		}
 		return result
@@ -180,7 +175,7 @@ func (g *jobGroup) result(s subject) (found Result) {
 		if r.Job == decided {
 			continue
 		}
-		if result := resultOf(s, r.Attempt); ran(result.Status) {
+		if result := g.resultOf(s, r.Attempt); ran(result.Status) {
 			decided, found = r.Job, Result{Run: r, Result: result, Group: g.name}
 		}
 		if found.Status == testresult.Failed {
@@ -202,7 +197,7 @@ func (g *jobGroup) resultWithoutRun(s subject) Result {
 		if !ok {
 			return Result{}
 		}
-		switch status := resultOf(s, r.Attempt).Status; {
+		switch status := g.resultOf(s, r.Attempt).Status; {
 		case status == testresult.Unknown, status == testresult.Failed, ran(status) && j.TakenFrom != nil:
 			return Result{}
 		case status != testresult.NotRun:

@@ -62,7 +62,7 @@ func (r Reader) Read(repo, ref string, before fsm.BuildID) *Window {
 	if ref != "" {
 		w.ordered = inCommitOrder(w.builds)
 	}
-	w.flakes = findFlakes(w.builds)
+	w.analyze()
 	return w
 }
 
@@ -71,7 +71,7 @@ func (r Reader) ReadUploads(repo string) *Window {
 	w := r.read(history.Query{Repo: repo}, func(b *fsm.Build) bool {
 		return b.Commit.Bundle != "" && r.State.Trust(b) != fsm.TrustFork
 	})
-	w.flakes = findFlakes(w.builds)
+	w.analyze()
 	return w
 }
 
@@ -84,8 +84,14 @@ func (r Reader) ReadCommit(b *fsm.Build) *Window {
 	}, func(other *fsm.Build) bool { return other.ID != b.ID && r.sourceOf(other) == own })
 	w.builds = append(w.builds, r.newBuild(r.State.Record(b)))
 	slices.SortFunc(w.builds, func(a, b *build) int { return cmp.Compare(b.ID, a.ID) })
-	w.flakes = findFlakes(w.builds)
+	w.analyze()
 	return w
+}
+
+// analyze computes what depends on all builds of the window.
+func (w *Window) analyze() {
+	markReportUsers(w.builds)
+	w.flakes = findFlakes(w.builds)
 }
 
 // read returns the latest builds that match q and are wanted.

@@ -60,7 +60,8 @@ var mayImport = map[string]string{
 		internal/node/latepush internal/node/mirroring internal/node/pullrequests internal/node/rotation internal/node/trigger
 		internal/origin internal/peer internal/settings internal/signin internal/storage
 		internal/storage/cacheindex internal/storage/logindex internal/worker internal/workflow
-		internal/workflow/event link meter notice pipeline replica runner sched secret snapshot trace web`,
+		internal/workflow/event link meter notice pipeline replica runner sched secret snapshot trace web
+		internal/node/checklist internal/workflow/preview`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/forge/source
 		internal/imageshare internal/job/credential internal/lib/gitversion internal/lib/textfile internal/peer
 		internal/settings link pipeline runner secret supervise`,
@@ -104,6 +105,10 @@ var mayImport = map[string]string{
 
 	"internal/insights":            "fsm pipeline",
 	"internal/history/testhistory": "fsm internal/history internal/job/testresult",
+
+	"internal/node/checklist": `api fsm internal/forge internal/job/credential internal/job/grant internal/origin
+		internal/settings internal/workflow internal/workflow/jobspec internal/workflow/preview internal/workflow/runson
+		link pipeline sched`,
 
 	// Forges
 	"agent": `fsm inbox internal/forge/activity internal/forge/webhooksig internal/lib/backoff internal/origin
@@ -152,12 +157,16 @@ var mayImport = map[string]string{
 
 	"internal/workflow/filter": "",
 
+	"internal/workflow/preview": `fsm internal/forge/activity internal/workflow internal/workflow/event
+		internal/workflow/expr internal/workflow/filter link pipeline`,
+
 	"internal/workflow/services": `internal/lib/backoff internal/workflow/expr internal/workflow/jobspec
 		internal/job/dockerproxy`,
 
 	"internal/workflow/plan": `fsm internal/workflow internal/workflow/dockerflags
 		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline
-		internal/job/credential`,
+		internal/job/credential
+		internal/workflow/preview`,
 	"internal/workflow/dockerflags": "",
 	"internal/workflow/runson":      "internal/workflow pipeline",
 
@@ -169,7 +178,8 @@ var mayImport = map[string]string{
 		internal/job/credential`,
 
 	"internal/workflow/lint": `internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline
-		internal/workflow/dockerinputs internal/workflow/expr`,
+		internal/workflow/dockerinputs internal/workflow/expr
+		fsm internal/settings internal/workflow/actions/allowlist internal/workflow/runson`,
 
 	"internal/workflow/results": `archive internal/job/loopback internal/workflow/results/channel
 		internal/workflow/results/resultspb`,
@@ -177,7 +187,10 @@ var mayImport = map[string]string{
 	"internal/workflow/results/channel":   `archive internal/lib/backoff internal/job/credential`,
 	"internal/workflow/toolcache":         "archive internal/workflow/results/channel",
 
-	"internal/workflow/actions": `archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
+	"internal/workflow/actions/allowlist": "internal/workflow internal/workflow/jobspec",
+
+	"internal/workflow/actions": `internal/workflow/actions/allowlist
+		archive blob checkout fsm internal/job/cachekey internal/lib/filetree internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/nativecheckout link pipeline
 		internal/workflow/dockerinputs internal/workflow/runson`,
 	"internal/workflow/dockerinputs": "internal/workflow/expr internal/workflow/jobspec",
@@ -219,7 +232,8 @@ var mayImport = map[string]string{
 		joblog junit link pipeline runner/internal/failure internal/job/grant
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
-		internal/storage/cacheindex`,
+		internal/storage/cacheindex
+		internal/workflow/preview`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
@@ -246,7 +260,8 @@ var mayImport = map[string]string{
 		supervise`,
 	"runner/internal/failure": "fsm internal/lib/diskusage",
 	"runner/internal/planner": `fsm internal/workflow internal/workflow/actions
-		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec`,
+		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec
+		internal/workflow/preview`,
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",

@@ -101,6 +101,7 @@ var routeAccess = map[string]access.Requirement{
 	"DELETE " + prefix + "/schedules":        developer,
 
 	// Repositories.
+	"GET " + prefix + "/checklist":            admin, // it shows which secrets exist
 	"POST " + prefix + "/repos":               admin,
 	"PATCH " + prefix + "/repos/{repo...}":    admin,
 	"DELETE " + prefix + "/repos/{repo...}":   admin,

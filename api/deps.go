@@ -245,6 +245,8 @@ type Deps struct {
 	PipelineFile func(ctx context.Context, c fsm.Commit) (path string, data []byte, err error)
 	// ReadCommit fetches a commit and reads its pipeline file. It is nil if this node has no git.
 	ReadCommit func(ctx context.Context, request CommitRequest) CommitInfo
+	// Checklist, if not nil, computes the checklist for a push of a repository's default branch.
+	Checklist func(ctx context.Context, s *fsm.State, head fsm.Commit) (Checklist, error)
 	// StartMirror, if not nil, has a node clone a repository in the background. sha is the head of one of its branches.
 	StartMirror func(ctx context.Context, repo, sha string)
 	// RemoteBase, if not nil, stores a bundle of at most limit bytes. It has the first of the commits that is on a branch

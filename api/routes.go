@@ -40,6 +40,7 @@ func (s *Server) addBuildRoutes() {
 	builds.register(s.reg)
 	builds.resolver.register(s.reg)
 	builds.resolver.commits.register(s.reg)
+	(&checklistHandler{resolver: s.resolver, compute: deps.Checklist}).register(s.reg)
 	builds.registerSingleJob(s.reg)
 	builds.registerRunSchedule(s.reg)
 	reruns := &appWebhookHandler{builds: builds, opener: deps.Opener}

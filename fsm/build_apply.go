@@ -115,10 +115,6 @@ func (tx *txn) setCommitText(b *Build, text *CommitText) {
 
 // addJobs adds the jobs of a plan to the build, in the order of the pipeline file.
 func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
-	seqs := make(map[string]uint32, len(plan.Jobs))
-	for i := range plan.Jobs {
-		seqs[plan.Jobs[i].Name] = uint32(i + 1)
-	}
 	next := *b
 	next.Jobs += uint32(len(plan.Jobs))
 	next.Open += uint32(len(plan.Jobs))
@@ -126,8 +122,22 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 	tx.addRuns(&next, plan)
 	tx.putBuild(&next)
 	tx.recordBuild(&next, TimelinePlanned)
-	for i := range plan.Jobs {
-		spec := &plan.Jobs[i]
+	for _, j := range jobsOfPlan(b, plan.Jobs) {
+		tx.addJob(b, j)
+	}
+	tx.skipAfterMatrices(b.ID)
+}
+
+// jobsOfPlan returns the jobs of a build's first plan, without a status.
+func jobsOfPlan(b *Build, specs []pipeline.Job) []*Job {
+	seqs := make(map[string]uint32, len(specs))
+	for i := range specs {
+		seqs[specs[i].Name] = uint32(i + 1)
+	}
+
+	jobs := make([]*Job, len(specs))
+	for i := range specs {
+		spec := &specs[i]
 		j := &Job{
 			ID: JobID{Build: b.ID, Seq: uint32(i + 1)}, Name: spec.Name, Kind: KindRun, Repo: b.Commit.Repo,
 			Spec: spec, Priority: priority(b, spec),
@@ -135,9 +145,9 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 		for _, need := range spec.Needs {
 			j.Needs = append(j.Needs, seqs[need])
 		}
-		tx.addJob(b, j)
+		jobs[i] = j
 	}
-	tx.skipAfterMatrices(b.ID)
+	return jobs
 }
 
 // addJob stores a job and advances it as far as its dependencies allow. The caller must already have counted the job

@@ -52,24 +52,30 @@ func (names forgeNames) avoid(name string, j *Job) string {
 // endIfNotRunHere ends a blocked job that is not run here or needs such a job, and reports whether it did. r is the
 // result of checkNeeds.
 func (tx *txn) endIfNotRunHere(j *Job, r readiness) bool {
+	o, ok := tx.notRunOutcome(j, r)
+	if ok {
+		tx.endJob(j, o)
+	}
+	return ok
+}
+
+func (tx *txn) notRunOutcome(j *Job, r readiness) (o Outcome, ok bool) {
 	w := j.declared().workflow()
 	if tx.version < stateversion.SafeDefaults || w == nil || r == needsPending {
-		return false
+		return o, false
 	}
 
 	need := tx.unknownNeed(j, r)
 	isDecided := j.declared().Spec.Deferred == nil || need != nil // a follow-up plan may still skip a placeholder
 	switch {
 	case w.NotRun != "" && r == runnable && isDecided:
-		tx.endJob(j, Outcome{Status: Skipped, Cause: CauseNotRunHere, Message: w.NotRun})
+		return Outcome{Status: Skipped, Cause: CauseNotRunHere, Message: w.NotRun}, true
 	case w.NotRun == "" && need != nil:
 		message := fmt.Sprintf(`it needs %s, which is not run here; add the rule "job=%s skip" or "job=%[2]s run" with `+
 			"`narwhal config set runs-on RULE --add --repo %s`, then retry", need.declared().Name, j.pipeline()+"/"+w.Key, j.Repo)
-		tx.endJob(j, Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: tx.withPlanAdvice(j, message)})
-	default:
-		return false
+		return Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: tx.withPlanAdvice(j, message)}, true
 	}
-	return true
+	return o, false
 }
 
 // unknownNeed returns a dependency of j that was not run here, if j would run after its success or its failure.

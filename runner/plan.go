@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
+	"github.com/codepr/narwhal/internal/workflow/preview"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner/internal/planner"
@@ -48,16 +49,34 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	return r.fetchAndPlan(a, sysLog), nil
 }
 
-// fetchAndPlan fetches the commit of a plan job, and returns the job's outcome.
-func (r *Runner) fetchAndPlan(a *attempt, sysLog *systemLog) fsm.Outcome {
-	p := planner.New(planner.Config{
+func (r *Runner) newPlanner(a *attempt, sysLog *systemLog) *planner.Planner {
+	return planner.New(planner.Config{
 		Checkout: r.cfg.Checkout, DefaultImage: r.cfg.DefaultImage, OpenRepo: r.cfg.OpenRepo,
 		WithPolicy: r.cfg.WithPolicy, WithAccess: r.cfg.WithAccess, Adjust: r.cfg.Adjust,
 		Actions: r.actionClient(a, sysLog),
 	}, planner.Job{Work: &a.work, Build: a.ref.Job.Build, Logf: sysLog.logf, Attempt: a.ref.N})
+}
 
+// Preview plans examples of events as a plan job would. It changes only the git mirrors and the stored actions.
+func (r *Runner) Preview(ctx context.Context, request preview.Request) (preview.Response, error) {
+	release, ok := r.takePlanSlot(ctx)
+	if !ok {
+		return preview.Response{}, ctx.Err()
+	}
+	defer release()
+
+	a := newAttempt(fsm.AttemptRef{Job: fsm.JobID{Build: request.ID}}, request.Work)
+	ctx = r.withAccess(ctx, a)
+	if err := r.cfg.Checkout.Ensure(ctx, a.work.Commit); err != nil {
+		return preview.Response{}, err
+	}
+	return r.newPlanner(a, &systemLog{}).Preview(ctx, request.Builds)
+}
+
+// fetchAndPlan fetches the commit of a plan job, and returns the job's outcome.
+func (r *Runner) fetchAndPlan(a *attempt, sysLog *systemLog) fsm.Outcome {
 	var fetchErr error
-	o := p.Run(a.prepCtx, func() error {
+	o := r.newPlanner(a, sysLog).Run(a.prepCtx, func() error {
 		fetchErr = r.fetch(a, sysLog)
 		return fetchErr
 	})

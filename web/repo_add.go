@@ -1,10 +1,10 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/settings"
@@ -62,8 +62,14 @@ func addRepo(u *userAPI, in values) (outcome, error) {
 	return postRepo(u, request)
 }
 
-// postRepo adds a repository. It then shows the repository's page, or the remaining setup steps.
+// postRepo adds a repository, and shows its checklist with the remaining setup steps. A polled repository stays disabled
+// if its first build would fail.
 func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
+	isPolled := request.Settings[settings.Poll] != ""
+	if isPolled {
+		request.Settings[settings.Enabled] = "false"
+	}
+
 	var result api.RepoResult
 	if err := u.write(http.MethodPost, "/repos", request, &result); err != nil {
 		return outcome{}, err
@@ -71,40 +77,37 @@ func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 	if result.Repo.RegisteredWebhook != "" {
 		result.WebhookSecret = "" // the forge already has it
 	}
-	offer := workflowOffer(u, result)
-	complete := result.WebhookSecret == "" && result.Repo.DeployKey == "" && result.RemoteError == "" && result.ForgeError == ""
-	if complete && offer == nil {
-		return outcome{Next: repoURL(result.Repo.Name)}, nil
+
+	name := result.Repo.Name
+	list, listErr := api.Checklist{}, errors.New("the remote cannot be read yet")
+	if result.RemoteError == "" {
+		list, listErr = readChecklist(u, name)
 	}
+
 	page := remainingSteps(result)
-	page.Panels = append(offer, page.Panels...)
+	wouldFail := listErr == nil && (!list.Ready || slices.ContainsFunc(list.Items, isSetting(settings.Workflows)))
+	if isPolled && wouldFail {
+		page.Notice = &notice{Bad: true, Text: "Polling starts when you enable builds, at the end of this list."}
+	} else if isPolled {
+		if _, err := changeRepo(u, name, api.RepoChange{Unset: []string{settings.Enabled}}); err != nil {
+			return outcome{}, err
+		}
+		list.Items = slices.DeleteFunc(list.Items, isSetting(settings.Enabled))
+	}
+
+	page.Panels = slices.Insert(page.Panels, len(page.Panels)-1, checklistPanels(u, list, listErr)...)
 	return outcome{Page: page}, nil
 }
 
-// workflowOffer returns a panel if a new repository has workflows that are off, and no pipeline file.
-func workflowOffer(u *userAPI, added api.RepoResult) []*panel {
-	if added.RemoteError != "" {
-		return nil
-	}
-	var head api.ResolvedRef
-	query := url.Values{"repo": {added.Repo.Name}, "index": {strconv.FormatUint(u.index, 10)}}
-	call := api.Call{Method: http.MethodGet, Path: prefix + "/resolve?" + query.Encode()}
-	if _, err := u.pages.api.Do(u.request, call, &head); err != nil || !head.OnlyWorkflows {
-		return nil // after an error, the first build gives the same advice
-	}
-	setting, _ := settings.Lookup(settings.Workflows)
-	return []*panel{{
-		ID: "workflows", Title: "Turn on its workflows",
-		Intro: "The repository has GitHub Actions workflows and no pipeline file. Those that the forge also runs will run twice.",
-		Links: []link{{tabURL(repoSettingsURL(added.Repo.Name), setting.Section), "Open the setting"}},
-	}}
+func isSetting(name string) func(api.ChecklistItem) bool {
+	return func(item api.ChecklistItem) bool { return item.Kind == "setting" && item.Name == name }
 }
 
 // remainingSteps lists the steps that a new repository still needs before its first build.
 func remainingSteps(result api.RepoResult) *settingsPage {
 	repo := result.Repo
 	v := &settingsPage{
-		Title: "Added " + repo.Name, Path: repoSettingsURL(repo.Name),
+		Title: "Added " + repo.Name, Path: checklistURL(repo.Name),
 		Crumbs: []link{{"/repos", "Repositories"}, {repoURL(repo.Name), repo.Name}},
 	}
 	if result.RemoteError != "" {
@@ -127,7 +130,7 @@ func remainingSteps(result api.RepoResult) *settingsPage {
 		})
 	}
 	v.Panels = append(v.Panels, &panel{
-		ID: "first-build", Title: "Start the first build", Intro: "Push a commit that has a pipeline file, or start a build now.",
+		ID: "first-build", Title: "Start the first build", Intro: "Push a commit, or start a build now.",
 		Links: []link{{runURL(repo.Name), "Run now"}, {repoSettingsURL(repo.Name), "Repository settings"}},
 	})
 	return v

@@ -17,10 +17,13 @@ func TestAddRepositoryAndRunAWorkflow(t *testing.T) {
 		return n.PostForm(cookie, path, form, "Sec-Fetch-Site", "same-origin")
 	}
 	add := url.Values{"form": {"add-repo"}, "clone_url": {"https://example.org/acme/web.git"}, "poll": {"1m"}}
-	wantInPage(t, post("/settings/repos", add).Want(200), "Turn on its workflows", "/settings/repos/acme/web?tab=job-defaults")
+	wantInPage(t, post("/settings/repos", add).Want(200), "Turn on workflows", "/settings/repos/acme/web?tab=checklist")
 	add.Set("clone_url", "https://example.org/acme/api.git")
 	add.Set("workflows", "true")
-	post("/settings/repos", add).Want(303)
+	wantInPage(t, post("/settings/repos", add).Want(200), "Nothing is missing")
+	if s := n.State(); s.RepoEnabled("acme/web") || !s.RepoEnabled("acme/api") {
+		t.Error("want a first poll only for the repository whose workflows are on")
+	}
 
 	wantInPage(t, n.CallWithoutToken("GET", "/run?repo=acme/api", "", "Cookie", cookie).Want(200), `<option value="release.yml">`)
 	form := url.Values{"repo": {"acme/api"}, "workflow": {"release.yml"}, "loaded": {""}}

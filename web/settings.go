@@ -95,6 +95,8 @@ type row struct {
 	Value   string
 	Help    string
 	Facts   []fact
+	Lines   []string // paragraphs below Help
+	Command *copyField
 	Status  *statusLabel
 	Edit    *form // shown when the user follows the row's Edit link
 	Buttons []*form

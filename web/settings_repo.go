@@ -49,6 +49,9 @@ func repoSettingsPage(u *userAPI) (*settingsPage, error) {
 	if s.mayWrite {
 		panels = append(panels, removeRepoPanel(u, repo.Name))
 	}
+	if repo.CloneURL != "" && u.may(http.MethodGet, "/checklist") {
+		panels = append(panels, checklistTabPanels(u, repo.Name)...)
+	}
 	panels = append(panels, s.clonePanel(repo), s.webhookPanel(repo))
 	if u.request.URL.Query().Get("tab") == slug(webhookTab) { // the list asks every node
 		panels = append(panels, deliveriesPanel(u, repo.Name))

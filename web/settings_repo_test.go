@@ -101,7 +101,8 @@ func TestAddRepository(t *testing.T) {
 		[]string{`value="ssh-ed25519 `}, []string{secret, "PRIVATE KEY"})
 
 	w.Remote = api.RemoteRefs{{Ref: "refs/heads/main", SHA: sha}}
-	page = u.save(addRepoPath, "add-repo", "clone_url", "https://github.com/acme/api.git", "poll", "1m")
+	u.post(addRepoPath, "add-repo", "clone_url", "https://github.com/acme/api.git", "poll", "1m").Want(200)
+	page = u.page("/repos/acme/api")
 	wantText(t, "with polling", page, []string{"<h1>acme/api</h1>", "No builds yet", `href="/run?repo=acme%2fapi"`}, []string{"/builds/0"})
 	u.wantSetting("acme/api", "poll", "1m")
 	wantText(t, "the list", u.page("/repos"), []string{"acme/api", "no builds yet"}, []string{"/builds/0"})
@@ -111,7 +112,7 @@ func TestAddRepository(t *testing.T) {
 func TestRepositorySettings(t *testing.T) {
 	w, u := adminOnFollower(t)
 	w.Remote = api.RemoteRefs{{Ref: "refs/heads/main", SHA: sha}}
-	u.save(addRepoPath, "add-repo", "clone_url", "https://github.com/acme/api.git", "poll", "1m")
+	u.post(addRepoPath, "add-repo", "clone_url", "https://github.com/acme/api.git", "poll", "1m").Want(200)
 	u.save("/settings/cluster", "edit-default-image", "default-image", "debian:12")
 	u.save("/settings/secrets", "add-secret", "name", "SHARED", "value", "a value")
 	wantText(t, "inherited values", u.allTabs(repoSettingsPath), []string{"inherited from the cluster", "<strong>SHARED</strong>"},

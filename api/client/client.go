@@ -118,6 +118,7 @@ type request struct {
 	body        func() (io.ReadCloser, error) // nil if there is no body
 	size        int64
 	noRetry     bool // do not retry after a temporary error
+	slow        bool // the node may need longer than responseTimeout
 }
 
 // idempotent reports whether the request is safe to send twice.
@@ -263,10 +264,10 @@ const responseTimeout = 20 * time.Second
 // errResponseTimeout is returned when a node exceeds responseTimeout.
 var errResponseTimeout = fmt.Errorf("no response within %s", responseTimeout)
 
-// do sends one request. Requests that are not idempotent or have a large body are exempt from responseTimeout; only
+// do sends one request. Requests that are slow, large or not idempotent are exempt from responseTimeout; only
 // their context limits them.
 func (c *Client) do(req *http.Request, r *request) (*http.Response, error) {
-	if !r.idempotent() || r.size > 1<<20 {
+	if !r.idempotent() || r.size > 1<<20 || r.slow {
 		return c.http.Do(req)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())

@@ -188,7 +188,7 @@ func (o *runOptions) complete() (err error) {
 	if o.Variables, err = o.variables.Parse(); err != nil {
 		return err
 	}
-	if o.Settings, err = parseSettings(o.settings); err != nil {
+	if o.Settings, err = settings.ParsePairs(o.settings); err != nil {
 		return exit.Misuse("--set: %w", err)
 	}
 	if o.PipelinePath, o.Clones, err = o.source.Parse(); err != nil {
@@ -200,28 +200,6 @@ func (o *runOptions) complete() (err error) {
 	o.Version, o.GitEnv = version, checkout.Environment(os.Getenv)
 	o.Binary, err = executable()
 	return err
-}
-
-// parseSettings returns the values of NAME=VALUE pairs by name, in the form in which a cluster stores them.
-func parseSettings(pairs []string) (map[string]string, error) {
-	values := make(map[string]string)
-	for _, pair := range pairs {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok {
-			return nil, errors.New("use the form NAME=VALUE")
-		}
-		d, err := settings.Find(name)
-		if err != nil {
-			return nil, err
-		}
-		if d.Secret || d.Scope == settings.RepoOnly {
-			return nil, fmt.Errorf("%s does not apply to a local build", name)
-		}
-		if values[name], err = d.Parse(value); err != nil {
-			return nil, err
-		}
-	}
-	return values, nil
 }
 
 // readSecretFiles merges .env files; a later file overrides an earlier one. An empty value unsets the secret.

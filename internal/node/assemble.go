@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/lib/clock"
+	"github.com/codepr/narwhal/internal/node/checklist"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
@@ -259,6 +260,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.StartMirror, deps.RemoteBase = n.mirroring.Start, n.mirroring.Base
 	deps.Backups = backupEncrypter{n}
+	deps.Checklist = checklist.Service{Preview: n.preview, Forges: n.forges}.Checklist
 	deps.Doctor = n.newDoctor()
 	deps.Forges = connector.New(n.forges, n.cfg.Intake.Lookup)
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }

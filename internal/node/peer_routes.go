@@ -28,6 +28,7 @@ func (n *node) addPeerRoutes() {
 	identityCall.Handle(mux, n.newIdentityServer().serve)
 	clockCall.Handle(mux, serveClock)
 	usageCall.Handle(mux, n.serveUsage)
+	previewCall.Handle(mux, n.servePreview)
 	refsCall.Handle(mux, n.serveRefs)
 	gitAccessCall.Handle(mux, n.serveGitAccess)
 	if n.worker == nil {

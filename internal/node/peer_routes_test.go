@@ -34,6 +34,7 @@ GET /grants/{digest}
 POST /handoff/inventory
 POST /handoff/moved
 POST /heads
+POST /preview
 POST /held
 GET /holders/{kind}/{digest}
 GET /hooks

@@ -31,19 +31,19 @@ func ForeignRunnerEffect(label string) string {
 	return ForeignRunner(strings.ToLower(label)) + ", so the job is not run here"
 }
 
-// ForeignRunners returns a warning for each label that names Windows or macOS.
-func (w *Workflow) ForeignRunners() pipeline.Errors {
+// ForeignRunners returns a warning for each label that names Windows or macOS, unless hasRule accepts it.
+func (w *Workflow) ForeignRunners(hasRule func(label string) bool) pipeline.Errors {
 	r := &report{path: w.Path}
 	for i := range w.Jobs {
 		if w.Jobs[i].Uses == "" {
-			r.foreignRunners(w.Jobs[i].source)
+			r.foreignRunners(w.Jobs[i].source, hasRule)
 		}
 	}
 	return Sorted(r.warnings)
 }
 
 // foreignRunners reports the labels of a job, and the values of its matrix that runs-on reads.
-func (r *report) foreignRunners(job *node) {
+func (r *report) foreignRunners(job *node, hasRule func(label string) bool) {
 	runsOn, matrix := job.get("runs-on"), job.get("strategy", "matrix")
 	labels := slices.Concat(runsOn.items(), runsOn.get("labels").items())
 	const maxFollowed = 16 // each reference costs a pass over the matrix
@@ -61,7 +61,7 @@ func (r *report) foreignRunners(job *node) {
 	}
 	for _, label := range labels {
 		for _, text := range possibleLabels(label) {
-			if ForeignRunner(text) != "" {
+			if ForeignRunner(text) != "" && !hasRule(text) {
 				r.warnf(label.pos, "runs-on: %s", ForeignRunnerEffect(text))
 			}
 		}

@@ -41,8 +41,8 @@ func (a *Action) Unsupported() (errs, warnings pipeline.Errors) {
 	return Sorted(r.errs), Sorted(r.warnings)
 }
 
-// whyNoStart returns why an entry of "on" starts no build, or "".
-func whyNoStart(e Event) string {
+// WhyNoStart returns why the entry of "on" starts no build, or "".
+func (e Event) WhyNoStart() string {
 	switch types := e.Filters["types"]; {
 	case supportedEvents[e.Name] == nil:
 		return "on: the event " + e.Name + " is not supported"
@@ -57,11 +57,11 @@ func whyNoStart(e Event) string {
 
 func (r *report) unsupportedEvents(events []Event) {
 	add, effect := r.errorf, "so the workflow never runs; keep it at the forge, or add push, pull_request, schedule or workflow_dispatch"
-	if slices.ContainsFunc(events, func(e Event) bool { return whyNoStart(e) == "" }) {
+	if slices.ContainsFunc(events, func(e Event) bool { return e.WhyNoStart() == "" }) {
 		add, effect = r.warnf, "so only the other events start the workflow"
 	}
 	for _, e := range events {
-		if reason := whyNoStart(e); reason != "" {
+		if reason := e.WhyNoStart(); reason != "" {
 			add(e.Pos, "%s, %s", reason, effect)
 		} else if e.Name == "workflow_run" && len(e.Filters["types"]) > 1 {
 			r.warnf(e.Pos, "workflow_run: only the type completed starts the workflow")

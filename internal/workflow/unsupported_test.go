@@ -65,7 +65,7 @@ func TestUnsupported(t *testing.T) {
 			w := mustRead(t, tt.file)
 			errs, warnings := w.Unsupported()
 			wantMessages(t, errs, present(tt.err)...)
-			wantMessages(t, append(warnings, w.ForeignRunners()...), present(tt.warning)...)
+			wantMessages(t, append(warnings, w.ForeignRunners(func(string) bool { return false })...), present(tt.warning)...)
 			if got := w.UnsupportedIn(&w.Jobs[0]); (got != nil) != tt.inJob {
 				t.Errorf("UnsupportedIn = %v", got)
 			}

@@ -30,6 +30,7 @@ type doctorRun struct {
 	executor, dockerSocket, diskHigh string
 	listen, clusterListen            string
 
+	repo    string
 	build   bool
 	image   string
 	timeout time.Duration
@@ -42,7 +43,7 @@ func doctorCommand() *cobra.Command {
 	var d doctorRun
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check a host and its cluster, and suggest fixes",
+		Short: "Check a cluster or a repository, and suggest fixes",
 		Long: `Check git, the container engine, the disk, the clock and the ports of every
 node, and the cluster's redundancy, flags, forge tokens and brokers. Each
 warning and failure comes with a fix. The command needs an admin token, and
@@ -51,6 +52,11 @@ changes nothing.
 With --build, it also runs a small build with a service, a cache and an artifact
 on every node, in the repository narwhal/doctor. That build sends no
 notifications, and Ctrl-C cancels it.
+
+With --repo, it checks that repository instead. It plans the workflows and the
+pipeline of the default branch for each of their events, and runs no step. It
+prints what runs here, what stays at the forge, and what is missing, with the
+commands that supply it. At GitHub, it also checks the required checks.
 
 Without --addr, it uses the node in --data-dir. If no node is running, it checks
 only whether this host could run one with the given host flags.
@@ -62,10 +68,14 @@ narwhal doctor --addr https://ci.example.com --token-file token --json
 # Also run a job on every node, in an image that the hosts already have
 narwhal doctor --build --image debian:13
 
+# List what a repository still needs
+narwhal doctor --repo acme/api
+
 # Before the first start of a node
 narwhal doctor --data-dir /srv/narwhal`,
 		Args: cobra.NoArgs,
 	}
+	cmd.Flags().StringVar(&d.repo, "repo", "", "print the checklist of this `repository`")
 	cmd.Flags().BoolVar(&d.build, "build", false, "also run a test build on every node")
 	cmd.Flags().StringVar(&d.image, "image", "",
 		"`image` of the test build; it needs sh, and perl or nc (default: the setting default-image)")
@@ -97,6 +107,10 @@ func (d *doctorRun) run(cmd *cobra.Command) error {
 	if err := pipeline.CheckImage(d.image); err != nil && cmd.Flags().Changed("image") {
 		return exit.Misuse("--image: %w", err)
 	}
+	if cmd.Flags().Changed("repo") {
+		return d.checkRepo(cmd)
+	}
+
 	checks, err := d.check(cmd)
 	if err == nil && d.build {
 		checks, err = d.addBuildCheck(cmd.Context(), checks)

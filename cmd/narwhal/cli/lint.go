@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/workflow/lint"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -24,6 +26,7 @@ func lintCommand() *cobra.Command {
 	var asJSON, expand bool
 	var sourceFlags flags.Source
 	var vars flags.Variables
+	var pairs []string
 	cmd := &cobra.Command{
 		Use:   "lint [FILE...]",
 		Short: "Check a pipeline file or a workflow for errors",
@@ -40,10 +43,14 @@ In a directory without a pipeline, the default is its workflows. Local actions
 and local reusable workflows are checked too. The exit status is 1 if narwhal
 cannot run them, because of a mistake or an unsupported feature.
 
+--set applies a setting of the cluster, such as runs-on, capabilities,
+skip-workflows or allow-actions. "narwhal doctor --repo" uses the real ones.
+
 With --expand, errors and warnings go to standard error.`,
 		Example: `narwhal lint
 git show main:narwhal.yml | narwhal lint -
 narwhal lint .github/workflows/*.yml
+narwhal lint --set capabilities=docker --set 'runs-on=gpu skip'
 
 # Print the pipeline as one file
 narwhal lint --expand --include-repo acme/templates=../templates`,
@@ -52,6 +59,7 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the errors and warnings as JSON")
 	cmd.Flags().BoolVar(&expand, "expand", false, "print the pipeline with its includes and templates merged")
 	cmd.MarkFlagsMutuallyExclusive("json", "expand")
+	cmd.Flags().StringArrayVar(&pairs, "set", nil, "apply a cluster's setting as `name=value`, such as runs-on; repeatable")
 	vars.Register(cmd.Flags())
 	sourceFlags.Register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -63,6 +71,11 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		if err != nil {
 			return err
 		}
+		values, err := settings.ParsePairs(pairs)
+		if err != nil {
+			return exit.Misuse("--set: %w", err)
+		}
+
 		if len(args) > 1 {
 			if expand || path != "" || len(clones)+len(variables) > 0 {
 				return exit.Misuse("--expand, --include-repo, --pipeline-path and --var do not apply to several files")
@@ -71,7 +84,7 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 			if err != nil {
 				return exit.Error{Code: exit.Usage, Err: err}
 			}
-			return lintWorkflows(cmd, all, asJSON, expand)
+			return lintWorkflows(cmd, all, values, asJSON, expand)
 		}
 		var file *pipeline.File
 		source, err := findPipeline(cmd.InOrStdin(), args, path)
@@ -82,15 +95,15 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 			case workflows != nil && len(clones)+len(variables) > 0:
 				return exit.Misuse("--include-repo and --var do not apply to workflows; remove them")
 			case workflows != nil:
-				return lintWorkflows(cmd, []*workflowFiles{workflows}, asJSON, expand)
+				return lintWorkflows(cmd, []*workflowFiles{workflows}, values, asJSON, expand)
 			}
 		}
 		if err == nil {
 			source.OpenRepo = localsource.Clones(clones).Opener(cmd.Context())
-			file, err = source.Read(pipeline.Options{}, variables)
+			file, err = source.Read(pipeline.Options{}, withVariablesOf(values, variables))
 		}
 		if err == nil && source.Tree != nil {
-			err = checkActions(source.Tree, file)
+			err = checkActions(source.Tree, file, values)
 		}
 		if expand {
 			return printExpanded(cmd.OutOrStdout(), cmd.ErrOrStderr(), file, err)
@@ -104,9 +117,19 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 	return cmd
 }
 
+// withVariablesOf adds the variables among some settings to those of --var, and returns them.
+func withVariablesOf(values lint.Settings, variables map[string]string) map[string]string {
+	for setting, value := range values {
+		if name, ok := strings.CutPrefix(setting, settings.VariablePrefix); ok {
+			variables[name] = value
+		}
+	}
+	return variables
+}
+
 // checkActions returns the errors in the actions that a pipeline uses, and adds their warnings to the file's.
-func checkActions(tree pipeline.Tree, file *pipeline.File) error {
-	errs, warnings, err := lint.CheckPipeline(tree, file)
+func checkActions(tree pipeline.Tree, file *pipeline.File, values lint.Settings) error {
+	errs, warnings, err := lint.CheckPipeline(tree, file, values)
 	file.Warnings = append(file.Warnings, warnings...)
 	if err == nil && len(errs) > 0 {
 		return errs

@@ -138,10 +138,10 @@ func (f *workflowFiles) appendFindings(list, found pipeline.Errors) pipeline.Err
 }
 
 // lintWorkflows checks the files and prints the result in the format that the flags select.
-func lintWorkflows(cmd *cobra.Command, all []*workflowFiles, asJSON, expand bool) error {
+func lintWorkflows(cmd *cobra.Command, all []*workflowFiles, values lint.Settings, asJSON, expand bool) error {
 	var errs, warnings pipeline.Errors
 	for _, f := range all {
-		moreErrs, moreWarnings, err := lint.Check(localsource.Dir(f.root), f.kind, f.source.Files)
+		moreErrs, moreWarnings, err := lint.Check(localsource.Dir(f.root), f.kind, f.source.Files, values)
 		if err != nil {
 			return exit.Error{Code: exit.Usage, Err: err}
 		}

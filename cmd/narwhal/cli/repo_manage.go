@@ -31,7 +31,10 @@ and nodes clone with the forge's credentials. The path alone is then enough.
 
 Builds start from a forge's webhook, from polling, or with "narwhal start".
 If the repository has GitHub Actions workflows and no pipeline file, the command
-offers to run them; --workflows does so without asking.`,
+offers to run them; --workflows does so without asking.
+
+It then prints the checklist of "narwhal doctor --repo". On a terminal, the
+first poll waits for your answers.`,
 		Example: `narwhal repo add acme/api
 narwhal repo add https://github.com/acme/api.git --generate-webhook-secret
 narwhal repo add git@git.example.com:acme/api.git --deploy-key --poll 30s
@@ -45,14 +48,17 @@ echo "ci:$TOKEN" | narwhal repo add https://gitlab.com/acme/backend/api.git --cr
 		if err != nil {
 			return err
 		}
-		result, err := r.client.AddRepo(ctx, api.NewRepo{CloneURL: args[0], Name: name, RepoOptions: options})
+
+		setup := r.newRepoSetup(cmd)
+		request := api.NewRepo{CloneURL: args[0], Name: name, RepoOptions: setup.holdFirstPoll(options)}
+		result, err := r.client.AddRepo(ctx, request)
 		if err != nil {
 			return err
 		}
 		r.infof("added repository %s", result.Repo.Name)
-		err = r.printRepoResult(result, options)
-		r.explainFirstBuild(result)
-		return cmp.Or(err, r.offerWorkflows(ctx, cmd, result, options), webhookFailure(result, options))
+		err = cmp.Or(r.printRepoResult(result, options), setup.finish(ctx, &result))
+		r.explainFirstBuild(result, setup.hasFailures)
+		return cmp.Or(err, webhookFailure(result, options))
 	}))
 }
 
@@ -236,8 +242,12 @@ func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions)
 }
 
 // explainFirstBuild tells the user how the builds of a new repository start.
-func (r *remote) explainFirstBuild(result api.RepoResult) {
+func (r *remote) explainFirstBuild(result api.RepoResult, hasFailures bool) {
 	repo, step := result.Repo, "next"
+	if hasFailures {
+		r.infof("next: correct the failures in the checklist")
+		step = "then"
+	}
 	if result.RemoteError != "" || result.ForgeError != "" { // printRepoResult has printed the next step
 		step = "then"
 	}

@@ -2,15 +2,12 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -54,29 +51,4 @@ func showDeclaredInputs(w io.Writer, workflow string, inputs []pipeline.Input) {
 		}
 		terminal.Row(w, workflow, in.Name, kind, value, in.Description)
 	}
-}
-
-// offerWorkflows asks the user to turn on the workflows of a new repository that has no pipeline file. Without a
-// terminal, it prints the command for that.
-func (r *remote) offerWorkflows(ctx context.Context, cmd *cobra.Command, added api.RepoResult, given api.RepoOptions) error {
-	name := added.Repo.Name
-	if _, decided := given.Settings[settings.Workflows]; decided || added.RemoteError != "" {
-		return nil
-	}
-	// After an error, the first build gives the same advice.
-	if resolved, _ := r.client.ResolveRef(ctx, name, ""); !resolved.OnlyWorkflows {
-		return nil
-	}
-	r.infof("%s has GitHub Actions workflows and no pipeline file", name)
-	const question = "Run its workflows? Those that the forge also runs will run twice."
-	if terminalInput(cmd) == nil || r.machineReadable() || !confirm(cmd, question) {
-		r.infof("to run its workflows, use `narwhal repo set %s --workflows`", name)
-		return nil
-	}
-	change := api.RepoChange{RepoOptions: api.RepoOptions{Settings: map[string]string{settings.Workflows: "true"}}}
-	if _, err := r.client.ChangeRepo(ctx, name, change); err != nil {
-		return fmt.Errorf("turn on workflows: %w", err)
-	}
-	r.infof("turned on workflows; run them now with `narwhal start %s`", name)
-	return nil
 }

@@ -124,7 +124,7 @@ func (n *Node) Deps() api.Deps {
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
 		Inputs: n.readInputs, PipelineFile: n.pipelineFile, Opener: Box(n.World.T), CA: func() []byte { return []byte("certificate") },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
-		Refs: n.listRemote, ReadCommit: n.readCommit, Backups: backups{n},
+		Refs: n.listRemote, ReadCommit: n.readCommit, Checklist: n.checklist, Backups: backups{n},
 		AnnounceCommit: func() { n.Announcements.Add(1) }, GatewayPin: tunnel.NewKey(nil).Pin,
 		Usage: func() map[fsm.NodeID]api.NodeUsage { return n.World.Connected },
 	}

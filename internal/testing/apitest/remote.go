@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // listRemote lists World.Remote for every clone URL.
@@ -24,4 +25,13 @@ func (n *Node) readCommit(_ context.Context, request api.CommitRequest) api.Comm
 		info.OnlyWorkflows = len(n.Workflows) > 0
 	}
 	return info
+}
+
+// checklist has an item only if the node has Workflows, and they are off.
+func (n *Node) checklist(_ context.Context, s *fsm.State, head fsm.Commit) (api.Checklist, error) {
+	list := api.Checklist{Repo: head.Repo, Ref: head.Ref, SHA: head.SHA, Ready: true}
+	if len(n.Workflows) > 0 && !s.RunsWorkflows(head.Repo) {
+		list.Items = []api.ChecklistItem{{Kind: "setting", Name: "workflows", Result: api.CheckFailure}}
+	}
+	return list, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -179,7 +180,7 @@ func TestAllowlistAndMirrors(t *testing.T) {
 	parse := func(text, file string, s *jobspec.ActionSettings) reference {
 		uses, err := jobspec.ParseUses(text)
 		must(t, err)
-		return (&pinner{server: defaultServer(s, file)}).reference(uses, text)
+		return (&pinner{server: allowlist.DefaultServer(s, file)}).reference(uses, text)
 	}
 	s := &jobspec.ActionSettings{
 		Allow:   []string{"Tools/*", "acme/one@v1.*", "code.test/acme/two@*"},
@@ -189,7 +190,7 @@ func TestAllowlistAndMirrors(t *testing.T) {
 		"tools/a/dir@v1": true, "https://github.com/TOOLS/a@v1": true, "https://code.test/tools/a@v1": false, "tools2/a@v1": false,
 		"acme/one@v1.2": true, "acme/one@v2": false, "acme/two@v1": false, "https://code.test/acme/two@release/1": true,
 	} {
-		if err := checkRules(s, parse(text, workflowFile, s), "https://github.com"); (err == nil) != want {
+		if err := allowlist.Check(s, parse(text, workflowFile, s).Uses, "https://github.com"); (err == nil) != want {
 			t.Errorf("%s: got %v", text, err)
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/filetree"
+	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -73,13 +74,13 @@ func (c *Client) settings() *jobspec.ActionSettings {
 // Stage copies the actions of other repositories into dir, each to its jobspec.Action.Dir. The settings may have changed
 // since the plan, so it checks them again.
 func (c *Client) Stage(ctx context.Context, spec *jobspec.Spec, dir string) error {
-	server := defaultServer(c.settings(), spec.File)
+	server := allowlist.DefaultServer(c.settings(), spec.File)
 	var staged []string
 	for _, a := range spec.Actions {
 		if uses, _ := jobspec.ParseUses(a.Uses); uses.Repo != "" {
 			host, _, _ := strings.Cut(a.Name, "/")
 			uses.Server = "https://" + host
-			if err := checkRules(c.settings(), reference{uses, a.Uses}, server); err != nil {
+			if err := allowlist.Check(c.settings(), uses, server); err != nil {
 				return fmt.Errorf("action %s: %w", a.Uses, rejectedError{err})
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -51,7 +52,7 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	spec := job.StepRuntime()
 	spec.Actions, spec.Checkouts, spec.Docker = nil, nil, nil
 	spec.Called.Pin(steps.Origin)
-	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: defaultServer(r.settings(), spec.File),
+	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: allowlist.DefaultServer(r.settings(), spec.File),
 		placeholder: job.Deferred != nil, ofWorkflow: job.Workflow != nil}
 	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, reached: expr.True, values: values{
 		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
@@ -153,6 +154,9 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 			f.file = f.files[i]
 		}
 		p.docker.engine = p.docker.engine || step.EngineUse() != ""
+		if p.Previews && !f.optional {
+			p.docker.addNeeds(f, step)
+		}
 		if step.Uses == "" || p.visited > maxUses {
 			continue
 		}

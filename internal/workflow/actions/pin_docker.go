@@ -7,11 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -28,6 +27,21 @@ type dockerUse struct {
 	required    []string // the images of the steps that are not optional
 	// steps holds those that narwhal performs unless the job has an engine, which a later step may ask for.
 	steps []dockerStep
+	// needed has the capabilities without which a step would fail. Only a preview reads it.
+	needed jobspec.Docker
+}
+
+// addNeeds adds the least capability with which a step works.
+func (u *dockerUse) addNeeds(f frame, step *workflow.Step) {
+	action := dockerinputs.ActionOf(step.Uses)
+	known, _ := f.evaluate(step.With)
+
+	switch _, exceedsBuilder := errors.AsType[dockerinputs.EngineError](action.Check(known)); {
+	case exceedsBuilder, action == "" && step.EngineUse() != "":
+		u.needed.Engine = true
+	case action == dockerinputs.BuildPush:
+		u.needed.Builder = true
+	}
 }
 
 type dockerStep struct {
@@ -42,14 +56,14 @@ func (p *pinner) addImage(f frame, image string, checkRules bool) error {
 	if !f.optional {
 		p.docker.required = append(p.docker.required, image)
 	}
-	s, all := p.settings(), p.docker.images
-	switch err := pipeline.CheckImage(image); {
+	err := pipeline.CheckImage(image)
+	if err == nil && checkRules {
+		err = allowlist.CheckImage(p.settings(), image)
+	}
+
+	switch all := p.docker.images; {
 	case err != nil:
 		return err
-	case checkRules && len(s.Allow) > 0 && !slices.ContainsFunc(s.Allow, func(pattern string) bool { return allowsImage(pattern, image) }):
-		return fmt.Errorf("the setting allow-actions does not include it; an admin of the cluster can add %s%s", workflow.DockerScheme, image)
-	case checkRules && s.RequirePins && !strings.Contains(image, "@sha256:"):
-		return errors.New("the setting action-pins requires a digest; add @sha256:DIGEST to the image")
 	case len(all) >= maxContainers/2 && slices.Contains(all, image):
 	case len(all) == maxContainers:
 		return fmt.Errorf("the job's actions need more than %d containers; split it into several jobs", maxContainers)
@@ -59,23 +73,12 @@ func (p *pinner) addImage(f frame, image string, checkRules bool) error {
 	return nil
 }
 
-// allowsImage reports whether an entry of allow-actions matches an image. One without a tag or a digest matches all.
-func allowsImage(pattern, image string) bool {
-	pattern, ok := strings.CutPrefix(pattern, workflow.DockerScheme)
-	name, _, _ := strings.Cut(image, "@")
-	tag, _, _ := strings.Cut(path.Base(name), ":")
-	repository := strings.TrimSuffix(name, path.Base(name)) + tag
-	return ok && slices.ContainsFunc([]string{image, name, repository}, func(text string) bool {
-		matches, _ := path.Match(pattern, text) // a malformed pattern matches nothing
-		return matches
-	})
-}
-
 // addDockerAction adds what an action with "using: docker" needs.
 func (p *pinner) addDockerAction(f frame, action *workflow.Action, local bool) error {
 	image, ok := action.RegistryImage()
 	if !ok {
 		p.docker.dockerfiles = true
+		p.docker.needed.Builder = p.docker.needed.Builder || !f.optional
 		return nil
 	}
 	return p.addImage(f, image, local)
@@ -126,6 +129,10 @@ func namesEngine(step pipeline.Step) bool {
 func (p *pinner) grantedDocker() jobspec.Docker {
 	refused := p.settings().Refused
 	granted := jobspec.Docker{Engine: refused.Engine == "", Builder: refused.Builder == ""}
+	if p.Previews {
+		granted.Engine = granted.Engine || p.docker.needed.Engine
+		granted.Builder = granted.Builder || p.docker.needed.Builder
+	}
 	if a := p.Work.Workflow; a != nil && a.Placeholder != nil {
 		limit := a.Placeholder.DockerUse()
 		granted.Engine, granted.Builder = granted.Engine && limit.Engine, granted.Builder && limit.Builder

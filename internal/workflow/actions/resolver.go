@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
+	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -33,6 +34,8 @@ type Resolver struct {
 	LastAttempt bool
 	// MayWait is true if the plan job would wait for the end of an outage, even after its last attempt.
 	MayWait bool
+	// Previews gives each job the capabilities that its steps need, even if its build is not granted them.
+	Previews bool
 
 	mu        sync.Mutex
 	versions  map[string]func() (version, error)         // by name and ref
@@ -99,7 +102,7 @@ func once[K comparable, V any](m *map[K]func() (V, error), key K, compute func()
 
 // resolve returns the commit of a reference, if the settings allow it. server is the default one.
 func (r *Resolver) resolve(ctx context.Context, ref reference, server string) (version, error) {
-	if err := checkRules(r.settings(), ref, server); err != nil {
+	if err := allowlist.Check(r.settings(), ref.Uses, server); err != nil {
 		return version{}, err
 	}
 	if r.Git == nil {
@@ -132,7 +135,7 @@ func (r *Resolver) findVersion(ctx context.Context, ref reference) (version, err
 		return version{src, a.SHA, fsm.Blob{Digest: a.Blob}, dir}, err
 	}
 	sources, name := r.sources(ref), ref.Ref
-	if fullSHA.MatchString(name) {
+	if allowlist.IsFullSHA(name) {
 		name = strings.ToLower(name)
 		for _, src := range sources {
 			if v, ok := r.stored(ctx, src, name); ok {
@@ -186,7 +189,7 @@ func (r *Resolver) pinned(ref reference) (jobspec.Action, bool) {
 // ask resolves a ref or a SHA at a source, and fetches the commit unless it is stored.
 func (r *Resolver) ask(ctx context.Context, src source, ref string) (v version, err error) {
 	sha, found := ref, false
-	if !fullSHA.MatchString(ref) {
+	if !allowlist.IsFullSHA(ref) {
 		if sha, err = r.head(ctx, src, ref); err != nil {
 			return v, err
 		}
@@ -241,7 +244,7 @@ func (r *Resolver) OpenWorkflow(ctx context.Context, file, uses string) (pipelin
 	if err != nil {
 		return nil, jobspec.Action{}, err
 	}
-	server := defaultServer(r.settings(), file)
+	server := allowlist.DefaultServer(r.settings(), file)
 	parsed.Server = cmp.Or(parsed.Server, server)
 	ref := reference{parsed, uses}
 	v, err := r.resolve(ctx, ref, server)

@@ -6,12 +6,11 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
@@ -22,58 +21,12 @@ type reference struct {
 	text string // as the file has it
 }
 
-// defaultServer returns the server of a "uses" without one, in the workflow at the given path.
-func defaultServer(s *jobspec.ActionSettings, file string) string {
-	switch {
-	case strings.Contains(s.Host, "://"):
-		return s.Host
-	case s.Host != "":
-		return "https://" + s.Host
-	case strings.HasPrefix(file, ".forgejo/"):
-		return "https://data.forgejo.org"
-	}
-	return "https://github.com"
-}
-
-func withoutScheme(server string) string {
-	_, host, _ := strings.Cut(server, "://")
-	return strings.ToLower(host)
-}
-
 // name returns the host and the repository in lower case.
-func (r reference) name() string { return withoutScheme(r.Server) + "/" + strings.ToLower(r.Repo) }
-
-var fullSHA = lazyregexp.New(`^(?i:[0-9a-f]{40}|[0-9a-f]{64})$`)
-
-// checkRules returns an error if the settings forbid a reference. server is the default one.
-func checkRules(s *jobspec.ActionSettings, r reference, server string) error {
-	matches := func(pattern string) bool { return allows(pattern, r, server) }
-	if len(s.Allow) > 0 && !slices.ContainsFunc(s.Allow, matches) {
-		return fmt.Errorf("the setting allow-actions does not include it; an admin of the cluster can add %s", r.name())
-	}
-	if s.RequirePins && !fullSHA.MatchString(r.Ref) {
-		return fmt.Errorf("the setting action-pins requires a full commit SHA; replace %q with one", r.Ref)
-	}
-	return nil
-}
-
-// allows reports whether an entry of allow-actions matches a reference. It is "*", or [HOST/]OWNER/NAME[@REF].
-func allows(pattern string, r reference, server string) bool {
-	if pattern == "*" {
-		return true
-	}
-	name, ref, hasRef := strings.Cut(pattern, "@")
-	if strings.Count(name, "/") == 1 {
-		name = withoutScheme(server) + "/" + name
-	}
-	nameOK, _ := path.Match(strings.ToLower(name), r.name()) // a malformed pattern matches nothing
-	refOK, _ := path.Match(ref, r.Ref)
-	return nameOK && (!hasRef || ref == "*" || refOK)
-}
+func (r reference) name() string { return allowlist.Name(r.Uses) }
 
 // mirrored returns the URL of a reference's repository, on the mirror with the longest matching prefix if there is one.
 func mirrored(s *jobspec.ActionSettings, r reference) string {
-	full := withoutScheme(r.Server) + "/" + r.Repo
+	full := allowlist.Host(r.Server) + "/" + r.Repo
 	best, longest := r.Server+"/"+r.Repo, 0
 	for _, entry := range s.Mirrors {
 		prefix, base, _ := strings.Cut(entry, "=")

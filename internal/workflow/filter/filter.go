@@ -54,6 +54,26 @@ func Regexp(pattern string) (string, error) {
 	return out.String(), nil
 }
 
+// Example returns a name that matches a valid pattern without a leading !.
+func Example(pattern string) string {
+	var name strings.Builder
+	for pattern != "" {
+		part := token.FindString(pattern)
+		pattern = pattern[len(part):]
+
+		switch {
+		case part == "?" || part == "+" || part == "**/":
+		case part[0] == '*':
+			name.WriteString("1")
+		case part[0] == '[' && len(part) > 1:
+			name.WriteRune([]rune(part)[1])
+		default:
+			name.WriteString(strings.TrimPrefix(part, `\`))
+		}
+	}
+	return name.String()
+}
+
 func quote(text string) string { return strings.ReplaceAll(regexp.QuoteMeta(text), "/", `\/`) }
 
 // List is the patterns of one filter.

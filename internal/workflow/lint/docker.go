@@ -18,7 +18,7 @@ func atStep(file string, step *workflow.Step, message string) pipeline.Error {
 	return pipeline.Error{File: file, Line: step.Pos.Line, Column: step.Pos.Column, Message: message}
 }
 
-// docker checks the steps that use Docker. The grants are not known here, so whatever works with one is a warning.
+// docker checks the steps that use Docker. Whatever works with a further grant is a warning.
 func (c *checker) docker(file string, steps []workflow.Step, hasEngine func() bool) {
 	warned := false // one warning for each job's commands is enough
 	for i := range steps {
@@ -59,6 +59,9 @@ func checkInputs(action dockerinputs.Action, with expr.Value) error {
 
 // dockerfile warns about a step whose action is built from a Dockerfile.
 func (c *checker) dockerfile(file string, step *workflow.Step) {
+	if c.grants(pipeline.CapImageBuild) {
+		return
+	}
 	c.warnings.add(atStep(file, step, fmt.Sprintf("uses: %.100q is built from a Dockerfile; %s", step.Uses,
 		withoutCapability(pipeline.CapImageBuild))))
 }

@@ -31,7 +31,7 @@ func TestDockerSteps(t *testing.T) {
 		{keys: "steps: [{uses: 'docker://a b'}]", err: "image"},
 	} {
 		file := pipeline.Document{Path: ".github/workflows/ci.yml", Data: []byte("on: push\njobs: {a: {runs-on: linux, " + tt.keys + "}}")}
-		errs, warnings, _ := Check(files, Workflow, []pipeline.Document{file})
+		errs, warnings, _ := Check(files, Workflow, []pipeline.Document{file}, nil)
 		matches := func(got pipeline.Errors, want string) bool {
 			return len(got) == 0 && want == "" || len(got) == 1 && want != "" && strings.Contains(got[0].Message, want)
 		}

@@ -22,12 +22,12 @@ import (
 
 // Check returns the errors and warnings of files of one kind, and of the local actions and workflows that they use.
 // An error is a mistake, or a feature that narwhal cannot run. err is an error of the tree.
-func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warnings pipeline.Errors, err error) {
-	c := newChecker(tree)
+func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document, s Settings) (errs, warnings pipeline.Errors, err error) {
+	c := newChecker(tree, s)
 	for _, file := range files {
 		if kind == Action {
 			c.action(file, func() bool { return false })
-		} else {
+		} else if c.skipped.Reason(file.Path) == "" {
 			c.workflow(file)
 		}
 	}
@@ -36,6 +36,7 @@ func Check(tree pipeline.Tree, kind Kind, files []pipeline.Document) (errs, warn
 }
 
 type checker struct {
+	rules
 	tree           pipeline.Tree
 	seen           map[string]bool // by path
 	dockerfiles    map[string]bool // the actions that have a Dockerfile, by path
@@ -45,8 +46,11 @@ type checker struct {
 	err                      error
 }
 
-func newChecker(tree pipeline.Tree) *checker {
-	return &checker{tree: tree, seen: map[string]bool{}, dockerfiles: map[string]bool{}, errs: byFile{}, warnings: byFile{}}
+func newChecker(tree pipeline.Tree, s Settings) *checker {
+	return &checker{
+		rules: s.parse(), tree: tree,
+		seen: map[string]bool{}, dockerfiles: map[string]bool{}, errs: byFile{}, warnings: byFile{},
+	}
 }
 
 // byFile keeps the messages of each file apart, so that a file with many does not hide those of the others.
@@ -104,15 +108,18 @@ func (c *checker) workflow(file pipeline.Document) {
 		c.errs.add(errs...)
 		return
 	}
-	c.add(w.Unsupported())
-	c.warnings.add(w.ForeignRunners()...)
 
-	errs, warnings := plan.Check(w, c.tree, jobspec.Runners{NotRunHere: true, SkipsUnsupported: true})
+	here := c.withoutSkippedJobs(w)
+	c.add(here.Unsupported())
+	c.warnings.add(here.ForeignRunners(c.hasRule)...)
+
+	errs, warnings := plan.Check(w, c.tree, c.runners)
 	c.planned = append(c.planned, errs...)
 	c.plannedWarnings = append(c.plannedWarnings, warnings...)
 
-	for _, job := range w.Jobs {
-		c.warnings.add(workflow.HostedSteps(file.Path, job.Steps, workflow.HostedAction.Effect)...)
+	for _, job := range here.Jobs {
+		c.hostedSteps(file.Path, job.Steps)
+		c.allowedUses(file.Path, &workflow.Step{Pos: job.KeyPos["uses"], Uses: job.Uses})
 		c.steps(file.Path, job.Steps, func() bool { return w.HasEngine(&job) })
 		if name, ok := localPath(job.Uses); ok {
 			if called, ok := c.open(name); ok { // the planner reports a missing file
@@ -133,7 +140,7 @@ func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 		return
 	}
 	c.add(a.Unsupported())
-	c.warnings.add(workflow.HostedSteps(file.Path, a.Steps, workflow.HostedAction.Effect)...)
+	c.hostedSteps(file.Path, a.Steps)
 	_, hasImage := a.RegistryImage()
 	c.dockerfiles[file.Path] = a.Image != "" && !hasImage
 	c.steps(file.Path, a.Steps, hasEngine)
@@ -141,8 +148,10 @@ func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 
 // steps checks the steps in a file that use Docker or a local action.
 func (c *checker) steps(name string, steps []workflow.Step, hasEngine func() bool) {
-	c.docker(name, steps, hasEngine)
+	c.docker(name, steps, func() bool { return c.grants(pipeline.CapDocker) || hasEngine() })
 	for _, step := range steps {
+		c.allowedUses(name, &step)
+
 		dir, ok := localPath(step.Uses)
 		if !ok {
 			continue

@@ -53,7 +53,7 @@ jobs:
 		"invalid/action.yml":           "name: a",
 		"image/Dockerfile":             "",
 	}
-	errs, warnings, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(files[ci])}})
+	errs, warnings, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(files[ci])}}, nil)
 	var got []string
 	for _, e := range slices.Concat(errs, warnings) {
 		got = append(got, fmt.Sprint(e.File, ":", e.Line))
@@ -117,7 +117,7 @@ func TestCheckFindsWhatDependsOnTheCaller(t *testing.T) {
 		"uses: ./" + called + ", with: {os: ubuntu-latest}":                             nil,
 	} {
 		text := "on: push\njobs: {a: {" + job + "}}"
-		errs, warnings, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(text)}})
+		errs, warnings, err := Check(files, Workflow, []pipeline.Document{{Path: ci, Data: []byte(text)}}, nil)
 		var got []string
 		for _, e := range warnings {
 			got = append(got, fmt.Sprint(e.File, ":", e.Line))

@@ -18,7 +18,7 @@ jobs:
   ship: {needs: [macos, scan, report], runs-on: linux, steps: [{run: a}]}`
 	want := []string{"3 Windows", "4 macOS", "5 a job that reaches", "6 so this step", `7 "job=ci/ship run"`, `7 "scan"`}
 
-	errs, warnings, err := Check(tree{}, Workflow, []pipeline.Document{{Path: "ci.yml", Data: []byte(text)}})
+	errs, warnings, err := Check(tree{}, Workflow, []pipeline.Document{{Path: "ci.yml", Data: []byte(text)}}, nil)
 	if errs != nil || err != nil || len(warnings) != len(want) {
 		t.Fatalf("got %v, %v, and the warnings\n%v", errs, err, warnings)
 	}

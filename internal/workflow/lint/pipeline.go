@@ -12,9 +12,9 @@ var sampleCommit = pipeline.Facts{
 }
 
 // CheckPipeline is like Check, for the actions that the steps of a valid narwhal.yml use.
-func CheckPipeline(tree pipeline.Tree, file *pipeline.File) (errs, warnings pipeline.Errors, err error) {
+func CheckPipeline(tree pipeline.Tree, file *pipeline.File, values Settings) (errs, warnings pipeline.Errors, err error) {
 	plan, _ := file.Plan(sampleCommit) // a file that needs another commit has no jobs here, and is not checked
-	c, seen := newChecker(tree), make(map[pipeline.Error]bool)
+	c, seen := newChecker(tree, values), make(map[pipeline.Error]bool)
 	for i := range plan.Jobs {
 		for _, s := range plan.Jobs[i].Steps {
 			if s.Runtime == nil || s.Runtime.Uses == "" {

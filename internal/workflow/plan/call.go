@@ -63,6 +63,7 @@ func (in *instance) expandCall(job *pipeline.Job, headerErr error) (part, error)
 			Name: job.Name, Of: job.Of, RunsIf: spec.RunsIf, FailFast: job.FailFast, MaxParallel: spec.MaxParallel,
 		}),
 	}
+	lv.guessedInputs = in.guesses("with")
 	jobs, needs, err := in.expandWorkflow(lv, w, job.Name, in.after)
 	need := in.need()
 	if need.Outputs = declared.Outputs; !need.Outputs.IsNull() {

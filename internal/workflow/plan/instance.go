@@ -137,13 +137,14 @@ func (in *instance) setTimeout(job *pipeline.Job) error {
 func (in *instance) setMachine(job *pipeline.Job) error {
 	job.Workflow.MayNotRun = in.unreliable("runs-on")
 	v, err := in.scope.Expand(in.job.RunsOn)
-	if err != nil {
+	labels, labelErr := runnerLabels(v)
+	if err = cmp.Or(err, labelErr); err != nil && !in.guesses("runs-on") {
 		return err
 	}
-	labels, err := runnerLabels(v)
-	if err != nil {
-		return err
+	if in.previews() {
+		labels = in.previewLabels(job.Name, labels)
 	}
+
 	m, unknown := in.rules.Resolve(labels, in.input.Work.Workflow.Runners.AMD64)
 	switch {
 	case m.Foreign != "" || m.Skip != "":

@@ -32,6 +32,8 @@ type decl struct {
 	indirectContext expr.Value
 
 	shared *jobspec.Spec // the program and the secrets, once the first job of the matrix has them
+
+	conditional bool // a preview cannot decide its condition
 }
 
 func (p *planner) declare(lv level, w *workflow.Workflow, job *workflow.Job) *decl {
@@ -47,6 +49,9 @@ func (p *planner) expand(d *decl) part {
 		return part{need: d.need()}
 	}
 	runsIf, err := d.runsIf()
+	if p.previews() {
+		runsIf, err = d.previewIf(runsIf, err)
+	}
 	if errs := d.file.UnsupportedIn(d.job); len(errs) > 0 {
 		err = errs
 	}
@@ -59,11 +64,13 @@ func (p *planner) expand(d *decl) part {
 		return d.leftOut(runsIf)
 	case err != nil:
 		return d.failed(runsIf, err)
-	case !d.ended && !p.trial && d.planReferences().Reads("needs"):
+	case !d.ended && !p.trial && !p.previews() && d.planReferences().Reads("needs"):
 		return d.placeholder(runsIf)
 	}
 	all := d.instances(runsIf)
-	_ = d.checkOutputs(all.need) // it fails only in a trial, which needs only the recorded mistake
+	if err := d.checkOutputs(all.need); err != nil && p.previews() { // a trial needs only the recorded mistake
+		return d.failed(runsIf, err)
+	}
 	return all
 }
 
@@ -128,7 +135,7 @@ func (d *decl) runsIf() (states jobspec.States, failure error) {
 func (d *decl) instances(runsIf jobspec.States) part {
 	s, err := readStrategy(d.scope, d.job.Strategy)
 	switch err = d.at("strategy", err); {
-	case d.trial && len(s.combinations) == 0:
+	case len(s.combinations) == 0 && (d.trial || d.guesses("strategy")):
 		s = strategy{combinations: []combination{{}}}
 	case err != nil:
 		return d.failed(runsIf, err)
@@ -179,7 +186,7 @@ func (d *decl) references(key string) expr.References {
 // at adds the position of one of the job's keys to an error, which may be nil. It records the error as a mistake unless
 // the key's value depends on the build.
 func (d *decl) at(key string, err error) error {
-	if err == nil {
+	if err == nil || d.guesses(key) {
 		return nil
 	}
 	if readsOnly(d.references(key), "matrix", "strategy", "secrets", "env") {

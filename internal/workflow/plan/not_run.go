@@ -16,6 +16,9 @@ import (
 // ruleName returns the job's name in a rule of the setting runs-on.
 func (p *planner) ruleName(lv level, id string) string { return p.pipeline + "/" + lv.Key + id }
 
+// RuleName is ruleName for a job of the workflow that an event starts.
+func RuleName(file, id string) string { return pipelineName(file, nil) + "/" + id }
+
 // leftOut returns the job of a declaration that a rule skips by its name.
 func (d *decl) leftOut(runsIf jobspec.States) part {
 	job := d.single(runsIf)
@@ -91,7 +94,8 @@ func (d *decl) warnIfNotRun(need *workflow.Job, jobs []pipeline.Job) {
 // lintNeeds warns about the dependencies that keep a job from running. parts has the job's own part and theirs.
 func (d *decl) lintNeeds(parts map[string]part) {
 	runsHere := slices.ContainsFunc(parts[d.job.ID].jobs, func(j pipeline.Job) bool { return !isNotRun(j) })
-	if !runsHere || slices.ContainsFunc(d.job.Steps, isEssentialAndHosted) {
+	hasRule := d.rules.ForJob(d.ruleName(d.level, d.job.ID)) != ""
+	if !runsHere || hasRule || slices.ContainsFunc(d.job.Steps, isEssentialAndHosted) {
 		return
 	}
 

@@ -46,6 +46,8 @@ type Input struct {
 	Open func(file, uses string) (pipeline.Tree, error)
 	// Prepare, if set, completes a job or a placeholder that can run. It may set the job's Failure.
 	Prepare func(job *pipeline.Job, steps Steps) error
+	// Preview is set if the event is only an example.
+	Preview *Preview
 
 	pipelines []string // of all workflows
 }
@@ -87,6 +89,10 @@ func Workflows(in Input) (r Result, err error) {
 	}
 
 	for i, file := range paths {
+		if in.Preview != nil && !slices.Contains(in.Preview.Files, file) {
+			continue
+		}
+
 		name := in.pipelines[i]
 		if reason := in.Work.Workflow.Skip.Reason(file); reason != "" {
 			r.Skipped = append(r.Skipped, reason)

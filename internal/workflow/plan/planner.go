@@ -100,6 +100,8 @@ type level struct {
 	Secrets []workflow.SecretMapping `json:"secrets,omitempty"`
 	// Credentials are those of the calling job.
 	Credentials *credential.Spec `json:"credentials,omitempty"`
+
+	guessedInputs bool // see decl.isGuess
 }
 
 func (p *planner) contextsOf(lv level) expr.Value {
@@ -159,6 +161,9 @@ func (p *planner) expandOnce(
 	}
 	d.indirect = d.indirectNeeds(parts)
 	parts[job.ID] = p.expand(d)
+	if p.previews() {
+		d.addNotes(parts[job.ID].jobs)
+	}
 	if p.linting {
 		d.lintNeeds(parts)
 	}

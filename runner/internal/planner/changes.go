@@ -9,7 +9,7 @@ import (
 
 // changedPaths returns the paths that differ between the job's commit and any of its bases.
 func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, err error) {
-	if err := p.requireGit(); err != nil {
+	if err := p.requireGit(); err != nil || p.previews {
 		return nil, false, err
 	}
 

@@ -72,6 +72,8 @@ type Planner struct {
 	logf    Logf
 	attempt int
 
+	previews bool // see Preview
+
 	actions    *actions.Resolver // nil until resolver is called
 	idle       []string          // workflows.Result.Idle
 	verified   bool              // the remote has confirmed the commit

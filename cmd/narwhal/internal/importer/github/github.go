@@ -101,7 +101,7 @@ func (c *converter) read(file source.File) error {
 	}
 	f := &flow{converter: c, in: in}
 	f.top, c.flows = f, append(c.flows, f)
-	errs, _, err := lint.Check(tree{c.repo}, lint.Workflow, []pipeline.Document{{Path: file.Name, Data: file.Data}})
+	errs, _, err := lint.Check(tree{c.repo}, lint.Workflow, []pipeline.Document{{Path: file.Name, Data: file.Data}}, nil)
 	if err == nil && len(errs) == 0 {
 		c.out.Runnable = append(c.out.Runnable, file.Name)
 	}

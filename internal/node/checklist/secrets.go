@@ -1,0 +1,159 @@
+package checklist
+
+// This file finds the secrets, logins and variables that the jobs lack.
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/settings"
+)
+
+const optionalMessage = "it is not set, but the files have a default for it or only compare it"
+
+// isOptional reports whether the files name a member of a context, and never need its value.
+func (c *checker) isOptional(context, name string) (optional bool) {
+	for _, f := range c.files {
+		for _, use := range f.Uses {
+			if use.Context != context || !strings.EqualFold(use.Name, name) {
+				continue
+			}
+			if !use.Optional {
+				return false
+			}
+			optional = true
+		}
+	}
+	return optional
+}
+
+// knowsSecret reports whether the job's grant has a secret, or a rule that withholds it.
+func (j job) knowsSecret(name string) bool {
+	known := slices.AppendSeq(slices.Collect(maps.Keys(j.grant.Secrets)), maps.Keys(j.grant.Vault))
+	for _, w := range j.grant.Withheld {
+		known = append(known, strings.TrimPrefix(w.What, "secret "))
+	}
+	return slices.ContainsFunc(known, func(other string) bool { return strings.EqualFold(other, name) })
+}
+
+func (j job) missingSecrets() []string {
+	if j.grant.Refusal != "" { // it has no secrets to compare with
+		return nil
+	}
+
+	names := slices.DeleteFunc(j.Spec.SecretNames(), func(name string) bool {
+		return slices.Contains(j.grant.UnusedSecrets, name)
+	})
+	if spec := j.Spec.StepRuntime(); spec != nil {
+		names = append(names, spec.Secrets...)
+	}
+
+	isTokenOptional := j.Spec.StepRuntime() != nil || j.grant.ForgeToken != nil
+	return slices.DeleteFunc(names, func(name string) bool {
+		return j.knowsSecret(name) || name == credential.ForgeTokenName && isTokenOptional
+	})
+}
+
+// checkSecrets puts a secret into environments if only their jobs use it, so that other branches cannot read it.
+func (c *checker) checkSecrets() {
+	names, jobs := c.jobsBy(job.missingSecrets)
+	for _, name := range names {
+		it := item{kind: kindSecret, name: name, message: "it is not set; the command reads it from standard input"}
+		if c.isOptional("secrets", name) {
+			it.message, it.isWarning = optionalMessage, true
+		}
+
+		isShared := slices.ContainsFunc(jobs[name], func(j job) bool { return j.Environment() == "" })
+		for _, j := range jobs[name] {
+			it.command = c.command("secret", "set", name)
+			if !isShared {
+				it.command = c.command("secret", "set", name, "--environment", j.Environment())
+			}
+			c.add(it, j)
+		}
+	}
+}
+
+// checkForgeToken finds the jobs that may read the token, and get none. An action reads it unless a step says otherwise.
+func (c *checker) checkForgeToken() {
+	for _, j := range c.jobs() {
+		asked := j.Spec.Credentials.ForgePermissions()
+		wantsNone := asked != nil && len(asked.Listed()) == 0
+		if wantsNone || j.grant.Refusal != "" || j.grant.ForgeToken != nil || j.knowsSecret(credential.ForgeTokenName) {
+			continue
+		}
+
+		spec := j.Spec.StepRuntime()
+		namesToken := j.mentions("secrets.github_token") || j.mentions("github.token") || spec == nil && asked != nil
+		if namesToken || spec != nil && len(spec.Actions) > 0 {
+			c.add(item{
+				kind: kindSecret, name: credential.ForgeTokenName, isWarning: !namesToken,
+				message: "steps that call the forge's API have no token; connect a GitHub App, or store a personal token " +
+					"that every branch may read",
+				command: c.command("secret", "set", credential.ForgeTokenName),
+			}, j)
+		}
+	}
+}
+
+func (c *checker) checkRegistryLogin() {
+	const host = credential.GitHubRegistry
+	if slices.Contains(c.state.RegistryHosts(c.head.Repo), host) {
+		return
+	}
+
+	for _, j := range c.jobs() {
+		if j.usesGitHubRegistry() && j.grant.ForgeToken != nil && j.grant.RegistryToken == "" {
+			c.add(item{
+				kind: kindSecret, name: host, command: c.command("registry", "set", host, "--username", "USER"),
+				message: "it refuses the tokens of GitHub Apps; the command reads a personal token of USER from standard input",
+			}, j)
+		}
+	}
+}
+
+func (c *checker) variableItem(name, message string) item {
+	it := item{kind: kindVariable, name: name, message: message}
+	if _, err := settings.Find(settings.VariablePrefix + name); err != nil {
+		it.message = "it cannot be set: " + err.Error()
+	} else {
+		it.command = c.command("config", "set", settings.VariablePrefix+name, "VALUE")
+	}
+	return it
+}
+
+func (c *checker) checkVariables() {
+	ofPipeline := c.unsetPipelineVariables()
+	names, jobs := c.jobsBy(func(j job) []string {
+		if j.Spec.Workflow == nil {
+			return ofPipeline
+		}
+		return j.Variables
+	})
+
+	for _, name := range names {
+		it := c.variableItem(name, "it is not set; replace VALUE in the command")
+		if c.isOptional("vars", name) {
+			it.message, it.isWarning = optionalMessage, true
+		}
+		c.add(it, jobs[name]...)
+	}
+}
+
+// unsetPipelineVariables returns the unset variables that the expressions of the pipeline read.
+func (c *checker) unsetPipelineVariables() (names []string) {
+	if len(c.files) == 0 || !c.files[0].IsPipeline {
+		return nil
+	}
+
+	set := slices.Collect(maps.Keys(c.state.Variables(c.head.Repo)))
+	for _, use := range c.files[0].Uses {
+		isSet := slices.ContainsFunc(set, func(name string) bool { return strings.EqualFold(name, use.Name) })
+		if use.Context == "vars" && !isSet {
+			names = appendNew(names, strings.ToUpper(use.Name))
+		}
+	}
+	return names
+}

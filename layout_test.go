@@ -45,7 +45,8 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
-		internal/storage/cacheindex internal/workflow/payload`,
+		internal/storage/cacheindex internal/workflow/payload
+		internal/workflow/actionsapi internal/workflow/results/channel`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,
@@ -61,13 +62,15 @@ var mayImport = map[string]string{
 		internal/origin internal/peer internal/settings internal/signin internal/storage
 		internal/storage/cacheindex internal/storage/logindex internal/worker internal/workflow
 		internal/workflow/event link meter notice pipeline replica runner sched secret snapshot trace web
-		internal/node/checklist internal/workflow/preview`,
+		internal/node/checklist internal/workflow/preview internal/workflow/actionsapi`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/forge/source
 		internal/imageshare internal/job/credential internal/lib/gitversion internal/lib/textfile internal/peer
-		internal/settings link pipeline runner secret supervise`,
+		internal/settings link pipeline runner secret supervise
+		internal/workflow/actionsapi internal/workflow/results/channel`,
 	"internal/worker/gateway": `checkout cluster fsm internal/forge internal/worker/permit internal/worker/tunnel
 		internal/job/checkpoint internal/job/credential internal/lib/backoff internal/peer internal/settings
-		internal/storage internal/storage/cacheindex internal/worker link secret internal/lib/gatewayseed`,
+		internal/storage internal/storage/cacheindex internal/worker link secret internal/lib/gatewayseed
+		internal/workflow/actionsapi`,
 	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
 	"internal/worker/tunnel": `fsm internal/lib/gatewayseed internal/peer link pipeline`,
 	"internal/worker/remote": `api blob checkout cluster fsm internal/worker/tunnel internal/lib/atomicfile
@@ -182,7 +185,12 @@ var mayImport = map[string]string{
 		fsm internal/settings internal/workflow/actions/allowlist internal/workflow/runson`,
 
 	"internal/workflow/results": `archive internal/job/loopback internal/workflow/results/channel
-		internal/workflow/results/resultspb`,
+		internal/workflow/results/resultspb
+		internal/workflow/jobspec`,
+	"internal/workflow/actionsapi": `fsm internal/history internal/job/grant internal/origin internal/settings
+		internal/workflow/event internal/workflow/jobspec internal/workflow/results/channel`,
+	"internal/workflow/apiproxy": `internal/job/loopback internal/lib/tlstrust internal/workflow
+		internal/workflow/results/channel joblog/mask`,
 	"internal/workflow/results/resultspb": "",
 	"internal/workflow/results/channel":   `archive internal/lib/backoff internal/job/credential`,
 	"internal/workflow/toolcache":         "archive internal/workflow/results/channel",
@@ -233,7 +241,7 @@ var mayImport = map[string]string{
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex
-		internal/workflow/preview`,
+		internal/workflow/preview internal/lib/tlstrust`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
@@ -249,7 +257,8 @@ var mayImport = map[string]string{
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr
 		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache
-		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore`,
+		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore
+		internal/workflow/apiproxy`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",

@@ -18,7 +18,7 @@ type Trigger struct {
 	Build fsm.BuildID `json:"build,omitempty" doc:"The build, once the job has started it"`
 }
 
-// TriggeredBy identifies the job of another repository that started a build.
+// TriggeredBy identifies the job that started a build.
 type TriggeredBy struct {
 	Job  fsm.JobID `json:"job" example:"42.1"`
 	Repo string    `json:"repo"`
@@ -33,6 +33,9 @@ func triggerView(j *fsm.Job) *Trigger {
 }
 
 func triggeredByView(b *fsm.Build) *TriggeredBy {
+	if b.DispatchedBy != nil {
+		return &TriggeredBy{Job: *b.DispatchedBy, Repo: b.Commit.Repo}
+	}
 	if b.Upstream == nil {
 		return nil
 	}
@@ -46,7 +49,8 @@ func (s *Server) ResolveTrigger(ctx context.Context, state *fsm.State, j *fsm.Jo
 	if reason := state.TriggerRefusal(j); reason != "" {
 		return fsm.TriggerBuild{Job: j.ID, Cause: fsm.CauseDenied, Message: reason}
 	}
-	commit, err := s.resolver.triggerCommit(context.WithValue(ctx, stateKey, state), j.Spec.Trigger)
+	t := j.Spec.Trigger
+	commit, err := s.ResolveDispatch(ctx, state, fsm.Commit{Repo: t.Repo, Ref: t.Ref}, t.Inputs)
 	if err == nil {
 		return fsm.TriggerBuild{Job: j.ID, Commit: commit}
 	}
@@ -59,18 +63,18 @@ func (s *Server) ResolveTrigger(ctx context.Context, state *fsm.State, j *fsm.Jo
 	return failure
 }
 
-// triggerCommit returns the commit that a trigger builds. The trigger's repository must exist.
-func (rr *refResolver) triggerCommit(ctx context.Context, t *pipeline.Trigger) (fsm.Commit, error) {
-	repo, _ := stateOf(ctx).Repo(t.Repo)
-	head, _, err := rr.resolve(ctx, repo, t.Ref)
+// commitForJob returns the commit that a trigger or a step builds.
+func (rr *refResolver) commitForJob(ctx context.Context, c fsm.Commit, inputs map[string]string) (fsm.Commit, error) {
+	c, info, err := rr.readHead(ctx, c)
 	if err != nil {
 		return fsm.Commit{}, err
 	}
-	c := manualCommit(fsm.Commit{Repo: repo.Name, CloneURL: repo.CloneURL, Ref: head.Ref, SHA: head.SHA})
-	info := rr.commits.read(ctx, c)
-	err = checkInputs(t.Inputs)
-	if info.FileError == "" { // otherwise the plan job reports the problem
-		err = cmp.Or(err, pipeline.CheckInputs(info.Inputs, t.Inputs))
+
+	err = checkInputs(inputs)
+	if c.Workflow != "" {
+		err = cmp.Or(err, info.checkStart(c.Workflow, inputs))
+	} else if info.FileError == "" { // otherwise the plan job reports the problem
+		err = cmp.Or(err, pipeline.CheckInputs(info.Inputs, inputs))
 	}
 	if err != nil {
 		return fsm.Commit{}, fmt.Errorf("%s at %s: %w", c.Repo, shortRef(c.Ref), err)

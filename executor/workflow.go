@@ -36,6 +36,9 @@ func (t *Task) loadWorkflow() *fsm.Outcome {
 	}
 	t.workflow = &steps.Job{Ports: spec.Ports, RunnerName: cmp.Or(t.Env["NARWHAL_NODE"], string(t.Node))}
 	t.workflow.SkippedActions = spec.SkippedActions
+	if w := t.Work.Workflow; w != nil {
+		t.workflow.ArtifactClients = w.Actions.ArtifactClients
+	}
 	err := json.Unmarshal([]byte(spec.Program), &t.workflow.Program)
 	if err == nil {
 		t.workflow.Contexts, err = t.workflowContexts(t.workflow.Program.Needs)

@@ -167,7 +167,7 @@ func (tx *txn) commit() *State {
 func (tx *txn) apply(c *Command) Result {
 	switch {
 	case c.AddBuild != nil:
-		return tx.addBuild(c.AddBuild)
+		return tx.addRequestedBuild(c.AddBuild)
 	case c.AssignJob != nil:
 		return Result{Err: tx.assignJob(c.AssignJob)}
 	case c.StartAttempt != nil:

@@ -59,8 +59,7 @@ func (p policy) barredFromRefCache(b *Build) bool {
 // with privileges gets a scope of its own, so that it does not restore caches from builds with other users' inputs.
 func (s *State) manualCacheScope(b *Build) string {
 	c, p := &b.Commit, s.policy()
-	chosen := b.CountsAsManual || b.RefState != RefCurrent || c.Event == EventManual && len(b.Inputs) > 0 || c.Activity != nil
-	if !chosen || c.Event == EventPullRequest || p.whyUnverified(b) != "" {
+	if !b.isChosen() || c.Event == EventPullRequest || p.whyUnverified(b) != "" {
 		return ""
 	}
 	const prefix = "bundle/manual/" // saveCache limits the size of scopes that start with "bundle/"
@@ -72,6 +71,12 @@ func (s *State) manualCacheScope(b *Build) string {
 		return prefix + c.Ref
 	}
 	return ""
+}
+
+// isChosen reports whether a user can have chosen the inputs, the commit or the time of b.
+func (b *Build) isChosen() bool {
+	hasInputs := b.Commit.Event == EventManual && len(b.Inputs) > 0
+	return b.CountsAsManual || b.RefState != RefCurrent || hasInputs || b.Commit.Activity != nil
 }
 
 // buildPrivileges returns the privileges of all jobs of b, because the artifacts and outputs of any job can reach the

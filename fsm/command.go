@@ -143,6 +143,9 @@ type AddBuild struct {
 	// Rollback allows the jobs that run to deploy a commit that is older than the current deployment. Without it, the
 	// command fails with ErrRollback if RetryJob is such a deployment.
 	Rollback bool `json:"rollback,omitempty" since:"11"`
+	// Dispatcher is the running attempt that requests the build; see Job.Dispatch. The command then fails with ErrEnded,
+	// or with ErrInvalid and the rule that forbids it.
+	Dispatcher *AttemptRef `json:"dispatcher,omitempty" since:"12"`
 	// Acknowledged is true if the sender of a webhook has already been told that its commit will be built. The queue
 	// limit then does not apply.
 	Acknowledged bool `json:"acknowledged,omitempty" since:"7" optional:"true"`

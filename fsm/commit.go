@@ -107,7 +107,7 @@ type Commit struct {
 type RepoFacts struct {
 	ID            string `json:"id,omitempty"` // the forge's ID, which survives a rename or transfer
 	DefaultBranch string `json:"default_branch,omitempty"`
-	// IsFork and Private are "true" or "false". Only conditions and actions read them.
+	// IsFork and Private are "true" or "false".
 	IsFork  string `json:"fork,omitempty" since:"12" optional:"true"`
 	Private string `json:"private,omitempty" since:"12" optional:"true"`
 }
@@ -186,6 +186,8 @@ type Build struct {
 	Numbering *jobspec.Numbering `json:"numbering,omitempty"`
 	// Upstream is set if a trigger job started the build.
 	Upstream *Upstream `json:"upstream,omitempty"`
+	// DispatchedBy is set if a step of that job started the build.
+	DispatchedBy *JobID `json:"dispatched_by,omitempty"`
 	// Source is set if another build started this one, or the one that it retries.
 	Source *buildSource `json:"source,omitempty"`
 	// Inputs are the inputs given by a user or a schedule.

@@ -33,6 +33,11 @@ type buildSource struct {
 	Message  string `json:"message,omitempty"`
 	Author   string `json:"author,omitempty"`
 
+	// Dispatches is the number of builds in the chain that a step has started.
+	Dispatches int `json:"dispatches,omitempty"`
+	// Chosen is the followsChoice of the previous build in the chain.
+	Chosen bool `json:"chosen,omitempty"`
+
 	// Began and Rollback are those of the job or run that started the build. A retry has neither.
 	Began    moment    `json:"began,omitzero"`
 	Rollback *Rollback `json:"rollback,omitempty"`
@@ -60,6 +65,7 @@ func (tx *txn) sourceFor(b *Build, j *Job, isTrigger bool) *buildSource {
 		s.Trigger, s.Of = j.Name, j.Spec.Of
 		s.Verified, s.Message, s.Author = false, "", ""
 	}
+	s.Chosen = b.followsChoice()
 	s.Began = tx.beginningOf(j)
 	s.Rollback = tx.rollbackOf(j)
 	return &s

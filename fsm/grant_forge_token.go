@@ -27,6 +27,12 @@ const (
 // defaultPermissions is the request of a job with actions whose files have no "permissions", as on GitHub.
 var defaultPermissions = credential.Permissions{"contents": credential.Read, "packages": credential.Read}
 
+// publicPermissions shows nothing of a public repository that a user of the forge cannot read without it.
+var publicPermissions = credential.Permissions{
+	"actions": credential.Read, "checks": credential.Read, "contents": credential.Read, "issues": credential.Read,
+	"pull-requests": credential.Read, "statuses": credential.Read,
+}
+
 func (p policy) tokenCeiling(repo string) credential.Ceiling {
 	for _, scope := range SecretScopes(repo) {
 		if setting, ok := p.settings.Get(nameKey(scope, settingTokenCeiling)); ok && p.version >= stateversion.Outcomes {
@@ -102,6 +108,9 @@ func (s *State) grantForgeToken(g *grant.Grant, b *Build, j *Job) {
 	ceiling := p.tokenCeiling(j.Repo)
 	refusal := p.whyRefused(capabilityLimit, b)
 	allowed := ceiling.For(refusal == "")
+	if token.PublicOnly {
+		allowed = allowed.Limit(publicPermissions)
+	}
 	if g.RegistryToken != "" { // the App's token does not need that permission
 		token.HasRegistryToken = true
 		asked = asked.Without(credential.PackagesScope)
@@ -109,7 +118,9 @@ func (s *State) grantForgeToken(g *grant.Grant, b *Build, j *Job) {
 	token.Permissions, g.ForgeToken = request.Limit(allowed).Listed(), token
 	if cut := asked.Above(allowed); len(cut) > 0 {
 		token.Cut = fmt.Sprintf("the setting %s is %s; an admin of the cluster can raise it", settingTokenCeiling, ceiling)
-		if refusal != "" && len(cut.Above(ceiling.For(true))) == 0 {
+		if token.PublicOnly {
+			token.Cut = forkRule
+		} else if refusal != "" && len(cut.Above(ceiling.For(true))) == 0 {
 			token.Cut = "the permission " + refusal
 		}
 		withhold(g, "the token's permission "+cut.String(), token.Cut)
@@ -123,8 +134,9 @@ func (s *State) forgeToken(b *Build) (_ *grant.ForgeToken, rule string) {
 	p, c := s.policy(), &b.Commit
 	r, known := s.Repo(c.Repo)
 	forge, path, connected := s.ConnectedForge(c.CloneURL)
+	isFork := p.trust(b) == TrustFork
 	switch {
-	case p.trust(b) == TrustFork:
+	case isFork && (!p.isPublicAtForge(c.Repo) || !connected || forge.Connection.AppID == 0):
 		return nil, forkRule
 	case c.Bundle != "":
 		return nil, "the build is from `narwhal push`" + store
@@ -136,7 +148,7 @@ func (s *State) forgeToken(b *Build) (_ *grant.ForgeToken, rule string) {
 		return nil, "the setting " + settingTokenCeiling + " is " + credential.NoToken
 	}
 	id, _ := strconv.ParseInt(r.ForgeID, 10, 64) // 0 if it is unknown
-	return &grant.ForgeToken{Forge: forge.Name, Path: path, RepoID: id}, ""
+	return &grant.ForgeToken{Forge: forge.Name, Path: path, RepoID: id, PublicOnly: isFork}, ""
 }
 
 // JobToken is a token that a forge has issued for an attempt. As a command, it stores the token, or deletes the one

@@ -14,7 +14,7 @@ func (tx *txn) noteDelayedPlan(j *Job) {
 }
 
 func (tx *txn) noteFollower(b *Build) {
-	if b.Upstream != nil || b.Commit.run() != nil {
+	if b.Upstream != nil || b.DispatchedBy != nil || b.Commit.run() != nil {
 		tx.newestFollower = max(tx.newestFollower, b.ID)
 	}
 }

@@ -82,13 +82,15 @@ func (a *Artifacts) without(ids []uint64) *Artifacts {
 	return &kept
 }
 
-// Uploaded returns the names of the artifacts if a workflow's job has uploaded them, and otherwise nil. Readers must
+// Uploaded returns the names of the artifacts if an action has uploaded any of them, and otherwise nil. Readers must
 // select these names, because the archive can also contain artifacts that a later job has deleted.
 func (a *Artifacts) Uploaded() (names []string) {
+	if !slices.ContainsFunc(a.Named, func(named NamedArtifact) bool { return named.ID != 0 }) {
+		return nil
+	}
+
 	for _, named := range a.Named {
-		if named.ID != 0 {
-			names = append(names, named.Name)
-		}
+		names = append(names, named.Name)
 	}
 	return names
 }

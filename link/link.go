@@ -172,6 +172,7 @@ type Work struct {
 	// Environments tells a plan job that all nodes support environments.
 	Environments bool `json:"environments,omitempty"`
 	// StateVersion is the cluster's state version, for a plan job. It is 0 if the leader's release predates version 9.
+	// From version 12, a job with actions has it too.
 	StateVersion uint `json:"state_version,omitempty"`
 	// Refusal, if set, is the rule that forbids the job to run. The node reports it as the attempt's outcome.
 	Refusal string `json:"refusal,omitempty"`

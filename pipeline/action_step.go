@@ -217,16 +217,3 @@ func (s *Step) runtimeKey() string {
 	}
 	return "run"
 }
-
-// checkUploads reports a job that has "artifacts" and also uploads some with an action. It can store only one archive.
-func (r *reader) checkUploads(job *Job, decl *jobDecl) {
-	if a := job.Artifacts; a == nil || len(a.Paths)+len(a.Named) == 0 {
-		return
-	}
-	for i := range job.Steps {
-		if uses, _ := jobspec.ParseUses(valueOf(job.Steps[i].Runtime).Uses); strings.HasSuffix(strings.ToLower(uses.Repo), "/upload-artifact") {
-			r.errorf(r.valueOf(decl.steps.value.Content[i], "uses"), `uses: a job cannot both upload artifacts with an action `+
-				`and have "artifacts" with paths; move these files to "artifacts"`)
-		}
-	}
-}

@@ -224,7 +224,6 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 		job.Steps = r.steps(decl.steps.value, defaults, facts)
 		r.jobRuntime(job)
 	}
-	r.checkUploads(job, decl)
 	r.checkReuse(job, f, decl)
 	r.checkResume(job, f, decl)
 	r.warnSharedGroup(job, f, decl)

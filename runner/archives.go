@@ -67,6 +67,7 @@ type archiveTransfer struct {
 	node   fsm.NodeID
 	blobs  Blobs
 	caches Caches
+	api    apiFunc
 	limits ArchiveLimits
 	log    *slog.Logger
 	now    func() time.Time
@@ -104,11 +105,10 @@ func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, lo
 func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
 	at.collectReports(ctx, t, &o, logf)
 
-	if spec := t.Work.Spec.Artifacts; spec != nil && len(artifactsToSave(spec, o.Status)) > 0 {
-		o = at.collectArtifacts(ctx, t, o, logf)
-	}
 	if t.Work.Spec.RunsActions() {
 		o = at.collectUploads(ctx, t, o, logf)
+	} else if spec := t.Work.Spec.Artifacts; spec != nil && len(artifactsToSave(spec, o.Status)) > 0 {
+		o = at.collectArtifacts(ctx, t, o, logf)
 	}
 	if o.Status == fsm.Passed {
 		at.collectCaches(ctx, t, logf)

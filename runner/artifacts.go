@@ -124,7 +124,7 @@ var errNoArtifacts = errors.New("no artifacts")
 // saveFailureCause classifies an error from saving artifacts. An oversized, unsafe or corrupt archive is the job's
 // fault and would recur on any node. Other errors are the node's fault.
 func saveFailureCause(err error) fsm.Cause {
-	for _, jobErr := range []error{errNotRegular, archive.ErrTooLarge, archive.ErrUnsafe, archive.ErrCorrupt} {
+	for _, jobErr := range []error{errNotRegular, errMixedArtifacts, archive.ErrTooLarge, archive.ErrUnsafe, archive.ErrCorrupt} {
 		if errors.Is(err, jobErr) {
 			return fsm.CauseConfig
 		}
@@ -201,20 +201,30 @@ func countArtifacts(
 		}
 	}
 	err = archive.Each(ctx, r, limits, func(e archive.Entry, _ io.Reader) error {
-		if e.Mode.IsDir() {
-			return nil
-		}
-		a.Files, a.Bytes = a.Files+1, a.Bytes+e.Size
-		for i := range a.Named {
-			if named := &a.Named[i]; e.In([]string{named.Name}) {
-				named.Files, named.Bytes = named.Files+1, named.Bytes+e.Size
-			}
-		}
+		countEntry(&a, e)
 		return nil
 	})
-	a.Named = slices.DeleteFunc(a.Named, func(named fsm.NamedArtifact) bool { return named.Files == 0 })
+	a.Named = slices.DeleteFunc(a.Named, hasNoFiles)
 	return a, err
 }
+
+// countEntry adds an entry to the totals of a, and to those of its names.
+func countEntry(a *fsm.Artifacts, e archive.Entry) {
+	if e.Mode.IsDir() {
+		return
+	}
+
+	a.Files++
+	a.Bytes += e.Size
+	for i := range a.Named {
+		if named := &a.Named[i]; e.In([]string{named.Name}) {
+			named.Files++
+			named.Bytes += e.Size
+		}
+	}
+}
+
+func hasNoFiles(named fsm.NamedArtifact) bool { return named.Files == 0 }
 
 // longestExpiry returns how long to keep an archive, so that none of the artifacts in it is deleted early. Zero means
 // the cluster's retention.

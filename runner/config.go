@@ -36,6 +36,8 @@ type Config struct {
 	Seal func(repo, name, value string) ([]byte, error)
 	// Credentials asks the leader for a short-lived credential of an attempt. Without it, all such requests fail.
 	Credentials func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error)
+	// ActionsAPI passes an attempt's request for runs to the leader, and also returns the archive of a download. Optional.
+	ActionsAPI apiFunc
 	// WithAccess returns a context with which Checkout uses a repository's credentials to fetch a commit. Optional.
 	WithAccess func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
 	// OpenRepo replaces link.Work's Includes as the source of files of other repositories. Optional.

@@ -119,7 +119,7 @@ func New(cfg Config) (*Runner, error) {
 		archives: &archiveTransfer{
 			node: cfg.Node.ID, blobs: cfg.Blobs, caches: cfg.Caches, limits: cfg.Keep, log: cfg.Log, now: time.Now,
 			hardLink: cfg.Node.Executor == "docker", // it mounts inputs read-only
-			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads),
+			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads), api: cfg.ActionsAPI,
 		},
 		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), refusalChanged: make(chan struct{}, 1),
 		removalFailed: make(chan struct{}, 1),

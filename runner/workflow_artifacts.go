@@ -1,9 +1,10 @@
 package runner
 
 // A workflow's job uploads and downloads artifacts with actions. Its uploads become the named artifacts of one archive,
-// each in a directory with its name.
+// each in a directory with its name. In narwhal.yml, that archive also has the files of the job's "artifacts".
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -52,11 +54,7 @@ func (s *channelServer) fetchArtifact(ctx context.Context, id uint64) (channel.R
 		if !slices.ContainsFunc(a.Named, func(named fsm.NamedArtifact) bool { return named.ID == id }) {
 			continue
 		}
-		var err error
-		file, staged := s.isStaged(a.Archive)
-		if !staged {
-			err = s.stageBlob(ctx, &s.task, a.Archive, file)
-		}
+		file, err := s.stageArtifacts(ctx, a.Archive)
 		if errors.Is(err, ErrNoBlob) {
 			break
 		}
@@ -65,53 +63,57 @@ func (s *channelServer) fetchArtifact(ctx context.Context, id uint64) (channel.R
 	return channel.Response{}, nil
 }
 
-// collectUploads saves the artifacts that a job's actions have uploaded, whatever its result is.
+// collectUploads saves the artifacts of a job with actions: the declared ones, and its uploads whatever its result is.
 func (at *archiveTransfer) collectUploads(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
-	declared := t.Work.Spec.Artifacts != nil && len(artifactsToSave(t.Work.Spec.Artifacts, o.Status)) > 0
-	o.DeletedArtifacts = nil // the job can write to the journal that has its outcome
-	if !declared {
-		o.Artifacts = nil
+	var declared []pipeline.NamedArtifact
+	if spec := t.Work.Spec.Artifacts; spec != nil {
+		declared = artifactsToSave(spec, o.Status)
 	}
+	o.Artifacts, o.DeletedArtifacts = nil, nil // the job can write to the journal that has its outcome
+
 	m, err := readOutputJSON[channel.Manifest](t, channel.ManifestFile, channel.MaxManifestSize)
-	if errors.Is(err, fs.ErrNotExist) {
-		return o
-	}
-	if err == nil {
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = m.Check()
 	}
-	if err != nil {
+
+	switch {
+	case err != nil:
 		return at.withoutArtifacts(t, o, fmt.Errorf("%w: the list of artifacts: %w", archive.ErrCorrupt, err), logf)
-	}
-	if len(m.Uploaded) > 0 && declared {
-		const problem = `the artifacts that an action has uploaded are not saved, because the job also has "artifacts"; use only one of them`
-		if o.Status == fsm.Passed {
-			o.Status, o.Cause, o.Message = fsm.Errored, fsm.CauseConfig, problem
-		}
-		logf("%s", problem)
-		return o
-	}
-	if len(m.Uploaded) > 0 {
-		a, err := at.storeUploads(ctx, t, m.Uploaded, logf)
+	case len(m.Uploaded) > 0:
+		a, err := at.storeUploads(ctx, t, m.Uploaded, declared, logf)
 		if err != nil {
 			return at.withoutArtifacts(t, o, err, logf)
 		}
 		o.Artifacts = &a
+	case len(declared) > 0:
+		o = at.collectArtifacts(ctx, t, o, logf)
 	}
+
 	o.DeletedArtifacts = m.Deleted
 	return o
 }
 
-// storeUploads merges the archives of the uploads into one, and stores it on two nodes.
+// errMixedArtifacts is returned while a leader could be of a release that gives dependents no files of such an archive.
+var errMixedArtifacts = errors.New(`a job can both upload with an action and have "artifacts" once all nodes are upgraded`)
+
+// storeUploads merges the archives of the uploads and of the declared artifacts into one, and stores it on two nodes.
 func (at *archiveTransfer) storeUploads(
-	ctx context.Context, t executor.Task, uploads []channel.Artifact, logf logFunc,
+	ctx context.Context, t executor.Task, uploads []channel.Artifact, declared []pipeline.NamedArtifact, logf logFunc,
 ) (fsm.Artifacts, error) {
+	if len(declared) > 0 && t.Work.StateVersion < stateversion.SafeDefaults {
+		return fsm.Artifacts{}, errMixedArtifacts
+	}
+
 	limit := at.limits.withDefaults().Artifacts
-	merger := &uploadMerger{task: t, remaining: limit}
+	merger := &uploadMerger{task: t, remaining: limit, roots: make(map[string]bool)}
 	pr, pw := io.Pipe()
 	var merging sync.WaitGroup
 	merging.Go(func() {
 		limits := archive.Limits{Bytes: limit * channel.UnpackedRatio}
 		err := archive.Write(pw, limits, func(add func(archive.Entry, io.Reader) error) error {
+			if err := merger.mergeDeclared(ctx, declared, add); err != nil {
+				return err
+			}
 			return merger.merge(ctx, uploads, add)
 		})
 		pw.CloseWithError(err)
@@ -126,7 +128,7 @@ func (at *archiveTransfer) storeUploads(
 	}
 	a := merger.artifacts
 	a.Archive = blob
-	var specs []pipeline.NamedArtifact
+	specs := slices.Clone(declared)
 	for _, upload := range uploads {
 		specs = append(specs, pipeline.NamedArtifact{Name: upload.Name, ExpireIn: upload.Retention})
 	}
@@ -142,6 +144,54 @@ type uploadMerger struct {
 	task      executor.Task
 	remaining int64 // bytes of archives that the limit still allows
 	artifacts fsm.Artifacts
+	roots     map[string]bool // the first elements of the paths so far
+}
+
+// directoryFor returns the directory of an upload: its name, unless that is in use. An archive with two equal paths
+// could not be unpacked as a whole.
+func (m *uploadMerger) directoryFor(name string) string {
+	for m.roots[name] {
+		name += ".upload"
+	}
+
+	m.roots[name] = true
+	return name
+}
+
+// mergeDeclared copies the files of the job's "artifacts". Each gets a name, by which dependents select them.
+func (m *uploadMerger) mergeDeclared(
+	ctx context.Context, specs []pipeline.NamedArtifact, add func(archive.Entry, io.Reader) error,
+) error {
+	if len(specs) == 0 {
+		return nil
+	}
+	f, err := openOutput(m.task, executor.ArtifactsFile, m.remaining)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	a := &m.artifacts
+	for _, spec := range specs {
+		a.Named = append(a.Named, fsm.NamedArtifact{Name: cmp.Or(spec.Name, channel.DeclaredName)})
+	}
+
+	content := &io.LimitedReader{R: f, N: m.remaining}
+	err = archive.Each(ctx, content, archive.Limits{}, func(e archive.Entry, content io.Reader) error {
+		root, _, _ := strings.Cut(e.Path, "/")
+		m.roots[root] = true
+
+		e.Subsets = cmp.Or(e.Subsets, channel.DeclaredName)
+		countEntry(a, e)
+		return add(e, content)
+	})
+
+	a.Named = slices.DeleteFunc(a.Named, hasNoFiles)
+	m.remaining = content.N
+	return err
 }
 
 func (m *uploadMerger) merge(ctx context.Context, uploads []channel.Artifact, add func(archive.Entry, io.Reader) error) error {
@@ -154,6 +204,7 @@ func (m *uploadMerger) merge(ctx context.Context, uploads []channel.Artifact, ad
 			return err
 		}
 		content := &io.LimitedReader{R: f, N: m.remaining}
+		dir := m.directoryFor(upload.Name)
 		named := fsm.NamedArtifact{Name: upload.Name, ID: upload.ID, MediaType: upload.MediaType}
 		err = archive.Each(ctx, content, archive.Limits{}, func(e archive.Entry, content io.Reader) error {
 			if e.Link != "" || !strings.HasPrefix(e.Path, upload.Name+"/") {
@@ -162,6 +213,7 @@ func (m *uploadMerger) merge(ctx context.Context, uploads []channel.Artifact, ad
 			if !e.Mode.IsDir() {
 				named.Files, named.Bytes = named.Files+1, named.Bytes+e.Size
 			}
+			e.Path = dir + strings.TrimPrefix(e.Path, upload.Name)
 			e.Subsets = upload.Subset()
 			return add(e, content)
 		})

@@ -119,6 +119,10 @@ func (s *channelServer) handle(ctx, running context.Context, n int, r channel.Re
 	switch r.Op {
 	case channel.FetchArtifact:
 		return s.fetchArtifact(running, r.Artifact)
+	case channel.CallAPI:
+		return s.callAPI(running, r.API)
+	case channel.FetchRoots:
+		return s.stageRoots()
 	case channel.RestoreCache:
 		return s.restoreCache(running, r)
 	case channel.CheckCache:
@@ -153,6 +157,15 @@ func (s *channelServer) isStaged(b fsm.Blob) (file string, staged bool) {
 	file = "blob-" + filepath.Base(b.Digest)
 	info, err := os.Lstat(filepath.Join(s.inDir(), file))
 	return file, err == nil && info.Size() == b.Size
+}
+
+// stageArtifacts places a blob in the input directory unless it is there, and returns its name.
+func (s *channelServer) stageArtifacts(ctx context.Context, b fsm.Blob) (file string, err error) {
+	file, staged := s.isStaged(b)
+	if !staged {
+		err = s.stageBlob(ctx, &s.task, b, file)
+	}
+	return file, err
 }
 
 // removeOutput deletes a file in the job's output directory. If that fails, it is deleted with the directory.

@@ -37,6 +37,8 @@ func causeOf(b *fsm.Build) fsm.BuildID {
 	case b.RetryOf != 0:
 	case b.Upstream != nil:
 		return b.Upstream.Job.Build
+	case b.DispatchedBy != nil:
+		return b.DispatchedBy.Build
 	case run != nil:
 		return fsm.BuildID(run.Build)
 	}

@@ -44,14 +44,12 @@ func pushChain(s *fsm.State, b *fsm.Build) int {
 	chains := make(map[fsm.BuildID]int)
 	var pushers []pusher
 	for _, next := range slices.Backward(builds) {
-		switch a := next.Commit.Activity; {
+		switch {
 		case next.RetryOf != 0: // a user has started it
 		case pushedByJob(s, next):
 			chains[next.ID] = 1 + shortestChain(pushers, next.CreatedAt, s.OnProtectedRef(next.Commit))
-		case next.Upstream != nil:
-			chains[next.ID] = chains[next.Upstream.Job.Build]
-		case a != nil && a.Run != nil:
-			chains[next.ID] = chains[fsm.BuildID(a.Run.Build)]
+		default:
+			chains[next.ID] = chains[causeOf(next)]
 		}
 		pushers = append(pushers, pushersOf(s, next, chains[next.ID])...)
 	}

@@ -63,6 +63,9 @@ func addPlanInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 func addRunInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	w.Merge = b.Merge
 	w.Artifacts, w.ArtifactNames = artifacts(s, j)
+	if j.Spec.RunsActions() {
+		w.StateVersion = s.Version()
+	}
 	if j.Spec.Reuse != nil {
 		// It gets no durations: a reused parallel job and a sibling that runs must have divided the tests equally.
 		w.MustRun = s.MustRun(j)
@@ -103,16 +106,16 @@ func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][
 		}
 		a, _ := need.Current()
 		options := j.Spec.NeedOf(need.Spec)
-		if a.Artifacts == nil || options.NoArtifacts || a.Artifacts.Uploaded() != nil { // only an action downloads an upload
+		declared, ok := declaredArtifacts(a.Artifacts) // only an action downloads an upload
+		if !ok || options.NoArtifacts {
 			continue
 		}
-		for _, name := range options.Artifacts {
-			if _, saved := a.Artifacts.Find(name); saved {
-				names[need.Name] = append(names[need.Name], name)
-			}
+
+		if selected := namesToUnpack(need, declared, options.Artifacts); selected != nil {
+			names[need.Name] = selected
 		}
 		if len(options.Artifacts) == 0 || len(names[need.Name]) > 0 {
-			out[need.Name] = *a.Artifacts
+			out[need.Name] = declared
 		}
 	}
 	return nilIfEmpty(out), nilIfEmpty(names)

@@ -14,13 +14,13 @@ import (
 func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 	site, first := origin.SiteOf(s, b.Commit), firstRun(s, b)
 	run := jobspec.Run{
-		ID: uint64(first), Attempt: 1, TriggeringActor: b.By, Protected: s.OnProtectedRef(b.Commit),
+		ID: uint64(first), Attempt: 1, TriggeringActor: actorOf(b), Protected: s.OnProtectedRef(b.Commit),
 		Forge: string(site.Kind), ServerURL: site.WebURL, APIURL: site.APIURL, Repository: site.Path,
 		SentByApp: pushedByJob(s, b),
 	}
 	run.Loops = run.SentByApp && b.Jobs == 1 && pushChain(s, b) > jobspec.MaxPushChain
 	if original, ok := s.Build(first); ok {
-		run.Actor = original.By
+		run.Actor = actorOf(original)
 	}
 	if repo, ok := s.Repo(b.Commit.Repo); ok {
 		run.RepositoryID = repo.ForgeID
@@ -73,4 +73,12 @@ func originalOf(s *fsm.State, b *fsm.Build) *fsm.Build {
 		return originalOf(s, old)
 	}
 	return b
+}
+
+// actorOf returns the login of the user who has started b, or "".
+func actorOf(b *fsm.Build) string {
+	if b.DispatchedBy != nil {
+		return jobspec.DispatchActor
+	}
+	return b.By
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/apiproxy"
 	"github.com/codepr/narwhal/internal/workflow/commands"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -46,7 +47,8 @@ type run struct {
 	stepLogs   []*commands.Stream // by step; nil for scripts and actions
 
 	stepContainers *stepContainers
-	ownership      *ownership // nil unless Task.Chown is set
+	apiProxy       *apiproxy.Proxy // nil unless the job has actions
+	ownership      *ownership      // nil unless Task.Chown is set
 	values         *jobValues
 	runtime        *runtimeSteps // nil without Task.Runtime
 

@@ -34,6 +34,6 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 	r.stepContainers.layers = &nativedocker.Layers{
 		Dir: job.Docker.Layers, Node: services.config.Node, Limit: r.task.CacheLimit, Printf: r.log.Printf,
 	}
-	hooks.Action, stops = services.beforeAction, append(stops, services.close)
+	hooks.Action, stops = services.beforeAction, append(stops, r.startAPIProxy(services), services.close)
 	return hooks, stop, ctx.Err()
 }

@@ -65,7 +65,11 @@ func (h *workflowHost) Run(ctx context.Context, p steps.Process) (steps.Result, 
 
 func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files valueFiles) exitResult {
 	r := h.run
-	if _, err := files.create(workflowFileVariables); err != nil {
+	_, err := files.create(workflowFileVariables)
+	if err == nil {
+		p.Env, err = r.withAPIProxy(ctx, p)
+	}
+	if err != nil {
 		p.Output.Close()
 		return internalError("%v", err)
 	}

@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 	"github.com/codepr/narwhal/internal/workflow/results"
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
 )
 
@@ -28,6 +30,7 @@ func (r *run) newActionServices() *actionServices {
 	s := &actionServices{
 		config: results.Config{
 			Node: r.node, Seq: job.Seq, CacheLimit: r.task.CacheLimit, ArtifactsLimit: r.task.ArtifactsLimit,
+			DeclaredNames: r.task.Artifacts.names(), ArtifactClients: r.task.runtime().ArtifactClients,
 			Mask: r.mask.Add, Warnf: r.warnf, Packs: func() results.Packs { return r.buildCache.open() },
 		},
 		tools: &toolcache.Cache{
@@ -94,4 +97,16 @@ func (s *actionServices) close() {
 	if s.server != nil {
 		s.server.Close()
 	}
+}
+
+// names returns the names that the artifacts have beside uploads. a may be nil.
+func (a *Artifacts) names() (names []string) {
+	if a == nil {
+		return nil
+	}
+
+	for _, subset := range append(a.subsets(true), a.subsets(false)...) {
+		names = append(names, cmp.Or(subset.Name, channel.DeclaredName))
+	}
+	return names
 }

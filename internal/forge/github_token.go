@@ -30,6 +30,8 @@ type TokenRequest struct {
 type Token struct {
 	Value     string
 	ExpiresAt time.Time
+	// IsPublic is true if GitHub has said that anyone can read the repository.
+	IsPublic bool
 	// Permissions is the part of the request's that the installation has.
 	Permissions map[string]string
 }
@@ -56,6 +58,9 @@ func (g *gitHubApp) CreateToken(ctx context.Context, r TokenRequest) (token Toke
 			return errors.Join(ErrOtherRepository, g.RevokeToken(ctx, created.GetToken()))
 		}
 		token = Token{Value: created.GetToken(), ExpiresAt: created.GetExpiresAt().UTC(), Permissions: granted}
+		token.IsPublic = slices.ContainsFunc(created.Repositories, func(got *github.Repository) bool {
+			return got.Private != nil && !got.GetPrivate()
+		})
 		return nil
 	})
 	return token, err

@@ -208,7 +208,8 @@ func (n *node) openWorker() error {
 	cfg.Worker.PublicRead = cfg.API.PublicRead
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
 		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout, Credentials: worker.LeaderCredentials(n.peers),
-		Caches: cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},
+		ActionsAPI: worker.LeaderActionsAPI(n.peers),
+		Caches:     cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},
 		Bundles: &bundle.Store{Store: stores.Bundles.Store}, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,

@@ -21,19 +21,15 @@ import (
 
 func (n *node) serveCredential(w http.ResponseWriter, r *http.Request) {
 	worker.CredentialCall.Serve(w, r, func(ctx context.Context, c worker.CredentialRequest) (credential.Response, error) {
-		if !n.leading() {
-			return credential.Response{}, fmt.Errorf("%w: this node is not the leader", peer.ErrUnavailable)
-		}
 		return n.attemptCredential(ctx, api.PeerID(r), c)
 	})
 }
 
 // attemptCredential issues a credential if the attempt is a current one of the node or worker that asks.
 func (n *node) attemptCredential(ctx context.Context, from fsm.NodeID, c worker.CredentialRequest) (credential.Response, error) {
-	s := n.replica.State()
-	j, ok := s.Job(c.Ref.Job)
-	if !ok || !runsOn(j, c.Ref, from) {
-		return credential.Response{}, peer.Errorf(http.StatusForbidden, "attempt %s has ended or was superseded", c.Ref)
+	s, j, err := n.runningJob(from, c.Ref)
+	if err != nil {
+		return credential.Response{}, err
 	}
 	b, _ := s.Build(j.ID.Build)
 	response, err := n.issueCredential(ctx, s, b, j, c.Request)
@@ -41,6 +37,20 @@ func (n *node) attemptCredential(ctx context.Context, from fsm.NodeID, c worker.
 		err = fmt.Errorf("%w: %w", peer.ErrUnavailable, err)
 	}
 	return response, err
+}
+
+// runningJob returns the leader's state, and the job of a current attempt of a node or worker.
+func (n *node) runningJob(from fsm.NodeID, ref fsm.AttemptRef) (*fsm.State, *fsm.Job, error) {
+	if !n.leading() {
+		return nil, nil, fmt.Errorf("%w: this node is not the leader", peer.ErrUnavailable)
+	}
+
+	s := n.replica.State()
+	j, ok := s.Job(ref.Job)
+	if !ok || !runsOn(j, ref, from) {
+		return nil, nil, peer.Errorf(http.StatusForbidden, "attempt %s has ended or was superseded", ref)
+	}
+	return s, j, nil
 }
 
 // runsOn reports whether ref is the current attempt of a job with steps, and is placed on the node.

@@ -15,7 +15,7 @@ func (n *node) newGateway() *gateway.Gateway {
 	return gateway.New(gateway.Deps{
 		Cluster: n.cluster, Peers: n.peers, Storage: n.storage, Secrets: n.secrets, State: n.replica.State,
 		Propose: n.proposer.Propose, Leading: n.leading, Dispatcher: n.dispatcher, Credential: n.attemptCredential, Git: git,
-		URL: n.cfg.API.URL, Log: n.log.With("part", "gateway"),
+		ActionsAPI: n.actionsAPI, URL: n.cfg.API.URL, Log: n.log.With("part", "gateway"),
 	})
 }
 

@@ -89,6 +89,7 @@ func TestGatewayConfinesAnIdleWorker(t *testing.T) {
 		"POST /node/v1/caches/list":                               `{"repo":"acme/api","scopes":["refs/heads/main"]}`,
 		"POST /node/v1/results":                                   `{"repo":"acme/api","name":"build"}`,
 		"POST /node/v1/credentials":                               fmt.Sprintf(`{"ref":{"job":%q,"n":1}}`, findJob(t, b, "build").ID),
+		"POST /node/v1/actions-api":                               fmt.Sprintf(`{"ref":{"job":%q,"n":1}}`, findJob(t, b, "build").ID),
 		"POST /worker/v1/logs":                                    fmt.Sprintf(`{"ref":{"job":%q,"n":1},"data":"eA=="}`, findJob(t, b, "build").ID),
 		"POST /worker/v1/lfs-login":                               `"https://git.example.com/acme/api"`,
 		"GET /worker/v1/git?url=https://git.example.com/acme/api": "",

@@ -23,6 +23,7 @@ func (n *node) addPeerRoutes() {
 	n.acmeLeader().Register(mux)
 	mux.Handle(commitCall.Pattern(), n.newCommitHandler())
 	mux.HandleFunc(worker.CredentialCall.Pattern(), n.serveCredential)
+	mux.HandleFunc(worker.ActionsCall.Pattern(), n.serveActionsAPI)
 	auditCall.Handle(mux, n.recordAudit)
 	firstDeliveryCall.Handle(mux, n.recordFirstDelivery)
 	identityCall.Handle(mux, n.newIdentityServer().serve)

@@ -17,6 +17,7 @@ const (
 	ActionMirrors    = "action-mirrors"
 	AllowActions     = "allow-actions"
 	ActionPins       = "action-pins"
+	ArtifactActions  = "artifact-actions"
 	ActionsNodeImage = "actions-node-image"
 )
 
@@ -28,7 +29,7 @@ const (
 	pinsRequired = "required"
 )
 
-// actionSettings that a repository can have are Restricted: another host or a mirror changes which files an entry of
+// actionSettings that select the files of actions are Restricted: another host or a mirror changes which files an entry of
 // allow-actions admits. Each has a default, so that CheckScopedUnset sees what an unset would change.
 func actionSettings() []Definition {
 	return []Definition{
@@ -54,6 +55,11 @@ func actionSettings() []Definition {
 			Summary: "Whether workflows must name each action and reusable workflow by a full commit SHA",
 		},
 		{
+			Name: ArtifactActions, Kind: KindList, Scope: Anywhere, Default: noEntries, None: noEntries,
+			Label: "Actions with artifacts", Section: actionSection, Example: "acme/upload-report", check: listOf(checkActionRepo),
+			Summary: "Further actions whose artifact client must run although the forge is not github.com, as OWNER/NAME",
+		},
+		{
 			Name: ActionsNodeImage, Kind: KindText, Scope: ClusterOnly, Default: "node:24-bookworm-slim", check: pipeline.CheckImage,
 			Label: "Image with node", Section: actionSection, Example: "registry.example.com/node:24",
 			Summary: "Image from which the nodes copy the node that runs JavaScript actions",
@@ -71,6 +77,9 @@ func (v Values) Actions() (s jobspec.ActionSettings) {
 	}
 	if allowed, _ := v.List(AllowActions); !slices.Contains(allowed, "*") {
 		s.Allow = allowed // the entry "none" matches nothing
+	}
+	if clients, _ := v.List(ArtifactActions); !slices.Contains(clients, noEntries) {
+		s.ArtifactClients = clients
 	}
 	pins, _ := v.Text(ActionPins)
 	s.RequirePins = pins == pinsRequired
@@ -124,6 +133,13 @@ func checkActionPattern(entry string) error {
 		strings.HasSuffix(entry, "@") || strings.Contains(name, "**")) {
 		return fmt.Errorf("invalid pattern %.80q: use [HOST/]OWNER/NAME[@REF] or docker://IMAGE, in which * matches any "+
 			"text without a slash", entry)
+	}
+	return nil
+}
+
+func checkActionRepo(name string) error {
+	if uses, err := jobspec.ParseUses(name + "@v1"); err != nil || uses.Repo != name {
+		return fmt.Errorf("%.100q is not the repository of an action: use OWNER/NAME", name)
 	}
 	return nil
 }

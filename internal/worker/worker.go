@@ -60,6 +60,7 @@ type Deps struct {
 
 	// Credentials issues the short-lived credentials of attempts.
 	Credentials func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error)
+	ActionsAPI  ActionsAPI
 
 	ImagePeers imageshare.Peers // the nodes with which images are shared
 
@@ -167,7 +168,8 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,
 		Unseal: deps.Secrets.Open, SecretHelp: deps.SecretHelp, Adjust: deps.AdjustPlan, TraceParent: deps.TraceParent,
 		OpenRepo: deps.OpenRepo, Results: deps.Results, Seal: deps.Secrets.Seal, Credentials: deps.Credentials,
-		Full: deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
+		ActionsAPI: deps.ActionsAPI,
+		Full:       deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
 	}
 }
 

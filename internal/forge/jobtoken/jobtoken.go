@@ -85,6 +85,11 @@ func (is *Issuer) Issue(ctx context.Context, s *fsm.State, b *fsm.Build, j *fsm.
 	if err != nil {
 		return credential.Response{}, fmt.Errorf("get a token for %s from GitHub: %w", g.Path, cmp.Or(forge.Outage(err), err))
 	}
+	if g.PublicOnly && !token.IsPublic {
+		err = fmt.Errorf("%s is not public, so a build with the trust level fork gets no token", g.Path)
+		return credential.Response{}, errors.Join(err, app.RevokeToken(ctx, token.Value))
+	}
+
 	response := credential.Response{
 		Value: token.Value, ExpiresAt: token.ExpiresAt, RenewIn: time.Until(token.ExpiresAt) / renewalFraction,
 	}
@@ -138,6 +143,8 @@ func describe(token forge.Token, g *grant.ForgeToken, asked credential.Permissio
 	if cut := named.Above(g.Permissions); len(cut) > 0 {
 		return has, fmt.Sprintf("%s lacks %s: %s", credential.ForgeTokenName, cut, g.Cut)
 	}
+
+	delete(named, credential.ActionsScope) // narwhal serves its own runs
 	if lacking := named.Above(has); len(lacking) > 0 {
 		return has, fmt.Sprintf("%s lacks %s: the GitHub App does not have that permission; add it on the App's settings "+
 			"page, and accept it for the installation", credential.ForgeTokenName, lacking)

@@ -259,3 +259,22 @@ func TestOnlyAnOutageIsRetried(t *testing.T) {
 		}
 	}
 }
+
+// The webhook says that the repository is public, but it may have changed since.
+func TestGitHubConfirmsThatAForkMayHaveAToken(t *testing.T) {
+	for _, public := range [][]string{nil, {"acme/api"}} {
+		fx := newFixture(t, credential.Permissions{"contents": credential.Read})
+		fx.github.Public = public
+
+		b, _ := fx.State().Build(jobID.Build)
+		fork := *b
+		fork.Commit.SHA, fork.Commit.Facts = "b", fsm.RepoFacts{ID: "2", Private: "false"}
+		fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fork.Commit.Key(), Commit: fork.Commit}})
+		fork.Commit.Fork = true
+
+		j, _ := fx.State().Job(jobID)
+		if token, err := fx.newLeader().Issue(t.Context(), fx.State(), &fork, j); (token.Value != "") != (public != nil) {
+			t.Errorf("public repositories %q: got %q, %v", public, token.Value, err)
+		}
+	}
+}

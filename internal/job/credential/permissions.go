@@ -32,6 +32,8 @@ const (
 	AnyScope = "*"
 	// IDTokenScope is the key of a file's "permissions" that sets Spec.AnyAudience. It is not one of Scopes.
 	IDTokenScope = "id-token"
+	// ActionsScope is the scope of runs, their artifacts, and dispatches.
+	ActionsScope = "actions"
 	// PackagesScope is the scope of the forge's registries.
 	PackagesScope = "packages"
 )

@@ -89,6 +89,8 @@ type ForgeToken struct {
 	// Permissions has an entry for each scope that the token may have. Cut is the rule that has lowered one, if any.
 	Permissions credential.Permissions
 	Cut         string
+	// PublicOnly is true if the job may have the token only while the forge says that the repository is public.
+	PublicOnly bool
 	// HasRegistryToken is true if the job does not need this token for packages.
 	HasRegistryToken bool
 }

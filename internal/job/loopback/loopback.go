@@ -1,6 +1,6 @@
 // Package loopback runs the HTTP servers that the supervisor offers to the steps of one job.
 //
-// Invariant: a server listens only on 127.0.0.1, and no handler runs after Close returns. Handlers must still check a
+// Invariant: a server listens only on 127.0.0.1 or a Unix socket, and no handler runs after Close returns. Handlers must still check a
 // secret, because other users can reach the loopback interface of a job that is not in a container.
 //
 // Start reading at Listen.
@@ -46,8 +46,11 @@ func Listen() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Server{listener: listener}, nil
+	return On(listener), nil
 }
+
+// On is Listen for a Unix socket, to which the caller limits the access.
+func On(listener net.Listener) *Server { return &Server{listener: listener} }
 
 // URL returns the server's URL, without a trailing slash.
 func (s *Server) URL() string { return "http://" + s.listener.Addr().String() }

@@ -15,10 +15,12 @@ import (
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker/permit"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
+	"github.com/codepr/narwhal/secret"
 )
 
 func (g *Gateway) serveFile(w http.ResponseWriter, r *http.Request) {
 	name := fileName{Kind: fsm.BlobKind(r.PathValue("kind")), Digest: r.PathValue("digest")}
+	name.Ticket = fsm.NodeID(r.URL.Query().Get(tunnel.TicketParameter))
 	permitted, err := g.askLeader(r.Context(), permitRequest{File: &name})
 	if err != nil {
 		peer.WriteError(w, err)
@@ -42,8 +44,36 @@ func (g *Gateway) receiveArchive(w http.ResponseWriter, r *http.Request) {
 // and the real fsm.Blob, encrypted for this worker and digest.
 const receiptPrefix = "receipt:"
 
-func receiptName(worker fsm.NodeID, digest string) string {
-	return receiptPrefix + string(worker) + "/" + digest
+// proof identifies a receipt or a ticket.
+type proof struct {
+	prefix string
+	worker fsm.NodeID
+	digest string
+}
+
+func (p proof) name() string { return p.prefix + string(p.worker) + "/" + p.digest }
+
+// sealHolder encrypts a value into the form of a holder.
+func sealHolder[T any](secrets *secret.Box, p proof, value T) (fsm.NodeID, error) {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return "", err
+	}
+
+	sealed, err := secrets.Seal("", p.name(), string(text))
+	return fsm.NodeID(p.prefix + base64.RawURLEncoding.EncodeToString(sealed)), err
+}
+
+// openHolder reverses sealHolder.
+func openHolder[T any](secrets *secret.Box, p proof, holder fsm.NodeID) (value T, ok bool) {
+	sealed, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(string(holder), p.prefix))
+	if err != nil {
+		return value, false
+	}
+
+	text, err := secrets.Open("", p.name(), sealed)
+	ok = err == nil && json.Unmarshal([]byte(text), &value) == nil
+	return value, ok
 }
 
 func (g *Gateway) storeArchive(ctx context.Context, digest string, body io.Reader) (receipt string, err error) {
@@ -54,22 +84,15 @@ func (g *Gateway) storeArchive(ctx context.Context, digest string, body io.Reade
 	if err != nil {
 		return "", err
 	}
-	text, err := json.Marshal(stored)
-	if err != nil {
-		return "", err
-	}
-	sealed, err := g.Secrets.Seal("", receiptName(callerOf(ctx).ID(), stored.Digest), string(text))
-	return receiptPrefix + base64.RawURLEncoding.EncodeToString(sealed), err
+	holder, err := sealHolder(g.Secrets, proof{receiptPrefix, callerOf(ctx).ID(), stored.Digest}, stored)
+	return string(holder), err
 }
 
 func (g *Gateway) receipts(worker fsm.NodeID) permit.Receipts {
 	return func(claimed fsm.Blob) (stored fsm.Blob, ok bool) {
 		for _, holder := range claimed.Holders {
-			encoded, isReceipt := strings.CutPrefix(string(holder), receiptPrefix)
-			if sealed, err := base64.RawURLEncoding.DecodeString(encoded); isReceipt && err == nil {
-				text, err := g.Secrets.Open("", receiptName(worker, claimed.Digest), sealed)
-				ok = err == nil && json.Unmarshal([]byte(text), &stored) == nil
-				return stored, ok
+			if strings.HasPrefix(string(holder), receiptPrefix) {
+				return openHolder[fsm.Blob](g.Secrets, proof{receiptPrefix, worker, claimed.Digest}, holder)
 			}
 		}
 		return stored, false

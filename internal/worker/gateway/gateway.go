@@ -33,6 +33,7 @@ import (
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
+	"github.com/codepr/narwhal/internal/workflow/actionsapi"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/secret"
 )
@@ -51,6 +52,8 @@ type Deps struct {
 	Dispatcher link.Handler
 	// Credential issues a short-lived credential for a current attempt of a worker.
 	Credential func(context.Context, fsm.NodeID, worker.CredentialRequest) (credential.Response, error)
+	// ActionsAPI serves such an attempt's request for runs.
+	ActionsAPI func(context.Context, fsm.NodeID, worker.ActionsRequest) (actionsapi.Response, error)
 	Git        Git
 
 	URL string // of the web UI

@@ -24,6 +24,7 @@ func (g *Gateway) addRoutes() {
 	tunnel.LeaveCall.Handle(mux, g.leave)
 	tunnel.LoginCall.Handle(mux, g.lfsLogin)
 	worker.CredentialCall.Handle(mux, g.credential)
+	worker.ActionsCall.Handle(mux, g.actionsAPI)
 	mux.HandleFunc("GET "+tunnel.StreamPath, g.serveStream)
 	cacheindex.Leader{
 		RequireLeader: g.Peers.RequireLeader, State: g.State, Propose: g.Propose, Authorize: g.authorizeIndex,
@@ -80,11 +81,17 @@ func (g *Gateway) refusal(ctx context.Context, err error) error {
 	return &peer.StatusError{Status: http.StatusForbidden, Code: tunnel.CodeRevoked, Detail: err.Error()}
 }
 
-func (g *Gateway) credential(ctx context.Context, c worker.CredentialRequest) (credential.Response, error) {
+// admitAttempt is admit for a request about one of the caller's current attempts.
+func (g *Gateway) admitAttempt(ctx context.Context, ref fsm.AttemptRef) (permit.Worker, error) {
 	w, err := g.admit(ctx, callerOf(ctx))
 	if err == nil {
-		err = g.refusal(ctx, w.Runs(c.Ref))
+		err = g.refusal(ctx, w.Runs(ref))
 	}
+	return w, err
+}
+
+func (g *Gateway) credential(ctx context.Context, c worker.CredentialRequest) (credential.Response, error) {
+	w, err := g.admitAttempt(ctx, c.Ref)
 	if err != nil {
 		return credential.Response{}, err
 	}
@@ -113,6 +120,7 @@ type permitRequest struct {
 type fileName struct {
 	Kind   fsm.BlobKind `json:"kind"`
 	Digest string       `json:"digest"`
+	Ticket fsm.NodeID   `json:"ticket,omitempty"`
 }
 
 type permitResponse struct {
@@ -138,7 +146,7 @@ func (g *Gateway) servePermit(ctx context.Context, request permitRequest) (respo
 	case request.Log != nil:
 		err = w.Log(*request.Log)
 	case request.File != nil:
-		response.File, err = w.File(request.File.Kind, request.File.Digest)
+		response.File, err = g.readableFile(w, request.File)
 	case request.CloneURL != "":
 		response.Checkouts, err = w.Checkouts(request.CloneURL)
 	default:

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/blob"
@@ -44,8 +45,16 @@ func openFiles(c *Client, kind fsm.BlobKind, dir string, budget int64, log *slog
 
 func (f files) route(digest string) string { return tunnel.FilesPath + string(f.kind) + "/" + digest }
 
+// ticketKey is the context key of the ticket for a download.
+type ticketKey struct{}
+
 func (f files) download(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error) {
-	body, err := f.c.peers.Get(ctx, node, f.route(digest))
+	route := f.route(digest)
+	if ticket, ok := ctx.Value(ticketKey{}).(fsm.NodeID); ok {
+		route += "?" + tunnel.TicketParameter + "=" + url.QueryEscape(string(ticket))
+	}
+
+	body, err := f.c.peers.Get(ctx, node, route)
 	if errors.Is(err, peer.ErrNotFound) || hasStatus(err, http.StatusForbidden) {
 		err = errmark.With(err, blob.ErrNotFound)
 	}
@@ -59,6 +68,10 @@ func hasStatus(err error, status int) bool {
 
 // Path implements runner.Blobs.
 func (f files) Path(ctx context.Context, b fsm.Blob) (string, error) {
+	if len(b.Holders) == 1 && strings.HasPrefix(string(b.Holders[0]), tunnel.TicketPrefix) {
+		ctx = context.WithValue(ctx, ticketKey{}, b.Holders[0])
+	}
+
 	b.Holders = []fsm.NodeID{tunnel.AnyNode}
 	var deadline time.Time
 	for {

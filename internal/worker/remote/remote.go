@@ -137,7 +137,8 @@ func (p *process) openWorker(leader watchedLeader) error {
 	index := cacheindex.Client{Peers: c.peers}
 	p.worker, err = worker.New(cfg.Worker, self, worker.Deps{
 		Leader: leader, Secrets: secrets, Credentials: worker.LeaderCredentials(c.peers), CleanupTimeout: cleanup,
-		Blobs: archives, Bundles: bundles{pushes}, Caches: caches{index, index, archives}, Results: index,
+		ActionsAPI: worker.LeaderActionsAPI(c.peers),
+		Blobs:      archives, Bundles: bundles{pushes}, Caches: caches{index, index, archives}, Results: index,
 		LogReplicator: p.logs, GitRelay: c.relayGit, ForgeLogin: c.forgeLogin, OthersRunJobs: func() bool { return true },
 		Evictable: map[string]worker.FileStore{"archives": archives, "bundles": pushes}, LocalCopies: archives.Store,
 	}, cfg.Log)

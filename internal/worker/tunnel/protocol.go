@@ -35,7 +35,13 @@ const (
 	CodeRevoked     = "revoked"     // the worker will never be admitted again
 )
 
-// The calls of a worker. It also makes those of package cacheindex, and worker.CredentialCall.
+// TicketPrefix starts a holder that is the permission to download a file. The worker sends it as TicketParameter.
+const (
+	TicketPrefix    = "ticket:"
+	TicketParameter = "ticket"
+)
+
+// The calls of a worker. It also makes those of packages cacheindex and worker.
 var (
 	// JoinCall gets a certificate from the leader. It is the only request that needs none.
 	JoinCall = peer.Call[JoinRequest, Welcome]{Path: "/worker/v1/join", Limit: 64 << 10}

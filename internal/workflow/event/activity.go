@@ -70,7 +70,9 @@ func activityEvent(w *link.Work, run jobspec.Run, repo expr.Value) expr.Value {
 		return event.With("release", texts("tag_name", c.Tag(), "name", c.Tag()).
 			With("draft", expr.Boolean(c.Action == "unpublished"))) // no other action of a draft starts a build
 	case a.Run != nil:
-		return event.With("workflow_run", runObject(w, repo)).With("workflow", texts("name", a.Subject(), "path", a.Run.Path))
+		url := fmt.Sprintf("%s/repos/%s/actions/runs/%d", run.APIURL, run.Repository, cmp.Or(a.Run.ID, a.Run.Build))
+		ended := runObject(w, repo).Merge(texts("url", url, "jobs_url", url+"/jobs", "artifacts_url", url+"/artifacts"))
+		return event.With("workflow_run", ended).With("workflow", texts("name", a.Subject(), "path", a.Run.Path))
 	}
 	issue := expr.Map().With("number", expr.Num(float64(a.Issue))).With("labels", labelObjects(c.Labels))
 	if a.OnPullRequest {

@@ -17,6 +17,9 @@ type ActionSettings struct {
 	// Pinned holds the actions of the build's jobs, for a follow-up plan job.
 	Pinned []Action `json:"pinned,omitempty"`
 
+	// ArtifactClients names further actions that embed GitHub's artifact client, as OWNER/NAME.
+	ArtifactClients []string `json:"artifact_clients,omitempty"`
+
 	NodeImage string `json:"node_image,omitempty"` // the image that provides node for JavaScript actions
 
 	Refused DockerRefusals `json:"refused,omitzero"` // from the job's grant

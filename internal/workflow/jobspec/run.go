@@ -3,6 +3,9 @@ package jobspec
 // MaxPushChain limits a chain of builds of which each was pushed with the token of a job of the previous one.
 const MaxPushChain = 3
 
+// DispatchActor is github.actor in a run that a step has started, as on GitHub.
+const DispatchActor = "github-actions[bot]"
+
 // Run holds the facts of the github context that are not in the build's commit.
 type Run struct {
 	ID      uint64 `json:"id,omitempty"`      // the build, or the first one that it retries

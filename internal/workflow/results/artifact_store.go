@@ -10,9 +10,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/singleflight"
 
@@ -27,7 +25,7 @@ type artifactStore struct {
 	earlier []channel.Artifact
 
 	converting singleflight.Group
-	zips       table[uint64, *zipFile]
+	zips       table[string, *zipFile]
 
 	mu       sync.Mutex
 	manifest channel.Manifest
@@ -45,23 +43,6 @@ func newArtifactStore(cfg Config, files *scratch) (*artifactStore, error) {
 		s.lastID = max(s.lastID, a.ID)
 	}
 	return s, nil
-}
-
-// An ID consists of the milliseconds since idEpoch and the low seqBits of the job's number. It is unique in the build
-// without a request to the leader.
-const seqBits = 12
-
-var idEpoch = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
-
-// nextID returns a new ID. The caller holds mu.
-func (s *artifactStore) nextID() uint64 {
-	now := uint64(max(time.Since(idEpoch).Milliseconds(), 0))
-	s.lastID = max(now, s.lastID>>seqBits+1)<<seqBits | uint64(s.Seq)%(1<<seqBits)
-	return s.lastID
-}
-
-func createdAt(a channel.Artifact) time.Time {
-	return idEpoch.Add(time.Duration(a.ID>>seqBits) * time.Millisecond)
 }
 
 // list returns the artifacts with a name, or all if name is empty, oldest first. Several jobs can use one name.
@@ -97,7 +78,8 @@ func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint
 	defer remove(path) // unless it is renamed
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a.ID = s.nextID()
+	s.lastID = channel.NextID(s.lastID, s.Seq)
+	a.ID = s.lastID
 	s.sizes[a.ID] = size
 	next := s.manifest
 	next.Uploaded = append(withoutName(next.Uploaded, a.Name), a)
@@ -121,6 +103,9 @@ func (s *artifactStore) checkLimits(m channel.Manifest) error {
 	}
 	var packed, unpacked int64
 	for _, a := range m.Uploaded {
+		if slices.Contains(s.DeclaredNames, a.Name) {
+			return errorf(http.StatusConflict, `the job's "artifacts" also have the name %s; use another name`, a.Name)
+		}
 		packed, unpacked = packed+s.sizes[a.ID], unpacked+a.Bytes
 	}
 	if limit := s.ArtifactsLimit; limit > 0 && (packed > limit || unpacked > limit*channel.UnpackedRatio) {
@@ -161,21 +146,29 @@ func (s *artifactStore) delete(name string) error {
 
 // open returns an artifact as a zip file. For an artifact of another job, it waits for the node.
 func (s *artifactStore) open(ctx context.Context, a channel.Artifact) (*zipFile, error) {
-	_, err, _ := s.converting.Do(strconv.FormatUint(a.ID, 10), func() (any, error) {
-		if _, ok := s.zips.get(a.ID); ok {
+	return s.convert(ctx, a, "", func() (string, error) { return s.archiveOf(ctx, a) })
+}
+
+// convert writes the zip file of an artifact, once. source separates the IDs of different builds.
+func (s *artifactStore) convert(
+	ctx context.Context, a channel.Artifact, source string, archivePath func() (string, error),
+) (*zipFile, error) {
+	key := source + "/" + a.File()
+	_, err, _ := s.converting.Do(key, func() (any, error) {
+		if _, ok := s.zips.get(key); ok {
 			return nil, nil
 		}
-		path, err := s.archiveOf(ctx, a)
+		path, err := archivePath()
 		if err != nil {
 			return nil, err
 		}
 		z, err := writeZip(ctx, s.scratch, path, a.Name, s.Downloading)
 		if err == nil {
-			s.zips.put(a.ID, z)
+			s.zips.put(key, z)
 		}
 		return nil, err
 	})
-	z, _ := s.zips.get(a.ID)
+	z, _ := s.zips.get(key)
 	return z, err
 }
 

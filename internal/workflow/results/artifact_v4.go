@@ -124,7 +124,7 @@ func (s *artifactService) list(_ context.Context, in *resultspb.ArtifactQuery) (
 				DatabaseId:              int64(a.ID),
 				Name:                    a.Name,
 				Size:                    a.Bytes,
-				CreatedAt:               timestamppb.New(createdAt(a)),
+				CreatedAt:               timestamppb.New(a.CreatedAt()),
 			})
 		}
 	}
@@ -154,12 +154,7 @@ func (s *artifactService) signedURL(ctx context.Context, in *resultspb.ArtifactR
 	if err != nil {
 		return nil, err
 	}
-	d := z.whole
-	if a.MediaType != "" && len(z.files) == 1 {
-		d = z.files[0].download
-		d.mediaType, d.name = a.MediaType, a.Name
-	}
-	return &resultspb.ArtifactURL{SignedUrl: s.blobs.downloadURL(d)}, nil
+	return &resultspb.ArtifactURL{SignedUrl: s.blobs.downloadURL(z.asUploaded(a))}, nil
 }
 
 func (s *artifactService) delete(_ context.Context, in *resultspb.ArtifactRef) (*resultspb.ChangedArtifact, error) {

@@ -2,10 +2,12 @@ package results
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/loopback"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // Env returns the variables that direct an action to the server. getenv reads the action's other variables.
@@ -14,10 +16,16 @@ func (s *Server) Env(uses string, getenv func(string) string) []string {
 		"ACTIONS_RUNTIME_TOKEN=" + s.token, "ACTIONS_RUNTIME_URL=" + s.url, "ACTIONS_RESULTS_URL=" + s.url,
 		"ACTIONS_CACHE_URL=" + s.url, "ACTIONS_CACHE_SERVICE_V2=true",
 	}
-	if artifactAction.MatchString(uses) && !isAcceptedServer(getenv("GITHUB_SERVER_URL")) {
+	if s.hasArtifactClient(uses) && !isAcceptedServer(getenv("GITHUB_SERVER_URL")) {
 		env = append(env, "GITHUB_SERVER_URL=http://narwhal.localhost")
 	}
 	return append(env, loopback.BypassProxy(getenv)...)
+}
+
+func (s *Server) hasArtifactClient(uses string) bool {
+	action, _ := jobspec.ParseUses(uses) // an invalid one has no Repo
+	isListed := slices.ContainsFunc(s.store.ArtifactClients, func(repo string) bool { return strings.EqualFold(repo, action.Repo) })
+	return isListed || artifactAction.MatchString(uses)
 }
 
 // artifactAction matches the "uses" of the actions for artifacts, from any owner and host. They use the server's URL

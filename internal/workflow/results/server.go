@@ -17,6 +17,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -34,6 +35,10 @@ type Config struct {
 	Seq uint32
 	// CacheLimit is the maximum size of a cache in bytes, and ArtifactsLimit that of all artifacts. 0 means no limit.
 	CacheLimit, ArtifactsLimit int64
+	// DeclaredNames has the names of the job's "artifacts", which no upload may have.
+	DeclaredNames []string
+	// ArtifactClients is that field of jobspec.ActionSettings.
+	ArtifactClients []string
 	// Mask hides values in the job's log.
 	Mask func(values ...string)
 	// Warnf reports a problem that the clients do not show.
@@ -57,6 +62,8 @@ type Server struct {
 	url, token string
 	http       *loopback.Server
 	scratch    *scratch
+	store      *artifactStore
+	blobs      *blobService
 }
 
 // Start starts a server. The caller must close it: it outlives ctx, because post steps use it after a cancellation.
@@ -72,8 +79,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 	secret, signature := rand.Text(), rand.Text()
 	cfg.Mask(secret, signature)
-	s := &Server{url: server.URL() + "/", token: newToken(secret), http: server, scratch: files}
+	s := &Server{url: server.URL() + "/", token: newToken(secret), http: server, scratch: files, store: store}
 	blobs := newBlobService(s.url, signature)
+	s.blobs = blobs
 	api := http.NewServeMux()
 	api.Handle("/", handler(unknownRoute))
 	(&cacheService{Config: cfg, scratch: files, blobs: blobs}).register(api)
@@ -92,6 +100,20 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 func (s *Server) Close() {
 	s.http.Close()
 	s.scratch.removeAll()
+}
+
+// DownloadURL returns a signed URL for an artifact in a staged archive. If file is empty, the job has uploaded it.
+func (s *Server) DownloadURL(ctx context.Context, a channel.Artifact, file string) (string, error) {
+	path := filepath.Join(s.store.Node.In, file)
+	if file == "" {
+		path = filepath.Join(s.store.Node.Out, a.File())
+	}
+
+	z, err := s.store.convert(ctx, a, file, func() (string, error) { return path, nil })
+	if err != nil {
+		return "", fmt.Errorf("read artifact %s: %w", a.Name, err)
+	}
+	return s.blobs.downloadURL(z.asUploaded(a)), nil
 }
 
 // newToken returns a token in the form of a JWT. The clients read two IDs from its scope, and send them back. The

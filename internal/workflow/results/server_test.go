@@ -238,3 +238,14 @@ func TestEnv(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingAddsArtifactClients(t *testing.T) {
+	j := startJob(t, Config{ArtifactClients: []string{"acme/report"}})
+	getenv := func(name string) string { return map[string]string{"GITHUB_SERVER_URL": "https://gitea.test"}[name] }
+
+	for uses, want := range map[string]bool{"Acme/report/upload@v1": true, "acme/other@v1": false} {
+		if got := slices.Contains(j.Env(uses, getenv), "GITHUB_SERVER_URL=http://narwhal.localhost"); got != want {
+			t.Errorf("%s: got %v", uses, got)
+		}
+	}
+}

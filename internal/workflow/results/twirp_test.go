@@ -65,11 +65,12 @@ func TestClientsReadEveryListedArtifact(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		unit := rapid.SampledFrom([]int{1, 10, 100, 1000}).Draw(rt, "unit")
 		millis := rapid.IntRange(1000, 1<<41).Draw(rt, "milliseconds") / unit * unit
+		const seqBits = 12 // see channel.NextID
 		id := millis<<seqBits | rapid.IntRange(0, 1<<seqBits-1).Draw(rt, "job")
 		a := channel.Artifact{
 			ID: uint64(id), Name: rapid.StringN(1, 40, -1).Draw(rt, "name"), Bytes: rapid.Int64Min(1).Draw(rt, "size"),
 		}
-		created := idEpoch.Add(time.Duration(millis) * time.Millisecond)
+		created := time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(millis) * time.Millisecond)
 
 		node := &channel.Client{In: t.TempDir()}
 		must(t, channel.WriteJSON(node.In, channel.ManifestFile, []channel.Artifact{a, {ID: 1, Name: a.Name + "2"}}))

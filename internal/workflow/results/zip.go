@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/archive"
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
 
 // unzip adds the files of a zip file. As on GitHub, a symbolic link becomes a regular file.
@@ -60,6 +61,18 @@ func addZipEntry(f *zip.File, add addFile) error {
 type zipFile struct {
 	whole download
 	files []zippedFile // without directories
+}
+
+// asUploaded returns the zip file, or its only file if the upload had no zip archive around it.
+func (z *zipFile) asUploaded(a channel.Artifact) download {
+	if a.MediaType == "" || len(z.files) != 1 {
+		return z.whole
+	}
+
+	d := z.files[0].download
+	d.mediaType = a.MediaType
+	d.name = a.Name
+	return d
 }
 
 type zippedFile struct {
@@ -131,8 +144,8 @@ func eachFile(ctx context.Context, path, name string, visit addFile) error {
 	}
 	defer f.Close()
 	return archive.Each(ctx, f, archive.Limits{}, func(e archive.Entry, content io.Reader) error {
-		rel, ok := strings.CutPrefix(e.Path, name+"/")
-		if !ok {
+		_, rel, ok := strings.Cut(e.Path, "/") // beside a job's "artifacts", the directory can have another name
+		if !ok || !e.In([]string{name}) {
 			return nil
 		}
 		e.Path = rel

@@ -34,6 +34,8 @@ type Job struct {
 	Actions map[string]string `json:"actions,omitempty"`
 	// SkippedActions is that field of jobspec.Spec.
 	SkippedActions []string `json:"skipped_actions,omitempty"`
+	// ArtifactClients is that field of jobspec.ActionSettings.
+	ArtifactClients []string `json:"artifact_clients,omitempty"`
 	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.
 	Node []string `json:"node,omitempty"`
 	// Checkout is the directory in which the node has staged the build's own commit.

@@ -222,7 +222,7 @@ func (r *localRun) openWorker(ctx context.Context) error {
 		Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
 		Blobs: r.blobs, Caches: localCaches{r.inProcessCluster}, Evictable: map[string]worker.FileStore{"archives": store},
 		SecretHelp: func(name, _ string) string { return "set " + name + "=… in a --secret-file" },
-		AdjustPlan: r.adjustPlan, OpenRepo: r.openRepo, CleanupTimeout: worker.EngineTimeout,
+		AdjustPlan: r.adjustPlan, OpenRepo: r.openRepo, CleanupTimeout: worker.EngineTimeout, ActionsAPI: r.actionsAPI,
 	}, r.log)
 	return err
 }

@@ -33,7 +33,7 @@ var jobCatalog = map[string]string{
 	"ship":     `needs: [build], when: {event: push}, ` + triggerKey(downstreamRepo),
 	"ship-any": `needs: [build], ` + triggerKey(downstreamRepo),
 	"compile":  `needs: [build], secrets: [RELEASE_KEY], build_cache: [go]`,
-	"token":    `needs: [build], permissions: {contents: write}`,
+	"token":    `needs: [build], permissions: {contents: write, actions: write}`,
 	"generate": `needs: [build], generate: {file: jobs.yml, allow: [docker, trigger]}`,
 	"dmz":      `needs: [build], environment: production, labels: {node: dmz-node}, when: {event: push}`,
 
@@ -160,6 +160,8 @@ func (w *world) startProcess(a *attempt) {
 		received = received.with(w.restoreCache(j, a.work)...)
 	}
 	w.receive(p, received...)
+	w.checkRunGrant(j, p)
+	w.checkDispatch(j, p)
 	if w.isOnWorker(a) {
 		w.startOnWorker(p)
 	}

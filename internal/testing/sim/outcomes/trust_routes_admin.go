@@ -21,6 +21,7 @@ var settingValues = map[string]string{
 	"build-forks":         "true",
 	"token-permissions":   "write",
 	"first-run-number":    "100",
+	"artifact-actions":    "acme/upload",
 	"skip-workflows":      "*",
 	"build-cache":         "go",
 	"bots":                "dependabot[bot]=*,update-bot=*",

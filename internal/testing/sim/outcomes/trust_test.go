@@ -85,7 +85,7 @@ func checkCoverage(t *testing.T, seen *sync.Map) {
 			t.Errorf("no job has used %s", name)
 		}
 	}
-	for _, name := range slices.Concat([]string{groupWait}, allWorkflows, workflowOrigins, activityLevels, botEffects,
+	for _, name := range slices.Concat([]string{groupWait, otherArtifacts, dispatchOfMain}, allWorkflows, workflowOrigins, activityLevels, botEffects,
 		missedEffects, outageNames, badJobNames) {
 		if _, ok := seen.Load(name); !ok {
 			t.Errorf("no scenario has had %s", name)

@@ -1,6 +1,7 @@
 package channel
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -32,6 +33,23 @@ type Artifact struct {
 	Retention time.Duration `json:"retention,omitempty"` // 0 means the cluster's retention
 }
 
+// An ID consists of the milliseconds since idEpoch and the low seqBits of the job's number. It is unique in the build
+// without a request to the leader.
+const seqBits = 12
+
+var idEpoch = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// NextID returns an ID above last, for an artifact of the job with the number seq.
+func NextID(last uint64, seq uint32) uint64 {
+	now := uint64(max(time.Since(idEpoch).Milliseconds(), 0))
+	return max(now, last>>seqBits+1)<<seqBits | uint64(seq)%(1<<seqBits)
+}
+
+// CreatedAt returns the time of the upload.
+func (a Artifact) CreatedAt() time.Time {
+	return idEpoch.Add(time.Duration(a.ID>>seqBits) * time.Millisecond)
+}
+
 // File returns the name in the output directory of the archive of an artifact that the job has uploaded.
 func (a Artifact) File() string { return "artifact-" + strconv.FormatUint(a.ID, 10) + ".tar.zst" }
 
@@ -54,6 +72,9 @@ func (a Artifact) Check() error {
 	return nil
 }
 
+// DeclaredName is the name of a job's "artifacts" that have none, if the job has also uploaded some.
+const DeclaredName = "job-files"
+
 // ManifestFile has a Manifest in the output directory. In the input directory, it has a list of the artifacts of
 // earlier jobs.
 const ManifestFile = "artifacts.json"
@@ -71,6 +92,9 @@ func (m Manifest) Check() error {
 	}
 	if len(m.Deleted) > MaxDeleted {
 		return fmt.Errorf("a job can delete at most %d artifacts", MaxDeleted)
+	}
+	if slices.Contains(m.Deleted, 0) {
+		return errors.New("a deleted artifact has an invalid ID")
 	}
 	for i, a := range m.Uploaded {
 		if err := a.Check(); err != nil {

@@ -44,6 +44,10 @@ const (
 	SaveCache Op = "save_cache"
 	// FetchArtifact stages the archive that contains Artifact.
 	FetchArtifact Op = "fetch_artifact"
+	// CallAPI passes API to the leader.
+	CallAPI Op = "call_api"
+	// FetchRoots stages the root certificates of the node's host.
+	FetchRoots Op = "fetch_roots"
 
 	// The operations of the build cache, for which Key is the ID of a pack or an index. FetchIndexes stages the indexes
 	// that the job reads, and FetchPack one pack. The others change only the scope that the job writes.
@@ -72,6 +76,8 @@ type Request struct {
 	// Layers selects the layer caches, with the same rules. Only a job with a builder may use them.
 	Layers   bool   `json:"layers,omitempty"`
 	Artifact uint64 `json:"artifact,omitempty"`
+
+	API APIRequest `json:"api,omitzero"`
 }
 
 // CheckKeys returns an error if a cache's keys are invalid.
@@ -97,7 +103,8 @@ type Response struct {
 	File  string `json:"file,omitempty"` // the staged archive, in the input directory
 	Error string `json:"error,omitempty"`
 
-	Indexes []Index `json:"indexes,omitempty"` // the most specific one first
+	Indexes []Index     `json:"indexes,omitempty"` // the most specific one first
+	API     APIResponse `json:"api,omitzero"`
 }
 
 // Index is a staged index of the build cache.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
@@ -33,6 +34,7 @@ type Client struct {
 
 	mu          sync.Mutex
 	sent, saved int
+	apiCalls    atomic.Int64
 }
 
 // Lookup sends a request about a cache. It returns ErrNodeDown instead of waiting for a node that is down.
@@ -43,6 +45,14 @@ func (c *Client) Lookup(ctx context.Context, r Request) (Response, error) {
 // Fetch asks for the archive that contains an artifact of another job. It waits for a node that is down.
 func (c *Client) Fetch(ctx context.Context, artifact uint64) (Response, error) {
 	return c.call(ctx, Request{Op: FetchArtifact, Artifact: artifact}, 0)
+}
+
+// CallAPI sends a request for runs. It waits for a node that is down.
+func (c *Client) CallAPI(ctx context.Context, r APIRequest) (Response, error) {
+	if c.apiCalls.Add(1) > MaxAPICalls {
+		return Response{}, fmt.Errorf("a job can make at most %d requests for runs; poll less often", MaxAPICalls)
+	}
+	return c.call(ctx, Request{Op: CallAPI, API: r}, 0)
 }
 
 // Save hands the archive at path, which is in Out, to the node. It does not wait: the node stores the archive before

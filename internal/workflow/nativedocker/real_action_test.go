@@ -11,6 +11,10 @@ func TestWithoutGitHubCache(t *testing.T) {
 	if got := WithoutGitHubCache("docker/build-push-action@v6", env); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	bake := []string{"INPUT_SET=*.cache-from=type=gha\napp.cache-to+=mode=max,type=gha\n*.args.A=type=gha"}
+	if got := WithoutGitHubCache("docker/bake-action@v6", bake); !slices.Equal(got, []string{"INPUT_SET=*.args.A=type=gha"}) {
+		t.Errorf("bake gets %q", got)
+	}
 	if got := WithoutGitHubCache("acme/build@v1", env); got != nil {
 		t.Errorf("another action gets %q", got)
 	}

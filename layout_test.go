@@ -328,7 +328,7 @@ var mayImport = map[string]string{
 		internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer internal/settings internal/signin
 		internal/storage/cacheindex internal/storage/logindex internal/storage/replication internal/workflow
 		internal/workflow/event joblog joblog/ansi joblog/book pipeline internal/identity internal/job/buildcache
-		internal/worker/tunnel`,
+		internal/job/statustext internal/worker/tunnel`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext

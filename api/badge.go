@@ -15,6 +15,8 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/job/statustext"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // badgeHandler serves status badges and the CCTray feed.
@@ -39,6 +41,10 @@ func (h *badgeHandler) register(reg *registrar) {
 		Parameters: []*huma.Param{
 			{Name: "repo", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "acme/api.svg"},
 			branch,
+			{
+				Name: "workflow", In: "query", Schema: text,
+				Description: "Path, file name or name of the only workflow to show",
+			},
 		},
 		Responses: map[string]*huma.Response{"200": {Description: "SVG image", Content: map[string]*huma.MediaType{
 			"image/svg+xml": {Schema: text},
@@ -93,25 +99,48 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 			"the path must be a repository name plus .svg, such as /badges/acme/api.svg").write(w)
 		return
 	}
+
 	var status history.BranchStatus
-	if repo != "" && callerOf(r.Context()).CanSee(repo) {
-		status = historyOf(r.Context()).BranchStatus(repo, r.URL.Query().Get("branch"))
+	branch, workflow := r.URL.Query().Get("branch"), r.URL.Query().Get("workflow")
+	switch {
+	case repo == "" || !callerOf(r.Context()).CanSee(repo):
+	case workflow != "":
+		status = historyOf(r.Context()).WorkflowStatus(repo, workflow, branch)
+	default:
+		status = historyOf(r.Context()).BranchStatus(repo, branch)
 	}
 	if p := HistoryProblem(r.Context()); p != nil {
 		p.write(w)
 		return
 	}
+
 	text, color := badgeText(status)
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "no-cache") // image proxies would serve a stale badge
-	_, _ = w.Write(drawBadge("narwhal", text, color))
+	_, _ = w.Write(drawBadge(badgeLabel(status.Build, workflow), text, color))
+}
+
+// badgeLabel returns the name of a workflow in b. It never repeats the request's text, so a link cannot choose it.
+func badgeLabel(b *fsm.Build, workflow string) string {
+	const maxLabel = 40
+	if b != nil && workflow != "" {
+		if run, ok := b.Run(workflow); ok {
+			return display.TruncateChars(statustext.WorkflowName(run), maxLabel)
+		}
+	}
+	return "narwhal"
 }
 
 // drawBadge renders two adjacent fields as SVG. It assumes 7 pixels per letter, which is enough for every fallback
-// font. The strings are not escaped, because they never come from users.
+// font.
 func drawBadge(label, text, color string) []byte {
 	const letter, margin = 7, 12
-	left, right := len(label)*letter+margin, len(text)*letter+margin
+	left, right := len(label)*letter+margin, len(text)*letter+margin // wide characters have several bytes
+
+	var escaped strings.Builder
+	_ = xml.EscapeText(&escaped, []byte(label))
+	label = escaped.String()
+
 	var b bytes.Buffer
 	fmt.Fprintf(&b,
 		`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="20" role="img" aria-label="%s: %s"><title>%[2]s: %[3]s</title>`, left+right, label, text)

@@ -53,7 +53,7 @@ func (h *buildHandler) register(reg *registrar) {
 		Tags:    []string{"builds"},
 		Summary: "Cancel a build",
 		Description: "Waiting jobs are canceled immediately, and running jobs are stopped. " +
-			"Repeating the request has no further effect.",
+			"Repeating the request has no further effect, except that it also stops the cleanup jobs of workflows.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.cancelBuild)
 	huma.Register(reg.api, huma.Operation{
@@ -197,47 +197,6 @@ func manualCommit(c fsm.Commit) fsm.Commit {
 	return c
 }
 
-// Retry holds the options for retrying a build.
-type Retry struct {
-	Inputs map[string]string `json:"inputs,omitzero" doc:"Inputs that replace those of the original build; {} means none. If absent, the original inputs are used"`
-	Failed bool              `json:"failed,omitempty" doc:"Rerun only the jobs that did not pass. The new build reuses the plan, the passed jobs and their artifacts. Cannot be combined with inputs"`
-
-	Rollback bool `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
-}
-
-func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
-	Idempotency
-	ID   fsm.BuildID `path:"id"`
-	Body *Retry
-},
-) (*buildOutput, error) {
-	b, ok := stateOf(ctx).Build(in.ID)
-	if !ok {
-		return nil, buildNotFound(in.ID)
-	}
-	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
-	retry.Failed = in.Body != nil && in.Body.Failed
-	retry.Rollback = in.Body != nil && in.Body.Rollback
-	if in.Body != nil && in.Body.Inputs != nil {
-		err := checkInputs(in.Body.Inputs)
-		if retry.Failed {
-			err = errors.New("inputs: cannot be changed when rerunning only failed jobs: omit them, or retry the whole build")
-		}
-		if err != nil {
-			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
-		}
-		retry.Inputs = in.Body.Inputs
-	}
-	return h.addBuild(ctx, retry)
-}
-
-// retryOf returns the command that retries all jobs of b.
-func retryOf(b *fsm.Build, key string) fsm.AddBuild {
-	commit := b.Commit
-	commit.ReceivedAt = time.Time{} // no webhook triggered the retry
-	return fsm.AddBuild{Key: key, Commit: commit, RetryOf: b.ID, Inputs: b.Inputs}
-}
-
 // addBuild validates and proposes a build.
 func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
 	if !callerOf(ctx).CanSee(c.Commit.Repo) {
@@ -277,6 +236,9 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 	case errors.Is(err, fsm.ErrUnfinished):
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"cannot retry jobs of build %d now: %s; wait and try again, or retry the whole build", c.RetryOf, err)
+	case errors.Is(err, fsm.ErrNoneFailed) && c.RetryRun != "":
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"%s has no failed jobs in build %d: retry all its jobs instead", c.RetryRun, c.RetryOf)
 	case errors.Is(err, fsm.ErrNoneFailed):
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"build %d has no failed jobs: retry the whole build instead", c.RetryOf)
@@ -324,8 +286,11 @@ func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 		b.Commit.WhenEvent != c.Commit.WhenEvent || b.Commit.Workflow != c.Commit.Workflow || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
-	if c.RetryJob != 0 {
-		return true
+	if b.RetryRun != c.RetryRun || b.Debug != c.Debug {
+		return false
+	}
+	if c.RetryJob != 0 || c.RetryRun != "" {
+		return b.RetryRunFailed == (c.RetryRun != "" && c.Failed)
 	}
 	// A rerun of failed jobs reuses the plan, unless the plan itself failed.
 	plan, ok := s.Job(fsm.JobID{Build: b.ID})
@@ -357,29 +322,4 @@ func checkInputs(inputs map[string]string) error {
 		}
 	}
 	return nil
-}
-
-func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
-	ID fsm.BuildID `path:"id"`
-},
-) (*buildOutput, error) {
-	cancel := &fsm.CancelBuild{Build: in.ID, By: callerOf(ctx).Name}
-	if b, ok := h.state.State().Build(in.ID); ok {
-		cancel.Force = b.CanceledBy != ""
-	}
-	result, err := h.proposer.Propose(ctx, fsm.Command{CancelBuild: cancel})
-	if err != nil && !errors.Is(err, fsm.ErrUnknownBuild) && !errors.Is(err, fsm.ErrEnded) {
-		return nil, h.asProblem(err)
-	}
-	state := withArchived(ctx, h.state.State(), in.ID)
-	b, ok := state.Build(in.ID)
-	if !ok {
-		return nil, buildNotFound(in.ID)
-	}
-	// A client that missed the response repeats the request, and the canceled build may have finished by then. That
-	// is not an error.
-	if err != nil && b.CanceledBy == "" {
-		return nil, problem(http.StatusConflict, CodeConflict, "build %d has already finished", in.ID)
-	}
-	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }

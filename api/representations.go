@@ -53,6 +53,9 @@ type Build struct {
 	NotRunHere   int           `json:"not_run_here,omitempty" doc:"Number of jobs that were skipped with the cause not_run_here, such as those for Windows"`
 	NothingToRun bool          `json:"nothing_to_run,omitempty" doc:"True if the build has not ended, but its conditions exclude every job or all its steps; omitted in lists"`
 
+	Runs         []fsm.WorkflowRun `json:"runs,omitempty" doc:"Runs of its workflows; absent until the build is planned"`
+	SourceBranch string            `json:"source_branch,omitempty" doc:"Branch of the pull request"`
+
 	Fork             bool   `json:"fork,omitempty" doc:"True if the commit comes from a fork"`
 	AwaitingApproval bool   `json:"awaiting_approval,omitempty" doc:"True while the commit of a fork waits for an approval. To decide, approve or reject the build's plan job, such as 42.0"`
 	ApprovedBy       string `json:"approved_by,omitempty" doc:"User who approved the commit of a fork"`
@@ -215,6 +218,7 @@ func buildView(s *fsm.State, b *fsm.Build) Build {
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
 		TriggeredBy: triggeredByView(b), Outcome: b.Outcome(), Result: b.Result(), Duration: b.Duration(),
 		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(s, b), NotRunHere: b.NotRunHere,
+		Runs: b.Runs, SourceBranch: c.SourceBranch,
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 type JobRetry struct {
 	FromStep string `json:"from_step,omitempty" maxLength:"1000" doc:"Step to start at, from the checkpoint of the step before it; one of the job's retry_steps"`
 	Rollback bool   `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
+	Debug    bool   `json:"debug,omitempty" doc:"Turn on debug logging, if the job belongs to a workflow"`
 }
 
 // retrySteps returns the steps from which a finished job can be retried, as names for JobRetry.FromStep.

@@ -70,6 +70,11 @@ func (h *buildHandler) retryJob(ctx context.Context, in *struct {
 	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
 	retry.RetryJob = j.ID.Seq // 0 for the plan job, on which all other jobs depend
 	retry.Rollback = in.Body != nil && in.Body.Rollback
+	retry.Debug = in.Body != nil && in.Body.Debug
+	if retry.Debug && !isWorkflowJob(j) {
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"debug: it applies to workflows, and job %s belongs to none; omit it", j.ID)
+	}
 	if in.Body != nil && in.Body.FromStep != "" {
 		if retry.FromStep, err = findRetryStep(j, in.Body.FromStep, stateOf(ctx).Now()); err != nil {
 			return nil, err

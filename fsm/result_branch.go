@@ -139,6 +139,16 @@ func (r *branchRecord) job(name string) *branchJob {
 	return nil
 }
 
+// failures returns the results of the jobs that have not passed since they failed.
+func (r *branchRecord) failures() (results []*jobRecord) {
+	for _, j := range r.Jobs {
+		if j.Rerun != nil && j.Rerun.Result.hasFailed() {
+			results = append(results, j.Rerun.Result)
+		}
+	}
+	return results
+}
+
 // PathChanges returns what the path filters of a plan job see: the differences from each of bases, and
 // pipeline.Facts.Pending. If the first base is empty, the commit is compared with baseBranch, or else everything matches.
 // repair is a commit of baseBranch, and a further base unless it is an ancestor.

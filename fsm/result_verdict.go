@@ -229,16 +229,30 @@ func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
 		}
 	}
 
-	v := decidingResults{jobs: sortedRecords(ref.last)}
-	for _, j := range tx.branchOf(&b.Commit).Jobs {
-		if j.Rerun != nil && j.Rerun.Result.hasFailed() {
-			v.jobs = append(v.jobs, j.Rerun.Result)
+	v := decidingResults{jobs: append(sortedRecords(ref.last), tx.branchOf(&b.Commit).failures()...)}
+	status, job := v.overall()
+	if job == nil || status == own || !job.hasFailed() && (isRunning || b.Unreported) {
+		return own, b.ID
+	}
+	return status, job.Job.Build
+}
+
+// RunResult is BranchResult for one workflow. run is its newest run on the ref of b that has a result.
+func (s *State) RunResult(b *Build, run WorkflowRun) (Status, BuildID) {
+	tx := begin(s, s.index)
+	isOfRef := func(id *sourceID) bool { return id.Ref == b.Commit.Ref && !id.Activity }
+	hasEnded := func(_ *sourceID, j *jobRecord) bool { return j.File == run.File && isRealResult(j.Status) }
+
+	v := decidingResults{jobs: tx.decide(tx.resultsOf(&b.Commit), b.Commit.Repo, isOfRef, hasEnded).jobs}
+	for _, j := range tx.branchOf(&b.Commit).failures() {
+		if j.File == run.File {
+			v.jobs = append(v.jobs, j)
 		}
 	}
 
 	status, job := v.overall()
-	if job == nil || status == own || !job.hasFailed() && (isRunning || b.Unreported) {
-		return own, b.ID
+	if job == nil || severity(status) <= severity(run.Result) {
+		return run.Result, b.ID
 	}
 	return status, job.Job.Build
 }

@@ -15,21 +15,17 @@ import (
 
 // WorkflowRun is the part of a build that one workflow defines. A retry has the same ID and Number.
 type WorkflowRun struct {
-	ID      jobspec.RunID `json:"id"`
-	Number  uint64        `json:"number"`
-	Attempt int           `json:"attempt"`
-	File    string        `json:"file"`
-	Name    string        `json:"name"`            // of the workflow, or else File
-	Title   string        `json:"title,omitempty"` // its run-name
-	// Reused is true if the build retries only jobs of other workflows, and has a copy of this run's results.
-	Reused bool `json:"reused,omitempty"`
-	// Debug is true if its jobs write debug messages.
-	Debug bool `json:"debug,omitempty"`
+	ID      jobspec.RunID `json:"id" doc:"github.run_id"`
+	Number  uint64        `json:"number" doc:"github.run_number"`
+	Attempt int           `json:"attempt" doc:"github.run_attempt"`
+	File    string        `json:"file" doc:"Path of the workflow"`
+	Name    string        `json:"name" doc:"Name of the workflow, or else its path"`
+	Title   string        `json:"title,omitempty" doc:"Value of run-name"`
+	Reused  bool          `json:"reused,omitempty" doc:"True if the build retries only other jobs, and has a copy of this run's results"`
+	Debug   bool          `json:"debug,omitempty" doc:"True if its jobs write debug messages"`
 
-	// Status has the values of Build.Outcome.
-	Status Status `json:"status"`
-	// Result is the combined status of its ended jobs when it last ended or awaited approval. It is empty before that.
-	Result     Status    `json:"result,omitempty"`
+	Status     Status    `json:"status" doc:"Has the values of a build's outcome"`
+	Result     Status    `json:"result,omitempty" doc:"Combined status of its ended jobs when it last ended or awaited approval"`
 	CanceledBy string    `json:"canceled_by,omitempty"`
 	StartedAt  time.Time `json:"started_at,omitzero"`
 	EndedAt    time.Time `json:"ended_at,omitzero"`

@@ -100,7 +100,7 @@ func (p *Pages) showJob(w http.ResponseWriter, r *http.Request, v *buildPage, jo
 		query.Set("attempt", strconv.Itoa(a.N)) // the refreshed parts must describe the log that the page has
 	}
 	v.Refresh = fmt.Sprintf("/builds/%d?%s&refresh", j.ID.Build, query.Encode())
-	p.page(w, r, "build", fmt.Sprintf("%s · build %d", card.Label(), j.ID.Build), v)
+	p.page(w, r, "build", fmt.Sprintf("%s · build %d", card.Name, j.ID.Build), v)
 }
 
 // newBuildPage returns the page of a build, with nothing selected.
@@ -149,8 +149,10 @@ func (v *buildPage) defaultJob() *jobCard {
 }
 
 // OverviewURL returns the URL of the build's overview.
-func (v *buildPage) OverviewURL() string {
-	return fmt.Sprintf("/builds/%d?tab=%s", v.Build.ID, buildOverviewTab)
+func (v *buildPage) OverviewURL() string { return overviewURL(v.Build.ID) }
+
+func overviewURL(id fsm.BuildID) string {
+	return fmt.Sprintf("/builds/%d?tab=%s", id, buildOverviewTab)
 }
 
 // Reason returns the build's reason, unless it only repeats that of a failed job.

@@ -71,6 +71,9 @@ func jobURL(id fsm.JobID) string { return "/jobs/" + id.String() + "/log" }
 // URL returns the URL that selects the job.
 func (c *jobCard) URL() string { return jobURL(c.ID) }
 
+// Subtitle returns the name that the job has in its workflow, if that says more than its own.
+func (c *jobCard) Subtitle() string { return statustext.JobTitle(c.Name, c.Title) }
+
 // Failed reports whether the job makes its build fail.
 func (c *jobCard) Failed() bool { return isFailure(c.Status) && !c.Allowed }
 

@@ -27,8 +27,9 @@ func parseFilter(r *http.Request) (buildFilter, *api.Problem) {
 	get := func(key string) string { return strings.TrimSpace(q.Get(key)) }
 	f := buildFilter{BuildFilter: api.BuildFilter{
 		Repo: get("repo"), Branch: get("branch"), Status: fsm.Status(get("status")), Event: fsm.Event(get("event")),
-		Author: get("author"), Text: get("q"),
+		Author: get("author"), Text: get("q"), Workflow: get("workflow"),
 	}}
+	f.PullRequests = f.Branch != ""
 	if f.Status != "" && !slices.Contains(api.BuildStatuses, f.Status) {
 		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid,
 			"status: unknown value %q; valid values: %v", f.Status, api.BuildStatuses)
@@ -47,6 +48,7 @@ func (f buildFilter) olderURL(id fsm.BuildID) string {
 	q := url.Values{"before": {strconv.FormatUint(uint64(id), 10)}}
 	for key, value := range map[string]string{
 		"repo": f.Repo, "branch": f.Branch, "status": string(f.Status), "event": string(f.Event), "author": f.Author, "q": f.Text,
+		"workflow": f.Workflow,
 	} {
 		if value != "" {
 			q.Set(key, value)
@@ -62,7 +64,8 @@ func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	data := struct {
-		Builds   []api.Build
+		Builds   []buildRow
+		Badge    *workflowBadge
 		Older    string
 		Filter   buildFilter
 		Filtered bool
@@ -77,7 +80,8 @@ func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
 			data.Older = filter.olderURL(data.Builds[pageBuilds-1].ID)
 			break
 		}
-		data.Builds = append(data.Builds, api.ViewBuildIn(api.StateOf(r.Context()), b))
+		data.Builds = append(data.Builds, newBuildRow(r, b, filter.Workflow))
 	}
+	data.Badge = p.newWorkflowBadge(r, filter.BuildFilter, data.Builds)
 	p.page(w, r, "builds", "Builds", data)
 }

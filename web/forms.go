@@ -27,29 +27,13 @@ type approvalTarget struct {
 // registerForms registers the handlers for the pages' buttons. Each makes one API call and redirects to a page that
 // reflects the result.
 func (p *Pages) registerForms() {
-	build := func(r *http.Request, body any) (string, uint64, error) {
-		b, index, err := p.postForBuild(r, body)
+	p.handleForm("/schedules/{id}/run", func(r *http.Request) (string, uint64, error) {
+		b, index, err := p.postForBuild(r, nil, nil)
 		return fmt.Sprintf("/builds/%d", b.ID), index, err
-	}
-	for _, path := range []string{"/builds/{id}/cancel", "/schedules/{id}/run"} {
-		p.handleForm(path, func(r *http.Request) (string, uint64, error) { return build(r, nil) })
-	}
-	p.handleForm("/jobs/{id}/retry", p.retryJob)
-	p.handleForm("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
-		switch {
-		case r.PostForm.Has("failed"):
-			return build(r, api.Retry{Failed: true})
-		case r.PostForm.Has("fields"):
-			return build(r, api.Retry{Inputs: fieldInputs(r.PostForm)})
-		case !r.PostForm.Has("inputs"):
-			return build(r, nil)
-		}
-		inputs, err := parseInputs(r.PostFormValue("inputs"))
-		if err != nil {
-			return "", 0, err
-		}
-		return build(r, api.Retry{Inputs: inputs})
 	})
+	p.handleForm("/builds/{id}/cancel", p.cancelBuild)
+	p.handleForm("/builds/{id}/retry", p.retryBuild)
+	p.handleForm("/jobs/{id}/retry", p.retryJob)
 	decide := func(r *http.Request) (string, uint64, error) {
 		var j api.Job
 		q := url.Values{"step": {r.PostFormValue("step")}, "attempt": {cmp.Or(r.PostFormValue("attempt"), "0")}}
@@ -88,17 +72,53 @@ func (p *Pages) registerForms() {
 }
 
 // postForBuild sends a form's request to the API route with the same path, which responds with a build.
-func (p *Pages) postForBuild(r *http.Request, body any) (b api.Build, index uint64, err error) {
-	index, err = p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path,
+func (p *Pages) postForBuild(r *http.Request, query url.Values, body any) (b api.Build, index uint64, err error) {
+	target := prefix + r.URL.Path
+	if len(query) > 0 {
+		target += "?" + query.Encode()
+	}
+
+	index, err = p.api.Do(r, api.Call{Method: http.MethodPost, Path: target,
 		Key: url.QueryEscape(display.TruncateChars(r.PostFormValue("key"), 80)), Body: body}, &b)
 	return b, index, err
+}
+
+// cancelBuild cancels a build, or the run of one of its workflows.
+func (p *Pages) cancelBuild(r *http.Request) (redirect string, index uint64, err error) {
+	if workflow := r.PostFormValue("workflow"); workflow != "" {
+		b, index, err := p.postForBuild(r, url.Values{"workflow": {workflow}}, nil)
+		return overviewURL(b.ID), index, err
+	}
+
+	b, index, err := p.postForBuild(r, nil, nil)
+	return fmt.Sprintf("/builds/%d", b.ID), index, err
+}
+
+// retryBuild retries a build. After a retry of one workflow, it returns the overview, which shows that run.
+func (p *Pages) retryBuild(r *http.Request) (redirect string, index uint64, err error) {
+	form := r.PostForm
+	retry := api.Retry{Failed: form.Has("failed"), Workflow: form.Get("workflow"), Debug: form.Has("debug")}
+	switch {
+	case form.Has("fields"):
+		retry.Inputs = fieldInputs(form)
+	case form.Has("inputs"):
+		if retry.Inputs, err = parseInputs(form.Get("inputs")); err != nil {
+			return "", 0, err
+		}
+	}
+
+	b, index, err := p.postForBuild(r, nil, retry)
+	if retry.Workflow != "" {
+		return overviewURL(b.ID), index, err
+	}
+	return fmt.Sprintf("/builds/%d", b.ID), index, err
 }
 
 // retryJob retries a job, and returns the page of the job that runs again. The build's page would open on the failure
 // of another job, if the retry keeps one.
 func (p *Pages) retryJob(r *http.Request) (redirect string, index uint64, err error) {
 	retry := api.JobRetry{FromStep: r.PostFormValue("from_step"), Rollback: r.PostForm.Has("rollback")}
-	b, index, err := p.postForBuild(r, retry)
+	b, index, err := p.postForBuild(r, nil, retry)
 	if old, _, problem := requestedAttempt(r); problem == nil {
 		// The job can have another position in a new build.
 		if i := slices.IndexFunc(b.Jobs, func(j api.Job) bool { return j.Name == old.Name }); i >= 0 {

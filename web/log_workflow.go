@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -12,9 +11,6 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/outline"
 )
-
-// Label returns the job's name for display.
-func (c *jobCard) Label() string { return cmp.Or(c.Title, c.Name) }
 
 // workflowSteps is stepStatuses for the job of a workflow, whose steps are known only when they are reached. headings
 // has those that the log announces. The planned steps follow while the attempt has not ended.

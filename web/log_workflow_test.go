@@ -54,7 +54,7 @@ func TestWorkflowLogPage(t *testing.T) {
 		}
 	}
 	wantSteps("Pre Cache ended open step-0", "Cache ended open step-1", "Lint skipped open step-2", "Go 1.26 running open step-3")
-	wantText(page, `<h2 id="job-name">CI / Unit tests</h2>`, "Go 1.26&#10;Later")
+	wantText(page, `<h2 id="job-name">ci/test</h2><span class="subtitle">Unit tests</span>`, "Go 1.26&#10;Later")
 	wantText(page+"/heads", `data-name="Go 1.26"`)
 
 	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Steps: []fsm.StepResult{

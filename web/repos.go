@@ -58,7 +58,7 @@ type overviewPage struct {
 	Head     repoHead
 	RefLists []refList
 	AllRefs  bool // the user asked for the long lists
-	Recent   []api.Build
+	Recent   []buildRow
 }
 
 func (p *Pages) repoOverview(w http.ResponseWriter, r *http.Request, head repoHead) {
@@ -99,7 +99,7 @@ const (
 // loadBuilds fetches the repository's recent builds, and its branches and pull requests with their latest builds.
 func (p *Pages) loadBuilds(r *http.Request, v *overviewPage) error {
 	for b := range api.FindBuilds(r.Context(), api.BuildFilter{Repo: v.Head.Name}, 0) {
-		v.Recent = append(v.Recent, api.ViewBuildIn(api.StateOf(r.Context()), b))
+		v.Recent = append(v.Recent, newBuildRow(r, b, ""))
 		if len(v.Recent) == recentBuilds {
 			break
 		}

@@ -114,6 +114,7 @@ func parseTemplates(a assets) (*template.Template, error) {
 		"outageText":     func() string { return statustext.Outage },
 		"statusText":     statustext.Of,
 		"statusDetail":   statustext.Detail,
+		"buildTitle":     statustext.BuildTitle,
 		"eventName":      eventName,
 		"hasPrefix":      strings.HasPrefix,
 		"linked":         func(url, text string) link { return link{url, text} },

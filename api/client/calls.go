@@ -30,6 +30,9 @@ type Filter struct {
 	Text   string      // builds only: part of the commit message or author, or a SHA prefix
 	Node   string      // jobs only: node ID or name
 	Build  fsm.BuildID // jobs only
+
+	Workflow     string // builds only: path, file name or name; Status then applies to its run
+	PullRequests bool   // builds only: Branch also selects the pull requests from that branch
 }
 
 func (f Filter) query() url.Values {
@@ -47,6 +50,10 @@ func (f Filter) query() url.Values {
 	set("event", string(f.Event))
 	set("author", f.Author)
 	set("q", f.Text)
+	set("workflow", f.Workflow)
+	if f.PullRequests {
+		q.Set("pull_requests", "true")
+	}
 	set("node", f.Node)
 	set("build", formatID(f.Build))
 	return q
@@ -134,12 +141,31 @@ func (c *Client) CancelBuild(ctx context.Context, id fsm.BuildID) (api.Build, er
 	return post[api.Build](ctx, c, "/builds/"+formatID(id)+"/cancel", NewKey())
 }
 
+// CancelRun cancels one workflow of a build. It first reads the build, because a node of an earlier release would
+// cancel all of it.
+func (c *Client) CancelRun(ctx context.Context, id fsm.BuildID, workflow string) (api.Build, error) {
+	b, err := c.Build(ctx, id)
+	if err != nil {
+		return b, err
+	}
+	if workflow == "" || len(b.Runs) == 0 {
+		return b, fmt.Errorf("build %d has no run of the workflow %q: cancel the whole build, or one job", id, workflow)
+	}
+
+	var out api.Build
+	err = c.call(ctx, &request{
+		method: http.MethodPost, path: prefix + "/builds/" + formatID(id) + "/cancel", key: NewKey(),
+		query: url.Values{"workflow": {workflow}},
+	}, &out)
+	return out, err
+}
+
 // RetryBuild starts a new build of the same commit. key is an idempotency key from NewKey.
 func (c *Client) RetryBuild(ctx context.Context, id fsm.BuildID, key string) (api.Build, error) {
 	return post[api.Build](ctx, c, "/builds/"+formatID(id)+"/retry", key)
 }
 
-// RetryBuildWith is like RetryBuild, but can change the inputs or run only the failed jobs.
+// RetryBuildWith is like RetryBuild, but can change the inputs, or run only some jobs.
 func (c *Client) RetryBuildWith(ctx context.Context, id fsm.BuildID, opts api.Retry, key string) (api.Build, error) {
 	return postJSON[api.Build](ctx, c, "/builds/"+formatID(id)+"/retry", key, opts)
 }

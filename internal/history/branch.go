@@ -49,16 +49,21 @@ func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
 // branchResult returns BranchStatus.Build and Result for the branch's newest build with a result.
 func (v *View) branchResult(newest *fsm.Build, own fsm.Status) (*fsm.Build, fsm.Status) {
 	result, id := v.state.BranchResult(newest, own)
-	if id == newest.ID {
-		return newest, result
+	return v.buildOr(id, newest), result
+}
+
+// buildOr returns the build with an ID, or fallback if it is past its retention.
+func (v *View) buildOr(id fsm.BuildID, fallback *fsm.Build) *fsm.Build {
+	if id == fallback.ID {
+		return fallback
 	}
 
 	if e, ok := v.Lookup(id); ok {
 		if b, ok := v.Build(e); ok {
-			return b, result
+			return b
 		}
 	}
-	return newest, result
+	return fallback
 }
 
 // lastResult returns the result of a build or, while it runs again after it has awaited approval, its earlier result.

@@ -127,8 +127,8 @@ func (v *View) Run(id jobspec.RunID) (latest *fsm.Build, run fsm.WorkflowRun, ok
 const maxStatusCandidates = 200
 
 // WorkflowStatus returns the status of a workflow as its badge shows it: that of its newest run on a branch that has
-// passed, failed or errored. If branch is empty, it uses the default branch, or else all refs. Forks, uploads and
-// older commits never count.
+// passed, failed or errored, unless one of its jobs has not passed since a failure. If branch is empty, it uses the
+// default branch, or else all refs. Forks, uploads and older commits never count.
 func (v *View) WorkflowStatus(repo, workflow, branch string) (st BranchStatus) {
 	refs := []string{"refs/heads/" + branch}
 	if branch == "" {
@@ -157,7 +157,8 @@ func (v *View) newestRunResult(q Query) (st BranchStatus) {
 		}
 		st.Running = st.Running || !run.Status.Terminal()
 		if isVerdict(run.Result) {
-			st.Build, st.Result = b, run.Result
+			result, id := v.state.RunResult(b, run)
+			st.Build, st.Result = v.buildOr(id, b), result
 			break
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 func approvalsCommand() *cobra.Command {
@@ -40,7 +41,7 @@ To decide, pass the first column to "narwhal approve" or "narwhal reject".`,
 			for _, a := range all {
 				b := a.Build
 				terminal.Row(w, approveArguments(a), terminal.Age(a.Since), b.Repo, strings.TrimPrefix(b.Ref, "refs/heads/"),
-					terminal.Short(b.SHA), describeApproval(a), b.Message)
+					terminal.Short(b.SHA), describeApproval(a), statustext.BuildTitle(b.Runs, b.Message))
 			}
 		})
 	}))
@@ -62,6 +63,9 @@ func describeApproval(a api.Approval) string {
 	text := a.Name
 	if a.Environment != "" {
 		text += " to " + a.Environment
+	}
+	if len(a.Build.Inputs) > 0 {
+		text += " with " + inputList(a.Build.Inputs)
 	}
 	if a.Deployment != nil && a.Deployment.NeedsRollback {
 		text += ", needs --rollback"

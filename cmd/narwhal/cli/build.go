@@ -57,7 +57,7 @@ narwhal build 42 --template '{{.status}}'`,
 		if err := r.print(b, func(w io.Writer) {
 			showBuild(w, b)
 			showOutputs(w, b.Jobs)
-			showInputs(w, r.declaredInputs(ctx, b))
+			showInputs(w, b.Inputs, r.declaredInputs(ctx, b))
 			showCauses(w, r.causes(ctx, b))
 		}); err != nil {
 			return err
@@ -110,6 +110,9 @@ func showBuild(w io.Writer, b api.Build) {
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
+	if b.SourceBranch != "" {
+		terminal.Row(w, "branch", b.SourceBranch)
+	}
 	if b.Action != "" {
 		terminal.Row(w, "event", fmt.Sprintf("%s (%s)", b.Event, b.Action))
 	}
@@ -119,7 +122,7 @@ func showBuild(w io.Writer, b api.Build) {
 	if b.WhenEvent != "" {
 		terminal.Row(w, "event", fmt.Sprintf("%s, with the conditions of %s", b.Event, b.WhenEvent))
 	}
-	if b.Workflow != "" {
+	if b.Workflow != "" && len(b.Runs) == 0 {
 		terminal.Row(w, "workflow", b.Workflow)
 	}
 	if b.Fork && (b.Action == "" || b.PullRequest != 0) {
@@ -149,6 +152,7 @@ func showBuild(w io.Writer, b api.Build) {
 	for _, warning := range b.Warnings {
 		terminal.Row(w, terminal.Warning("warning"), warning.String())
 	}
+	showRuns(w, b.Runs)
 	showJobs(w, b)
 }
 
@@ -186,9 +190,9 @@ func showJobs(w io.Writer, b api.Build) {
 	}
 }
 
-// nameWithTitle returns a job's name, which commands accept, and the name in its workflow if that is another one.
+// nameWithTitle returns a job's name, and its title if that says more.
 func nameWithTitle(j *api.Job) string {
-	if _, title, _ := strings.Cut(j.Title, " / "); !strings.HasSuffix(j.Name, strings.ReplaceAll(title, " / ", "/")) {
+	if title := statustext.JobTitle(j.Name, j.Title); title != "" {
 		return j.Name + ": " + title
 	}
 	return j.Name
@@ -205,25 +209,6 @@ func showLogWarnings(w io.Writer, j *api.Job) {
 		case a.LogOneCopy:
 			terminal.Row(w, terminal.Warning("warning"), log+" has one copy; it is copied when a second node is reachable")
 		}
-	}
-}
-
-// showInputs prints the inputs that the build's pipeline declares.
-func showInputs(w io.Writer, declared api.DeclaredInputs) {
-	if len(declared.Inputs) == 0 {
-		return
-	}
-	fmt.Fprintln(w)
-	terminal.Row(w, "INPUT", "TYPE", "DEFAULT", "DESCRIPTION")
-	for _, in := range declared.Inputs {
-		kind, defaultValue := in.Type, in.Default
-		if len(in.Options) > 0 {
-			kind = strings.Join(in.Options, "|")
-		}
-		if in.Required {
-			defaultValue = "required"
-		}
-		terminal.Row(w, in.Name, kind, defaultValue, in.Description)
 	}
 }
 

@@ -17,24 +17,27 @@ import (
 
 func retryCommand() *cobra.Command {
 	var r remote
-	var failed, noInputs, rollback bool
+	var failed, noInputs, rollback, debug bool
 	var inputs []string
-	var fromStep string
+	var fromStep, workflow string
 	cmd := &cobra.Command{
 		Use:   "retry BUILD | JOB",
-		Short: "Run a build again, or only its failed jobs or one job",
+		Short: "Run a build again, or only its failed jobs, one workflow or one job",
 		Long: `Start a new build of the same commit and print its number. The new build has the
 same inputs unless you change them.
 
 If you name a job, the new build runs that job and the jobs that depend on it.
 It reuses the results of the other jobs, including failures. If the job's build
 has not finished, they run again in that build instead; so do the jobs of
---failed. With --from-step, the job starts at that step. The step before it must
-have "checkpoint: true", and the job must not have passed.`,
+--failed and --workflow. With --from-step, the job starts at that step. The step
+before it must have "checkpoint: true", and the job must not have passed.`,
 		Example: `narwhal retry 42
 
 # Run only the jobs that did not pass
 narwhal retry 42 --failed
+
+# Run only one workflow, with debug logging
+narwhal retry 42 --workflow ci.yml --debug
 
 # Run only one job and its dependents
 narwhal retry 42.3
@@ -56,13 +59,19 @@ narwhal retry 42 --input level=debug`,
 		"discard the original build's inputs and use only those from --input")
 	cmd.Flags().StringVar(&fromStep, "from-step", "",
 		"start the job at the step with this `name`, from the checkpoint before it")
+	cmd.Flags().StringVar(&workflow, "workflow", "",
+		"run only the workflow with this `file` or name, and reuse the results of the other jobs")
+	cmd.Flags().BoolVar(&debug, "debug", false, "turn on debug logging in the workflows that run again")
 	addRollbackFlag(cmd, &rollback)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
+		if err := checkWorkflowFlag(cmd, args[0]); err != nil {
+			return err
+		}
 		if fromStep == "" && cmd.Flags().Changed("from-step") {
 			return exit.Misuse("--from-step needs the name of a step")
 		}
 		if isJobID(args[0]) {
-			opts := api.JobRetry{FromStep: fromStep, Rollback: rollback}
+			opts := api.JobRetry{FromStep: fromStep, Rollback: rollback, Debug: debug}
 			return r.retryJob(ctx, args[0], opts, failed || noInputs || len(inputs) > 0)
 		}
 		id, err := parseBuild(args[0])
@@ -75,15 +84,18 @@ narwhal retry 42 --input level=debug`,
 		if err := flags.CheckInputs(inputs); err != nil {
 			return err
 		}
-		if failed && (noInputs || len(inputs) > 0) {
-			return exit.Misuse("--failed reuses results that depend on the original inputs; " +
+		if (failed || workflow != "") && (noInputs || len(inputs) > 0) {
+			return exit.Misuse("--failed and --workflow reuse results that depend on the original inputs; " +
 				"remove --input and --no-inputs, or retry the whole build")
 		}
 		scope := "all jobs"
 		if failed {
 			scope = "the failed jobs"
 		}
-		opts := api.Retry{Failed: failed, Rollback: rollback}
+		if workflow != "" {
+			scope += " of " + workflow
+		}
+		opts := api.Retry{Failed: failed, Workflow: workflow, Debug: debug, Rollback: rollback}
 		if noInputs || len(inputs) > 0 {
 			if opts.Inputs, err = r.retryInputs(ctx, id, noInputs, inputs); err != nil {
 				return err

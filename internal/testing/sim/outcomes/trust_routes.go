@@ -46,7 +46,7 @@ var buildRoutes = []route{
 	{apiRoute("POST /builds"), 12, (*world).startBuild},
 	{apiRoute("POST /push"), 4, (*world).pushBundle},
 	{apiRoute("POST /push/bases"), 1, (*world).requestBase},
-	{apiRoute("POST /builds/{id}/cancel"), 2, (*world).selectBuild},
+	{apiRoute("POST /builds/{id}/cancel"), 2, (*world).cancelBuild},
 	{apiRoute("POST /builds/{id}/retry"), 4, (*world).retryBuild},
 	{apiRoute("POST /jobs/{id}/cancel"), 1, (*world).cancelJob},
 	{apiRoute("POST /jobs/{id}/retry"), 2, (*world).retryJob},

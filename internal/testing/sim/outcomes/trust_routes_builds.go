@@ -112,10 +112,26 @@ func (w *world) selectBuild(a *action) request {
 	return request{}
 }
 
+// selectRun returns a request for the build of a workflow's job, and the workflow's path. If the action names no run,
+// it is selectBuild.
+func (w *world) selectRun(a *action) (r request, workflow string) {
+	j := w.nthJob(a, func(j *fsm.Job) bool { return j.Spec != nil && j.Spec.Workflow != nil })
+	if j == nil || !a.Before {
+		return w.selectBuild(a), ""
+	}
+	return request{id: fmt.Sprint(j.ID.Build)}, j.Spec.Workflow.File
+}
+
+func (w *world) cancelBuild(a *action) request {
+	r, workflow := w.selectRun(a)
+	r.query = url.Values{"workflow": {workflow}}
+	return r
+}
+
 func (w *world) retryBuild(a *action) request {
-	r := w.selectBuild(a)
-	r.body = encodeJSON(object{"failed": a.Other, "rollback": a.Claim})
-	if a.Input {
+	r, workflow := w.selectRun(a)
+	r.body = encodeJSON(object{"failed": a.Other, "rollback": a.Claim, "workflow": workflow, "debug": workflow != ""})
+	if a.Input && workflow == "" {
 		r.body = encodeJSON(object{"inputs": a.inputs()})
 	}
 	return r

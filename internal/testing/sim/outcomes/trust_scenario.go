@@ -56,7 +56,7 @@ type action struct {
 
 	Input  bool `yaml:"input,omitempty"`  // it sets the declared input or, in POST /commit, the base branch
 	Claim  bool `yaml:"claim,omitempty"`  // it claims an author, a message and a source branch
-	Before bool `yaml:"before,omitempty"` // it claims that no file has changed, or pushes the commit that it names
+	Before bool `yaml:"before,omitempty"` // it claims that no file has changed, pushes the commit that it names, or names a run
 	Fork   bool `yaml:"fork,omitempty"`   // it claims that the commit is from a fork
 	Other  bool `yaml:"other,omitempty"`  // it selects the rarer form, such as a failure or a late webhook
 }

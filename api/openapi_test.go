@@ -35,7 +35,7 @@ var operations = []string{
 	"GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events", "GET /api/v1/builds/{id}",
 	"GET /api/v1/builds/{id}/events", "GET /api/v1/builds/{id}/inputs", "GET /api/v1/builds/{id}/pipeline",
 	"GET /api/v1/builds/{id}/tests", "GET /api/v1/builds/{id}/timeline", "GET /api/v1/doctor", "GET /api/v1/forges",
-	"GET /api/v1/forges/{address}/repos",
+	"GET /api/v1/forges/{address}/repos", "GET /api/v1/checklist",
 	"GET /api/v1/health", "GET /api/v1/hooks", "GET /api/v1/hooks/{id}", "GET /api/v1/jobs", "GET /api/v1/jobs/why",
 	"GET /api/v1/jobs/{id}", "GET /api/v1/jobs/{id}/artifacts", "GET /api/v1/jobs/{id}/artifacts/archive",
 	"GET /api/v1/jobs/{id}/cause", "GET /api/v1/approvals", "GET /api/v1/builds/{id}/critical-path", "GET /api/v1/insights",

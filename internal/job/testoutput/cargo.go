@@ -22,6 +22,8 @@ type cargoParser struct {
 
 var (
 	cargoTarget = lazyregexp.New(`^ +(?:Running (?:unittests )?(\S+) \(.*/(\w+)-[0-9a-f]+\S*\)|(Doc-tests) (\S+))$`)
+	// cargoBinary matches the command that cargo test --verbose prints instead of the target.
+	cargoBinary = lazyregexp.New("^ +Running `.*/deps/(\\w+)-[0-9a-f]{16}[ `]")
 	cargoStart  = lazyregexp.New(`^running \d+ tests?$`)
 	// cargoSuffix matches what is not part of a test's identity. The line of a doc test changes with unrelated edits.
 	cargoSuffix = lazyregexp.New(`(?: -)? \(line \d+\).*$| - should panic$`)
@@ -32,6 +34,8 @@ func (p *cargoParser) add(line string, to *Results) {
 	case strings.HasPrefix(line, "     Running "), strings.HasPrefix(line, "   Doc-tests "):
 		if m := cargoTarget.FindStringSubmatch(line); m != nil {
 			*p = cargoParser{suite: m[2] + m[4] + " " + m[1] + m[3]}
+		} else if m := cargoBinary.FindStringSubmatch(line); m != nil {
+			*p = cargoParser{suite: m[1]}
 		}
 	case !p.running:
 		p.running = strings.HasPrefix(line, "running ") && cargoStart.MatchString(line)

@@ -23,11 +23,22 @@ type goTest struct {
 	status        string // PASS, FAIL or SKIP; empty while it runs
 	text          message
 	subtestFailed bool
+	paused        bool // it waits to run in parallel
 }
 
-var goPackageEnd = lazyregexp.New(`^(ok  |FAIL)\t(\S+)(\t\d+\.\d+s|\t\(cached\)| \[\w+ failed\])`)
+var (
+	goPackageEnd = lazyregexp.New(`^(ok  |FAIL)\t(\S+)(\t\d+\.\d+s|\t\(cached\)| \[\w+ failed\])`)
+	// goLateResult matches a result that follows a test's output which has no final line break.
+	goLateResult = lazyregexp.New(`^(\S.*)(--- (?:PASS|FAIL|SKIP): \S+ \(\d+\.\d+s\))$`)
+)
 
 func (p *goParser) add(line string, to *Results) {
+	if strings.HasSuffix(line, "s)") && strings.LastIndex(line, "--- ") > indentOf(line) {
+		if m := goLateResult.FindStringSubmatch(line); m != nil {
+			p.current.add(m[1])
+			line = m[2]
+		}
+	}
 	trimmed := strings.TrimLeft(line, " ")
 
 	switch {
@@ -71,8 +82,17 @@ func (p *goParser) test(name string) *goTest {
 // announce reads a line such as "=== RUN   TestTotal".
 func (p *goParser) announce(line string) {
 	fields := strings.Fields(line)
-	if len(fields) == 3 && (fields[1] == "RUN" || fields[1] == "CONT" || fields[1] == "NAME") {
-		p.current = &p.test(fields[2]).text
+	if len(fields) != 3 {
+		return
+	}
+
+	switch fields[1] {
+	case "RUN", "CONT", "NAME":
+		t := p.test(fields[2])
+		t.paused = false
+		p.current = &t.text
+	case "PAUSE":
+		p.test(fields[2]).paused = true
 	}
 }
 
@@ -128,9 +148,30 @@ func (p *goParser) fail(t *goTest) {
 	}
 }
 
+// failInterrupted fails the test during which the binary has exited, if only one was running. Which subtest was running
+// is unknown, because their results follow that of their parent.
+func (p *goParser) failInterrupted() {
+	var running []*goTest
+	for _, t := range p.order {
+		if t.status == "FAIL" && p.current == &t.text { // its panic has ended the binary
+			return
+		}
+		if t.status == "" && !t.paused && !strings.Contains(t.Name, "/") {
+			running = append(running, t)
+		}
+	}
+
+	if len(running) == 1 && p.current != nil {
+		running[0].text = *p.current
+		p.fail(running[0])
+	}
+}
+
 func (p *goParser) results(pkg string, passed bool) (r Results) {
 	if passed || p.summarized {
 		r.Finished = []string{pkg}
+	} else {
+		p.failInterrupted()
 	}
 
 	for _, t := range p.order {

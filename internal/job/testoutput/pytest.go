@@ -15,8 +15,15 @@ type pytestParser struct {
 	nested  int    // the number of open sessions in a test's captured output
 	stopped bool   // the session ended before its last test
 
-	tracebacks []*failure // named by their headings; the suite is the file of the first frame
-	current    *failure   // nil outside a traceback
+	// A test is in both lists if it fails, and then its teardown does.
+	failures, errors pytestList
+	current          *failure // nil outside a traceback
+}
+
+// pytestList holds the failures or the errors of a session.
+type pytestList struct {
+	tracebacks []*failure     // the suite is the file of the first frame
+	summary    []fsm.TestCase // the name may still be followed by the message
 }
 
 // The sections of pytest's output.
@@ -30,8 +37,9 @@ var (
 		`^(?:\d+ (?:subtests )?(?:failed|passed|skipped|deselected|xfailed|xpassed|warnings?|errors?|rerun),? |` +
 			`no tests ran )+in \d+\.\d+(?:s| seconds)`)
 	pytestHeading = lazyregexp.New(`^_+ (?:ERROR at \w+ of )?(.*[^_ ].*) _+$`)
-	pytestFrame   = lazyregexp.New(`^(\S+\.py):\d+:`)
-	pytestFailure = lazyregexp.New(`^(?:FAILED|ERROR) ([^\s:]+)(?:::([^\s\[]+(?:\[.*?\])?))?(?: - (.*))?$`)
+	pytestFile    = lazyregexp.New(`^([^\s:][^:]*?\.py)(?: |$)`)
+	pytestFrame   = lazyregexp.New(`^([^\s:][^:]*\.py):\d+:`)
+	pytestFailure = lazyregexp.New(`^(FAILED|ERROR) ([^\s:]+|[^:]+?\.py)(?:::(\S.*)| - (.*))?$`)
 )
 
 func (p *pytestParser) add(line string, to *Results) {
@@ -66,7 +74,8 @@ func (p *pytestParser) addHeading(title string) {
 	p.current = nil
 
 	switch title {
-	case "FAILURES", "ERRORS", "XFAILURES", "PASSES", "XPASSES", "RERUNS", "warnings summary", pytestSummary:
+	case "FAILURES", "ERRORS", "XFAILURES", "PASSES", "XPASSES", "RERUNS", pytestSummary,
+		"warnings summary", "tests coverage":
 		p.section = title
 	}
 }
@@ -83,10 +92,18 @@ func (p *pytestParser) addToSection(line string) {
 		p.addTraceback(line)
 	case p.section == pytestSummary:
 		if m := pytestFailure.FindStringSubmatch(line); m != nil {
-			failed := fsm.TestCase{Suite: m[1], Name: cmp.Or(m[2], wholeSuite), Text: m[3]}
-			p.run.Failed = appendLimited(p.run.Failed, failed)
+			list := p.list(m[1])
+			list.summary = appendLimited(list.summary, fsm.TestCase{Suite: m[2], Name: cmp.Or(m[3], wholeSuite), Text: m[4]})
 		}
 	}
+}
+
+// list returns the list for a section, or for the first word of a line in the summary.
+func (p *pytestParser) list(kind string) *pytestList {
+	if strings.HasPrefix(kind, "ERROR") {
+		return &p.errors
+	}
+	return &p.failures
 }
 
 // addProgress reads "a.py .F", "a.py::test PASSED", or pytest-xdist's "[gw0] [ 50%] PASSED a.py::test".
@@ -101,19 +118,21 @@ func (p *pytestParser) addProgress(line string) {
 		p.run.Passed = appendLimited(p.run.Passed, fsm.TestCase{Suite: file, Name: name})
 	}
 
-	if file, _, _ = strings.Cut(file, " "); strings.HasSuffix(file, ".py") {
-		p.run.Finished = appendLimited(p.run.Finished, file)
+	if m := pytestFile.FindStringSubmatch(file); m != nil {
+		p.run.Finished = appendLimited(p.run.Finished, m[1])
 	}
 }
 
 // addTraceback keeps the failed statements, the errors and their places. It omits the other source lines.
 func (p *pytestParser) addTraceback(line string) {
 	if m := pytestHeading.FindStringSubmatch(line); m != nil {
-		p.current = &failure{name: m[1]}
+		p.current = &failure{name: pytestName(m[1])}
 		if file, ok := strings.CutPrefix(m[1], "ERROR collecting "); ok {
 			p.current = &failure{suite: file, name: wholeSuite}
 		}
-		p.tracebacks = appendLimited(p.tracebacks, p.current)
+
+		list := p.list(p.section)
+		list.tracebacks = appendLimited(list.tracebacks, p.current)
 		return
 	}
 
@@ -121,10 +140,10 @@ func (p *pytestParser) addTraceback(line string) {
 	case p.current == nil:
 	case strings.HasPrefix(line, "---"): // captured output follows
 		p.current = nil
+	case strings.HasPrefix(line, "E "), strings.HasPrefix(line, "> "):
+		p.current.text.add(line)
 	case frame != nil:
 		p.current.suite = cmp.Or(p.current.suite, frame[1])
-		p.current.text.add(line)
-	case strings.HasPrefix(line, "E "), strings.HasPrefix(line, "> "):
 		p.current.text.add(line)
 	}
 }
@@ -134,27 +153,55 @@ func (p *pytestParser) results() Results {
 		p.run.Finished = nil
 	}
 
-	if len(p.run.Failed) == 0 { // the option -r can leave them out of the summary
-		for _, f := range p.tracebacks {
-			f.name = pytestName(f.name)
-			p.run.Failed = append(p.run.Failed, f.testCase())
+	p.run.Failed = append(p.failures.tests(), p.errors.tests()...)
+	return p.run
+}
+
+func (l *pytestList) tests() (tests []fsm.TestCase) {
+	if len(l.summary) == 0 { // the option -r can leave them out of the summary
+		for _, f := range l.tracebacks {
+			tests = append(tests, f.testCase())
 		}
-		return p.run
+		return tests
 	}
 
 	texts := make(map[string][]string) // several files can have a test of one name
-	for _, f := range p.tracebacks {
-		name := pytestName(f.name)
-		texts[name] = append(texts[name], f.text.String())
+	for _, f := range l.tracebacks {
+		texts[f.name] = append(texts[f.name], f.text.String())
 	}
 
-	for i, c := range p.run.Failed {
-		if list := texts[c.Name]; len(list) > 0 {
-			p.run.Failed[i].Text = cmp.Or(list[0], c.Text)
-			texts[c.Name] = list[1:]
+	for _, c := range l.summary {
+		name, text := cutPytestMessage(c.Name, texts)
+		if list := texts[name]; len(list) > 0 {
+			text = cmp.Or(list[0], text)
+			texts[name] = list[1:]
+		}
+		tests = append(tests, fsm.TestCase{Suite: c.Suite, Name: name, Text: cmp.Or(text, c.Text)})
+	}
+	return tests
+}
+
+// cutPytestMessage splits "test_parse[a - b] - message". Both parts can contain any text, so it prefers a name that has
+// a traceback.
+func cutPytestMessage(line string, tracebacks map[string][]string) (name, text string) {
+	const separator = " - "
+	name = line
+
+	for i := range min(len(line), partSize) {
+		rest, ok := strings.CutPrefix(line[i:], separator)
+		switch prefix := line[:i]; {
+		case !ok:
+		case len(tracebacks[prefix]) > 0:
+			return prefix, rest
+		case name == line && strings.Contains(prefix, "[") == strings.HasSuffix(prefix, "]"):
+			name, text = prefix, rest
 		}
 	}
-	return p.run
+
+	if len(tracebacks[line]) > 0 {
+		return line, ""
+	}
+	return name, text
 }
 
 // pytestName converts a traceback's heading such as "TestRound.test_half[0.5]" to the test's name.

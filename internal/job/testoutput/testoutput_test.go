@@ -66,12 +66,22 @@ var samples = map[string]struct {
 	"go-json":    {goFailures, [3]int{3, 3, 1}, goPackages},
 	"go-timeout": {[][3]string{{"example.com/shop", "TestHang", "timed out after 200ms"}}, [3]int{}, ""},
 
+	"go-open-line": {[][3]string{{"example.com/shop/cart", "TestTotal", "total is 3"}}, [3]int{}, "example.com/shop/cart"},
+	"go-exit":      {[][3]string{{"example.com/shop/db", "TestSave", "no database"}}, [3]int{1, 1, 0}, ""},
+
 	"pytest":              {pytestFailures, [3]int{3, 0, 1}, pytestFiles},
 	"pytest-verbose":      {pytestFailures, [3]int{3, 3, 1}, pytestFiles},
 	"pytest-no-summary":   {pytestFailures, [3]int{3, 0, 1}, pytestFiles},
 	"pytest-quiet":        {pytestFailures, [3]int{3, 0, 1}, ""},
 	"pytest-stopped":      {pytestFailures[2:], [3]int{1, 0, 0}, ""},
 	"pytest-quiet-passed": {nil, [3]int{1, 0, 0}, ""},
+	"pytest-odd-names": {[][3]string{
+		{"tests/my cart/test_cart.py", "test_parse[[a] - [b]]", "+ [a] - [b]"},
+		{"tests/my cart/test_cart.py", "test_parse[a[]", "+ a["},
+		{"tests/my cart/test_cart.py", "test_parse[b]]", "+ b]"},
+		{"tests/my cart/test_cart.py", "test_save", "assert (1 + 2) == 4"},
+		{"tests/my cart/test_cart.py", "test_save", "OSError: no database"},
+	}, [3]int{}, "tests/my cart/test_cart.py"},
 
 	"jest":         {jestFailures, [3]int{3, 0, 1}, "cart.test.js, tax.test.js"},
 	"jest-verbose": {jestFailures, [3]int{3, 0, 1}, "cart.test.js, tax.test.js"},
@@ -85,7 +95,8 @@ var samples = map[string]struct {
 		[][3]string{{"shop src/lib.rs", "tests::rejects", "did not panic"}, {"shop src/lib.rs", "tests::total", ""}},
 		[3]int{1, 1, 1}, "shop src/lib.rs",
 	},
-	"cargo-quiet": {[][3]string{{"", "tests::rejects", "did not"}, {"", "tests::total", "right: 4"}}, [3]int{1, 0, 1}, ""},
+	"cargo-verbose": {[][3]string{{"cart", "total", "right: 4"}}, [3]int{2, 2, 0}, "cart, shop, shop Doc-tests, tax"},
+	"cargo-quiet":   {[][3]string{{"", "tests::rejects", "did not"}, {"", "tests::total", "right: 4"}}, [3]int{1, 0, 1}, ""},
 
 	"tap-node": {[][3]string{{"cart", "adds # prices", "error: '3 == 4'"}}, [3]int{2, 2, 2}, ""},
 	"tap-tape": {[][3]string{{"total", "should be strictly equal", "expected: 4"}}, [3]int{2, 2, 0}, ""},
@@ -98,7 +109,7 @@ func TestOutputOfRealTools(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := readStep(sample(t, name), failedStep)
 
-			slices.SortFunc(got.Failed, func(a, b fsm.TestCase) int {
+			slices.SortStableFunc(got.Failed, func(a, b fsm.TestCase) int {
 				return slices.Compare([]string{a.Suite, a.Name}, []string{b.Suite, b.Name})
 			})
 			if !slices.EqualFunc(got.Failed, want.failed, func(c fsm.TestCase, w [3]string) bool {
@@ -134,7 +145,8 @@ func TestStrayLinesNameNoTest(t *testing.T) {
 	for _, output := range []string{
 		"--- FAIL: TestTotal (0.00s)",
 		"--- FAIL: TestInner (0.00s)\nok  \tshop\t0.1s",
-		"=== RUN   TestOuter\n    --- FAIL: TestInner (0.00s)\nFAIL\tshop\t0.1s",
+		"=== RUN   TestOuter\n    --- FAIL: TestInner (0.00s)\n--- PASS: TestOuter (0.00s)\nFAIL\tshop\t0.1s",
+		"=== RUN   TestA\n=== RUN   TestB\none of them exits\nFAIL\tshop\t0.1s",
 		"FAILED a.py::test_total\n1 failed in 0.1s",
 		"FAIL a.js\n  ● total",
 		"failures:\n    total\ntest result: FAILED.",
@@ -153,6 +165,22 @@ func TestPytestSessionInCapturedOutput(t *testing.T) {
 	got := readStep(strings.Replace(sample(t, "pytest-stopped"), end, end+inner, 1), failedStep)
 	if len(got.Failed) != 1 || got.PassCount != 1 {
 		t.Errorf("%+v", got)
+	}
+}
+
+// The option -r selects the kinds of results that the summary lists.
+func TestPytestWithPartialSummary(t *testing.T) {
+	const (
+		summary  = "=========================== short test summary info"
+		coverage = "=== tests coverage ===\n___ coverage: platform linux, python 3.13.0-final-0 ___\n"
+	)
+	output := strings.Replace(sample(t, "pytest"), summary, coverage+summary, 1)
+
+	for _, omitted := range []string{"FAILED ", "ERROR "} {
+		got := readStep(strings.ReplaceAll(output, "\n"+omitted, "\n"), failedStep)
+		if len(got.Failed) != len(pytestFailures) {
+			t.Errorf("without %s: %q", omitted, got.Failed)
+		}
 	}
 }
 

@@ -88,6 +88,8 @@ func TestMerge(t *testing.T) {
 		"one file in two formats":   {[]string{cobertura("/narwhal/src", "src/a.c", 1, 0), lcov("/narwhal/src/src/a.c", 0, 0)}, 1, 2},
 		"one result in two formats": {[]string{cobertura("/narwhal/src", "src/a.js", 1, 0), lcov("src/a.js", 1, 0)}, 1, 2},
 		"Go packages":               {[]string{"mode: set\nm/a.go:1.1,2.2 4 0\n", "mode: count\nm/a.go:1.1,2.2 4 7\nm/a.go:2.2,3.1 1 0\n"}, 4, 5},
+		"a converted Go profile":    {[]string{cobertura("/narwhal/src", "a.go", 1, 1), "mode: set\nm/a.go:1.1,2.2 4 1\n", lcov("a.go", 1)}, 4, 4},
+		"another Go module":         {[]string{"mode: set\nm/a.go:7.1,8.2 4 1\n", lcov("a.go", 1, 0)}, 5, 6},
 		"no code":                   {[]string{"mode: set\n", "TN:\n", "<coverage/>"}, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) { wantSum(t, c.covered, c.total, c.reports...) })

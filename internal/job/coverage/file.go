@@ -35,6 +35,8 @@ type file struct {
 	name, base nameHash // of its path, and of the path's last element
 	// origin is zero if the path identifies the file. For a path whose start is unknown, it is the report's directory.
 	origin nameHash
+	// fromProfile is true if the regions are the blocks of a Go profile. It is not stored.
+	fromProfile bool
 
 	regions []region
 	sorted  int // the first regions, up to this number, are sorted and distinct

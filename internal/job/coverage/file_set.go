@@ -36,7 +36,8 @@ type fileSet struct {
 
 // newFile adds an empty file with the names of like.
 func (s *fileSet) newFile(like *file) *file {
-	f := &file{name: like.name, base: like.base, origin: like.origin, regions: make([]region, 0, len(like.regions))}
+	f := &file{name: like.name, base: like.base, origin: like.origin, fromProfile: like.fromProfile}
+	f.regions = make([]region, 0, len(like.regions))
 	s.files = append(s.files, f)
 	return f
 }
@@ -57,18 +58,51 @@ func (s *fileSet) merge(f, part *file) error {
 	return nil
 }
 
-// distinct returns the files, without each relative one that equals a file with a full path. Tools such as Jest write
-// one result both as LCOV and as Cobertura.
+// distinct returns the files, without those that repeat another one in a second format:
+//   - A relative file equals one with a full path. Tools such as Jest write one result both as LCOV and as Cobertura.
+//   - A file was converted from a Go profile, which has another path for it, and counts statements instead of lines.
 func (s *fileSet) distinct() []*file {
 	byContent := make(map[fileKey]*file)
+	blockStarts := make(map[lineInFile]bool)
 	for _, f := range s.files {
 		if !f.isRelative() {
 			byContent[fileKey{f.base, f.layout()}] = f
 		}
+		if !f.fromProfile {
+			blockStarts[f.firstLine()] = false
+		}
 	}
+	s.markBlockStarts(blockStarts)
 
 	return slices.DeleteFunc(slices.Clone(s.files), func(f *file) bool {
+		if !f.fromProfile && blockStarts[f.firstLine()] {
+			return true
+		}
+
 		other := byContent[fileKey{f.base, f.layout()}]
 		return f.isRelative() && other != nil && slices.Equal(f.regions, other.regions)
 	})
+}
+
+// lineInFile is a line of the files that have one base name.
+type lineInFile struct {
+	base nameHash
+	line uint32
+}
+
+func (f *file) firstLine() lineInFile { return lineInFile{f.base, f.sort()[0].line} }
+
+// markBlockStarts sets those of the lines to true in which a block of a Go profile starts.
+func (s *fileSet) markBlockStarts(lines map[lineInFile]bool) {
+	for _, f := range s.files {
+		if !f.fromProfile {
+			continue
+		}
+
+		for _, r := range f.regions {
+			if _, wanted := lines[lineInFile{f.base, r.line}]; wanted {
+				lines[lineInFile{f.base, r.line}] = true
+			}
+		}
+	}
 }

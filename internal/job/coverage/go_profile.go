@@ -56,6 +56,8 @@ func (r *Reports) addGoBlocks(blocks io.Reader) error {
 
 func (r *Reports) addGoFile(f *cover.Profile) error {
 	r.startFile(f.FileName)
+	r.current.fromProfile = true
+
 	for _, b := range f.Blocks {
 		if b.NumStmt > maxStatements {
 			return errors.New("a block has too many statements: the profile is damaged")

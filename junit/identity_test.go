@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/testresult"
@@ -72,5 +73,37 @@ func TestRerunInAnotherReport(t *testing.T) {
 	}
 	if r := summarize(failingCase+otherCase, passingCase+otherCase); len(r.Flaky) != 0 {
 		t.Errorf("after another variant of all tests: flaky tests %+v", r.Flaky)
+	}
+}
+
+// pytest writes a second element if the teardown of a failed test fails too.
+func TestFailureAndErrorAreOneTest(t *testing.T) {
+	const teardown = `<testcase classname="c" name="pays"><error message="no database"/></testcase>`
+
+	r := summarize(failingCase + teardown)
+	if r.Failed != 1 || len(r.Failures) != 1 || r.Failures[0].Text != "no\nno database" {
+		t.Errorf("%d failed: %+v", r.Failed, r.Failures)
+	}
+
+	if r := summarize(failingCase + otherCase + teardown + teardown); r.Failed != 3 {
+		t.Errorf("with separate runs, %d failed", r.Failed)
+	}
+}
+
+func TestSlowestListsEachTestOnce(t *testing.T) {
+	r := summarize(`<testcase name="a" time="1"/><testcase name="a" time="3"/><testcase name="a" time="2"/>`)
+	if len(r.Slowest) != 1 || r.Slowest[0].Time != 3*time.Second {
+		t.Errorf("%+v", r.Slowest)
+	}
+}
+
+func TestColorsAreRemovedBeforeMasking(t *testing.T) {
+	for _, escape := range []string{"\x1b", "&#x1B;", "&#27;", "#x1B"} { // the last is pytest's
+		text := strings.ReplaceAll("^[1;31mgot^[m top-^[38;5;1msecret #1[m", "^", escape)
+
+		r := summarize(`<testcase name="a"><failure message="` + text + `">` + text + `</failure></testcase>`)
+		if got := r.Failures[0].Text; got != "got *** #1[m" {
+			t.Errorf("with %q: %q", escape, got)
+		}
 	}
 }

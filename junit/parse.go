@@ -41,6 +41,7 @@ const (
 type testCase struct {
 	fsm.TestCase
 	result    result
+	isError   bool // the failure is an <error> element
 	flaky     bool // failed at first, then passed on a rerun
 	exactName bool // the name is neither empty nor truncated, so it identifies the test
 
@@ -245,6 +246,7 @@ func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 		text, err := p.failureText(start)
 		if c.result != failed || c.Text == "" {
 			c.result, c.Text = failed, text
+			c.isError = start.Name.Local == "error"
 		}
 		return err
 	case "flakyFailure", "flakyError": // a failed run before the one that passed

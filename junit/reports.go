@@ -34,6 +34,7 @@ type Reports struct {
 	index             testIndex
 	reruns            reruns
 	failures, slowest []testCase
+	previous          testCase // in the current report
 
 	sum    fsm.TestReport // without its lists of tests
 	broken int
@@ -90,6 +91,7 @@ func Parse(in io.Reader) (fsm.TestReport, error) {
 }
 
 func (r *Reports) read(in io.Reader, limit int64) error {
+	r.previous = testCase{}
 	defer r.reruns.endReport()
 	return parse(in, limit, r.Secrets, r.addTest)
 }
@@ -111,6 +113,13 @@ func (r *Reports) addTest(c testCase) error {
 	c.state = r.index.add(&c)
 
 	r.sum.Time += c.Time
+	previous := r.previous
+	r.previous = c
+	if c.isTeardownOf(&previous) {
+		r.addTeardown(c)
+		return nil
+	}
+
 	switch c.result {
 	case skipped:
 		r.sum.Skipped++
@@ -137,9 +146,29 @@ func (r *Reports) fail(c testCase) {
 	}
 }
 
+// isTeardownOf reports whether c is an error that follows a failure of the same test. pytest writes both for one run.
+func (c *testCase) isTeardownOf(previous *testCase) bool {
+	return c.isError && previous.result == failed && !previous.isError && c.exactName && c.onHost() == previous.onHost()
+}
+
+// addTeardown adds the text of c to the last failure, if that is listed.
+func (r *Reports) addTeardown(c testCase) {
+	if len(r.failures) == r.sum.Failed {
+		last := &r.failures[len(r.failures)-1]
+		last.Text = display.Truncate(strings.Trim(last.Text+"\n"+c.Text, "\n"), fsm.MaxFailureText)
+	}
+}
+
 // insertSlowest adds c to the list of slowest tests, which is sorted by descending time. On a tie, the earlier test
-// comes first.
+// comes first. A test is listed once, with its longest run.
 func insertSlowest(slowest []testCase, c testCase) []testCase {
+	if i := slices.IndexFunc(slowest, func(other testCase) bool { return other.state == c.state }); i >= 0 && c.exactName {
+		if slowest[i].Time >= c.Time {
+			return slowest
+		}
+		slowest = slices.Delete(slowest, i, i+1)
+	}
+
 	i, _ := slices.BinarySearchFunc(slowest, c, func(a, b testCase) int {
 		return cmp.Or(cmp.Compare(b.Time, a.Time), -1)
 	})

@@ -15,7 +15,7 @@ import (
 )
 
 // sanitizer converts a report to UTF-8 and replaces the characters that XML forbids. encoding/xml would stop at the
-// first one.
+// first one. It removes colors.
 type sanitizer struct {
 	in      *bufio.Reader
 	latin1  bool // the input is ISO-8859-1
@@ -72,12 +72,13 @@ func (s *sanitizer) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// isPlain reports whether b can be copied unchanged: ASCII other than "&" and the forbidden control characters.
+// isPlain reports whether b can be copied unchanged: ASCII other than "&", "#" and the forbidden control characters.
 func isPlain(b byte) bool {
-	return b >= 0x20 && b < 0x7f && b != '&' || b == '\n' || b == '\t' || b == '\r'
+	return b >= 0x20 && b < 0x7f && b != '&' && b != '#' || b == '\n' || b == '\t' || b == '\r'
 }
 
-// next returns a run of plain bytes or one sanitized character. The result is valid until the next call.
+// next returns a run of plain bytes, one sanitized character, or nothing for a color. The result is valid until
+// the next call.
 func (s *sanitizer) next() ([]byte, error) {
 	if _, err := s.in.Peek(1); err != nil {
 		return nil, err
@@ -91,7 +92,12 @@ func (s *sanitizer) next() ([]byte, error) {
 		_, err := s.in.Discard(n)
 		return buf[:n], err
 	}
-	if buf[0] == '&' {
+
+	first := buf[0]
+	if first < utf8.RuneSelf && s.skipColor() {
+		return nil, nil
+	}
+	if first == '&' {
 		return s.reference()
 	}
 	if s.latin1 {
@@ -100,6 +106,30 @@ func (s *sanitizer) next() ([]byte, error) {
 	}
 	r, _, err := s.in.ReadRune() // U+FFFD for invalid UTF-8
 	return encodeRune(r), err
+}
+
+// maxColor limits the length of a color's escape sequence.
+const maxColor = 48
+
+// colorStarts has the start of a color with each form of the escape character. pytest writes the last one.
+var colorStarts = []string{"\x1b[", "&#27;[", "&#x1b;[", "&#x1B;[", "#x1B["}
+
+// skipColor discards the escape sequence of a color, and reports whether one was next.
+func (s *sanitizer) skipColor() bool {
+	buf, _ := s.in.Peek(maxColor) // a short result has no color, and the error recurs
+
+	for _, start := range colorStarts {
+		rest, ok := bytes.CutPrefix(buf, []byte(start))
+		if !ok {
+			continue
+		}
+
+		if rest, ok = bytes.CutPrefix(bytes.TrimLeft(rest, "0123456789;"), []byte("m")); ok {
+			_, _ = s.in.Discard(len(buf) - len(rest)) // they are buffered
+		}
+		return ok
+	}
+	return false
 }
 
 // reference handles an "&". It replaces a numeric reference to a forbidden character with U+FFFD, and otherwise

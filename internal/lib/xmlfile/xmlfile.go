@@ -17,7 +17,7 @@ type Decoder struct {
 }
 
 // NewDecoder returns a lenient decoder of a report in UTF-8, UTF-16 or ISO-8859-1. Characters that XML forbids and
-// invalid UTF-8 are read as U+FFFD. Unknown entities are left unchanged.
+// invalid UTF-8 are read as U+FFFD. Colors are removed. Unknown entities are left unchanged.
 func NewDecoder(r io.Reader) (*Decoder, error) {
 	in, err := newSanitizer(r)
 	if err != nil {

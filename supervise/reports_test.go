@@ -59,7 +59,7 @@ steps:
 	if o := j.run(t.Context()); o.Status != fsm.Passed {
 		t.Fatalf("%s: %s", o.Status, o.Message)
 	}
-	if got := j.archivePaths(reportfinder.TestsFile); !slices.Equal(got, []string{"after.xml", "before.xml"}) {
+	if got := j.archivePaths(reportfinder.TestsFile); !slices.Equal(got, []string{"before.xml", "after.xml"}) {
 		t.Errorf("saved %v", got)
 	}
 }

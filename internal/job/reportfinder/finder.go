@@ -31,9 +31,10 @@ type Report struct {
 	Name   string // relative to the workspace, or starting with the name of an artifact
 	Format reportformat.Format
 
-	size int64
-	open func() (io.ReadCloser, error)
-	id   contentID
+	size     int64
+	modified int64 // Unix time in nanoseconds; 0 for an upload
+	open     func() (io.ReadCloser, error)
+	id       contentID
 }
 
 // Finder finds the reports of one job. Its methods may be called concurrently, until Find is called.

@@ -62,6 +62,7 @@ func TestFindInWorkspace(t *testing.T) {
 		"coverage": {job: `printf 'mode: set\na.go:1.1,2.2 1 1\n' >a; printf 'SF:a.js\nDA:1,1\n' >b
 			echo '<coverage><packages>' >c; echo '<report><package>' >d`, want: "a b c d"},
 		"copy":              {job: "report a.xml; cp a.xml b.xml", want: "a.xml"},
+		"order of writing":  {job: "report junit.xml; sleep 0.05; report junit-rerun.xml", want: "junit.xml junit-rerun.xml"},
 		"dependency":        {job: "report node_modules/a/a.xml; report mod/a@v1.0.0/a.xml"},
 		"old":               {before: "report a.xml", job: "chmod 600 a.xml; mv a.xml b.xml"},
 		"copy of old":       {before: "report a.xml", job: "cp a.xml b.xml"},

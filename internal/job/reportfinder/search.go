@@ -5,6 +5,7 @@ package reportfinder
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -30,7 +31,7 @@ type search struct {
 	top     int // root as a file descriptor
 	head    [reportformat.HeadSize]byte
 
-	written   []Report // sorted by name
+	written   []Report // in the order of writing, so that a rerun follows the first run
 	existing  []Report // files that no step has written; their format is not known
 	checkouts []string
 	truncated bool // a new file with a likely name may not have been examined
@@ -61,7 +62,9 @@ func (s *search) run(ctx context.Context, root *os.Root) {
 		s.examineAll(ctx, d, d.other, &other)
 	}
 
-	slices.SortFunc(s.written, func(a, b Report) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(s.written, func(a, b Report) int {
+		return cmp.Or(cmp.Compare(a.modified, b.modified), strings.Compare(a.Name, b.Name))
+	})
 }
 
 // examineAll examines files of a directory, and subtracts the misses from budget. It returns false if that runs out.
@@ -112,6 +115,7 @@ func (s *search) examine(parent int, name string) bool {
 	n, _ := unix.Read(fd, s.head[:]) // an unreadable file has no format
 	closeFD(fd)
 
+	file.modified = stat.Mtim.Nano()
 	file.Format = formatOf(s.head[:max(n, 0)])
 	if file.Format == reportformat.Unknown {
 		return false

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"slices"
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
@@ -23,6 +24,9 @@ func (at *archiveTransfer) collectReports(ctx context.Context, t executor.Task, 
 
 	if declaresTests || t.Work.DetectReports {
 		o.Tests, o.Durations = at.summarizeTests(ctx, t)
+	}
+	if o.Tests != nil && o.Cause == fsm.CauseFailure {
+		rejectFalseReruns(o.Tests)
 	}
 	if t.Work.DetectReports {
 		o.Tests = withPrintedTests(ctx, t, o, declaresTests)
@@ -46,6 +50,21 @@ func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) 
 		summary.Broken("test reports", err)
 	}
 	return withoutUnmasked(t, summary.Report()), summary.Durations(fsm.MaxDurations / max(shards, 1))
+}
+
+// rejectFalseReruns corrects the report of a failed job in which each failure seems to have passed on a rerun. The job
+// would then have passed, so the passes are those of other tests with the same names.
+func rejectFalseReruns(r *fsm.TestReport) {
+	isNotFlaky := func(c fsm.TestCase) bool { return !listsTest(r.Flaky, c) }
+	if r.Failed > len(r.Failures) || slices.ContainsFunc(r.Failures, isNotFlaky) {
+		return
+	}
+
+	r.Flaky = slices.DeleteFunc(r.Flaky, func(c fsm.TestCase) bool { return listsTest(r.Failures, c) })
+}
+
+func listsTest(list []fsm.TestCase, test fsm.TestCase) bool {
+	return slices.ContainsFunc(list, func(c fsm.TestCase) bool { return c.Suite == test.Suite && c.Name == test.Name })
 }
 
 // withoutUnmasked reduces a report to its counts if the job has secrets that this node cannot mask.

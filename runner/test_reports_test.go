@@ -4,8 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/coverage"
+	"github.com/codepr/narwhal/internal/job/testresult"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -28,5 +30,34 @@ func TestCoverageSummary(t *testing.T) {
 	if o.Status != fsm.Passed || o.Coverage == nil || !o.Coverage.Incomplete || len(o.Warnings) != 1 ||
 		!strings.Contains(o.Warnings[0].Message, "c.info: line 2") {
 		t.Errorf("with a damaged report: %+v", o)
+	}
+}
+
+// Jest gives the cases of test.each one name, unless its title has a placeholder.
+func TestSameNameIsNoRerunIfTheJobFails(t *testing.T) {
+	const (
+		twice = `<testcase name="adds"><failure/></testcase><testcase name="adds"/>`
+		other = `<testcase name="pays"><failure/></testcase>`
+	)
+	failed := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure}
+
+	for name, c := range map[string]struct {
+		outcome fsm.Outcome
+		cases   string
+		want    testresult.Status
+	}{
+		"the job passes":      {passedOutcome, twice, testresult.Passed},
+		"another test fails":  {failed, twice + other, testresult.Passed},
+		"no other test fails": {failed, twice, testresult.Failed},
+		"an explicit rerun":   {failed, `<testcase name="adds"><flakyFailure/></testcase>`, testresult.Passed},
+	} {
+		fx := newArchiveFixture(t)
+		task := fx.task(pipeline.Job{Artifacts: &pipeline.Artifacts{JUnit: []string{"a.xml"}}}, nil)
+		fx.writeOutput(task, executor.JUnitFile, map[string]string{"a.xml": "<testsuite>" + c.cases + "</testsuite>"})
+
+		report := fx.mustCollect(task, c.outcome).Tests
+		if got := testresult.New("", "adds").In(report).Status; got != c.want {
+			t.Errorf("%s: the test has %s, want %s", name, got, c.want)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -131,11 +132,15 @@ func newJobCause(j *fsm.Job, a fsm.Attempt, marks FailureMarks) JobCause {
 		return c
 	}
 
-	for _, t := range a.Tests.Failures {
+	for i, t := range a.Tests.Failures {
+		if slices.Contains(a.Tests.Failures[:i], t) { // a merged report repeats the others
+			continue
+		}
+
 		message := strings.TrimPrefix(strings.TrimSpace(t.Text), "Failed\n") // Go's reporters start each message so
 		c.Tests = append(c.Tests, FailedTest{t.Suite, t.Name, message, marks.Of(j.ID, t.Suite, t.Name)})
 	}
-	c.MoreTests = max(0, a.Tests.Failed-len(c.Tests))
+	c.MoreTests = max(0, a.Tests.Failed-len(a.Tests.Failures))
 	return c
 }
 

@@ -107,6 +107,16 @@ func TestCauseMarksDuplicates(t *testing.T) {
 	}
 }
 
+// TestNG and tools that merge reports write each result into several files.
+func TestCauseListsARepeatedFailureOnce(t *testing.T) {
+	failure := fsm.TestCase{Name: "pays", Text: "no card"}
+	o := failedStep(fsm.CauseFailure, failure, fsm.TestCase{Name: "pays", Text: "no cash"}, failure)
+
+	if c := causeAfter(t, newWorld(t, nil, "a", "b"), o); len(c.Tests) != 2 || c.MoreTests != 2 {
+		t.Errorf("%+v, and %d more", c.Tests, c.MoreTests)
+	}
+}
+
 func TestCauseOfPassedJob(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	c := causeAfter(t, w, fsm.Outcome{Status: fsm.Passed}, "0\terror: harmless", "0\t::warning file=a.go,line=2::unused")

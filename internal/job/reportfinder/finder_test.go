@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/archive"
 )
@@ -172,6 +175,7 @@ func BenchmarkFind(b *testing.B) {
 
 	for name, start := range map[string]int64{"committed": checkedOut, "written": empty} {
 		b.Run(name, func(b *testing.B) {
+			before := cpuTime(b)
 			for b.Loop() {
 				f := New(dir, dir)
 				f.history.start = start
@@ -182,6 +186,15 @@ func BenchmarkFind(b *testing.B) {
 				}
 				f.Close()
 			}
+			b.ReportMetric((cpuTime(b)-before).Seconds()*1000/float64(b.N), "cpu-ms/op")
 		})
 	}
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage unix.Rusage
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

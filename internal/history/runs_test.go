@@ -15,7 +15,9 @@ func TestRunsAreFoundBeforeAndAfterArchiving(t *testing.T) {
 	c.must(fsm.Command{ChangeSettings: &fsm.ChangeSettings{
 		By: "admin", Set: []fsm.SettingValue{{Name: "workflows", Value: "true"}},
 	}})
-	id := func(build uint64, index int) jobspec.RunID { return new(jobspec.Numbering).Identify(build, index, "").ID }
+	id := func(build uint64, index int) jobspec.RunID {
+		return new(jobspec.Numbering).Identify(build, index, "").ID
+	}
 	jobs := func(build uint64) (all []pipeline.Job) {
 		for i, name := range []string{"ci", "docs"} {
 			j := testJob

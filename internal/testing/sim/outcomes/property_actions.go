@@ -232,19 +232,46 @@ func (w *propertyWorld) retry(e *propertyEvent) {
 		Failed: e.Do == doRetryFailed, Rollback: e.Rollback,
 	}
 	for j := range state.Jobs(id) {
-		if j.Kind != fsm.KindPlan && keyOf(j.Name).String() == e.Job {
+		switch {
+		case j.Kind == fsm.KindPlan || keyOf(j.Name).String() != e.Job:
+		case e.namesRunOf(j):
+			add.RetryRun = j.Spec.Workflow.File
+		default:
 			add.RetryJob = j.ID.Seq
 		}
 	}
-	if e.Job != "" && add.RetryJob == 0 {
+	if e.Job != "" && add.RetryJob == 0 && add.RetryRun == "" {
 		return
 	}
 
-	w.logRequest(e, id, e.Job)
-	if result := w.request(fsm.Command{AddBuild: add}); result.Err == nil {
-		w.findBuilds()
-		w.seen.retry(w.builds[result.Build], e.Job, e.Rollback)
+	w.logRequest(e, id, cmp.Or(add.RetryRun, e.Job))
+	result := w.request(fsm.Command{AddBuild: add})
+	if result.Err != nil {
+		return
 	}
+
+	w.findBuilds()
+	seen, names := w.builds[result.Build], []string{e.Job}
+	if add.RetryRun != "" {
+		names = seen.jobsOfRun(e.Job)
+	}
+	for _, name := range names {
+		w.seen.retry(seen, name, e.Rollback)
+	}
+}
+
+func (e *propertyEvent) namesRunOf(j *fsm.Job) bool { return e.Run && j.Spec.Workflow != nil }
+
+// jobsOfRun returns the names of the jobs that share a workflow with the job that has a key.
+func (b *seenBuild) jobsOfRun(key string) (names []string) {
+	jobs := b.revision.jobs
+	name, _, _ := strings.Cut(key, " ")
+	for i := range jobs {
+		if jobs[i].workflow() == jobs.find(name).workflow() {
+			names = append(names, jobs[i].Name)
+		}
+	}
+	return names
 }
 
 func (w *propertyWorld) logRequest(e *propertyEvent, id fsm.BuildID, job string) {
@@ -276,14 +303,22 @@ func (w *propertyWorld) actOnOpenJob(e *propertyEvent) {
 
 func (w *propertyWorld) cancel(j openJob, e *propertyEvent) {
 	c := fsm.Command{CancelBuild: &fsm.CancelBuild{Build: j.ID.Build, By: "user"}}
-	name := ""
-	if e.Job != "" {
+	target, names := e.Job, []string{""}
+	switch {
+	case e.namesRunOf(j.Job):
+		target = j.Spec.Workflow.File
+		c.CancelBuild.Run = target
+		names = j.build.jobsOfRun(e.Job)
+	case e.Job != "":
 		c = fsm.Command{CancelJob: &fsm.CancelJob{Job: j.ID, By: "user"}}
-		name = keyOf(j.Name).name
+		names = []string{keyOf(j.Name).name}
 	}
 
-	w.logRequest(e, j.ID.Build, e.Job)
-	if w.request(c).Err == nil {
+	w.logRequest(e, j.ID.Build, target)
+	if w.request(c).Err != nil {
+		return
+	}
+	for _, name := range names {
 		w.seen.stop(j.build, name, doCancel)
 	}
 }

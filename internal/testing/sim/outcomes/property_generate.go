@@ -172,11 +172,20 @@ func (g *generator) propertyEvent(w *propertyWorld) propertyEvent {
 	return g.commitEvent(w, doPush, "")
 }
 
-// vary sometimes makes the commit of an event quick or invalid, or deletes a ref instead of the event.
+// vary sometimes makes the commit of an event quick or invalid, or deletes a ref instead of the event. It also
+// extends a request for a job to its workflow.
 func (g *generator) vary(e propertyEvent, w *propertyWorld) propertyEvent {
 	if len(w.seen.builds) > 0 && g.use("deletions", 0.1) {
 		if r := pick(g, w.seen.builds...).ref; r.isTag() || r.branch() != "" && r.name != mainRef {
 			return propertyEvent{Do: doDelete, Ref: r.branch()}
+		}
+	}
+
+	namesJob := e.Job != "" && (e.Do == doRetry || e.Do == doCancel)
+	if namesJob && w.scenario.Workflows && g.use("runs", 0.5) {
+		e.Run = true
+		if e.Do == doRetry && !e.Rollback {
+			e.Do = pick(g, doRetry, doRetryFailed)
 		}
 	}
 

@@ -102,6 +102,14 @@ func (o *observer) checkBadge(badge *indicator, linked *seenBuild) {
 	}
 }
 
+// checkGreenWorkflow checks property 1 for the green badge of the workflow of x, which names the build linked.
+func (o *observer) checkGreenWorkflow(x *execution, linked *seenBuild) {
+	isOfHead := x.build.commit == linked.commit && linked.commit == o.git.heads[x.build.ref]
+	if isOfHead && o.stillFails(x, "") {
+		o.violate("1-workflow-badge-after-"+linked.event, "the badge of %s is green, but %s failed", x.job.workflow(), x)
+	}
+}
+
 // checkQuiet checks the properties that hold when each build has ended or awaits approval.
 func (o *observer) checkQuiet() {
 	for _, branch := range propertyBranches {

@@ -103,6 +103,7 @@ type propertyEvent struct {
 	Job      string `yaml:"job,omitempty"`  // as jobKey prints it
 	Exit     string `yaml:"exit,omitempty"` // exitFail for a flaky failure, or exitLost
 	Rollback bool   `yaml:"rollback,omitempty"`
+	Run      bool   `yaml:"run,omitempty"` // a retry or a cancellation is for the workflow of Job
 }
 
 // More values of propertyEvent.Do. With doRun, commands end until none is running.

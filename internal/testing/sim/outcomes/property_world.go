@@ -145,15 +145,28 @@ func (w *propertyWorld) observe() {
 			w.seen.showBadge(r, colorOf(shown.Result), linked)
 		}
 	}
+	if quiet {
+		w.seen.checkQuiet()
+		w.observeWorkflowBadges(builds)
+	}
 	if err := builds.Err(); err != nil {
 		panic(err)
 	}
 
-	if quiet {
-		w.seen.checkQuiet()
-	}
 	w.seen.advance()
 	w.now = w.now.Add(time.Second)
+}
+
+// observeWorkflowBadges checks the badge of each workflow that has failed on main.
+func (w *propertyWorld) observeWorkflowBadges(builds *history.View) {
+	for _, x := range w.seen.executions {
+		if !w.scenario.Workflows || x.exit != exitFail || x.build.ref.name != mainRef {
+			continue
+		}
+		if shown := builds.WorkflowStatus(appRepo, x.job.workflow()+".yml", "main"); colorOf(shown.Result) == green {
+			w.seen.checkGreenWorkflow(x, w.builds[shown.Build.ID])
+		}
+	}
 }
 
 // observeJobs finds the new builds and commands. It reports whether each build has ended or awaits approval.

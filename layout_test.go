@@ -293,7 +293,7 @@ var mayImport = map[string]string{
 
 	// Identity of jobs
 	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/backoff
-		internal/lib/tlstrust internal/settings secret`,
+		internal/job/failedstart internal/lib/errmark internal/lib/tlstrust internal/settings secret`,
 	"internal/identity/tokenserver": `internal/job/credential internal/job/loopback`,
 	"internal/job/credential":       ``,
 

@@ -19,8 +19,10 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/secret"
@@ -126,7 +128,7 @@ func (v *vault) readAll(ctx context.Context, refs map[string]string) (map[string
 
 func (v *vault) read(ctx context.Context, path string) (vaultFields, error) {
 	response, err := v.call(ctx, http.MethodGet, path, nil)
-	if err != nil && !strings.Contains(path, "/data/") {
+	if err != nil && !errors.Is(err, errTransient) && !strings.Contains(path, "/data/") {
 		return nil, fmt.Errorf("%w; in a KV store of version 2, the path is MOUNT/data/NAME", err)
 	} else if err != nil {
 		return nil, err
@@ -155,8 +157,22 @@ func (f vaultFields) text(field string) (string, error) {
 	return value, nil
 }
 
-// call makes one request. Its errors wrap none of a context, which the caller would take for a change of the leader.
-func (v *vault) call(ctx context.Context, method, path string, body []byte) (response vaultResponse, err error) {
+// call makes a request, and repeats it after a transient error. A longer outage returns the job to the queue.
+func (v *vault) call(ctx context.Context, method, path string, body []byte) (vaultResponse, error) {
+	delay := backoff.Exponential{First: 50 * time.Millisecond, Max: time.Second}
+	for tries := 1; ; tries++ {
+		response, err := v.send(ctx, method, path, body)
+		if !errors.Is(err, errTransient) || tries == maxVaultTries || !delay.Wait(ctx) {
+			return response, err
+		}
+	}
+}
+
+// errTransient marks an error after which the same request can succeed.
+var errTransient = errors.New("transient error")
+
+// send makes one request. Its errors wrap none of a context, which the caller would take for a change of the leader.
+func (v *vault) send(ctx context.Context, method, path string, body []byte) (response vaultResponse, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, v.url+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
 		return response, err
@@ -166,34 +182,47 @@ func (v *vault) call(ctx context.Context, method, path string, body []byte) (res
 			req.Header.Set(header, value)
 		}
 	}
-	resp, err := v.send(req)
+
+	resp, err := v.http.Do(req)
 	if err != nil {
-		return response, errors.New("the leader cannot reach the server: " + err.Error())
+		return response, connectionError(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	decodeErr := json.NewDecoder(io.LimitReader(resp.Body, maxVaultResponse)).Decode(&response)
+	data, err := io.ReadAll(io.LimitReader(resp.Body, maxVaultResponse))
+	if err != nil {
+		return response, connectionError(err)
+	}
+
+	decodeErr := json.Unmarshal(data, &response)
 	switch {
 	case resp.StatusCode/100 == 3:
 		return response, errors.New("the server redirects the request; set " + settings.VaultURL + " to the active server")
 	case resp.StatusCode/100 != 2:
-		reason := display.Line(strings.Join(strings.Fields(strings.Join(response.Errors, "; ")), " "), 400)
-		return response, errors.New(strings.TrimSuffix(resp.Status+": "+reason, ": "))
+		return response, statusError(resp, response.Errors)
 	case decodeErr != nil && resp.StatusCode != http.StatusNoContent: // decodeErr could quote a secret
 		return response, errors.New("the response is incomplete, or is not Vault's; check the setting " + settings.VaultURL)
 	}
 	return response, nil
 }
 
-// send repeats a request while the status is 412, with which a standby says that it has not replicated the login yet.
-func (v *vault) send(req *http.Request) (*http.Response, error) {
-	delay := backoff.Exponential{First: 50 * time.Millisecond, Max: time.Second}
-	for tries := 1; ; tries++ {
-		resp, err := v.http.Do(req)
-		if err != nil || resp.StatusCode != http.StatusPreconditionFailed || tries == maxVaultTries {
-			return resp, err
-		}
-		_ = resp.Body.Close()
-		delay.Wait(req.Context())   // if the context is done, the next try fails
-		req.Body, _ = req.GetBody() // it cannot fail for a body in memory
+func connectionError(cause error) error {
+	err := errors.New("the leader cannot reach the server: " + cause.Error())
+	if failedstart.IsOutage(err.Error()) { // unlike an unknown certificate or host name
+		return errmark.With(err, errTransient)
 	}
+	return err
+}
+
+// statusError marks the statuses that Vault's own client retries. With 412, a standby says that it has not replicated
+// the login yet. 501 means that the server is not initialized.
+func statusError(resp *http.Response, messages []string) error {
+	reason := display.Line(strings.Join(strings.Fields(strings.Join(messages, "; ")), " "), 400)
+	err := errors.New(strings.TrimSuffix(resp.Status+": "+reason, ": "))
+
+	code := resp.StatusCode
+	isDown := code/100 == 5 && code != http.StatusNotImplemented
+	if isDown || code == http.StatusPreconditionFailed || code == http.StatusTooManyRequests {
+		return errmark.With(err, errTransient)
+	}
+	return err
 }

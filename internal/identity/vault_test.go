@@ -51,21 +51,46 @@ func TestVaultSecrets(t *testing.T) {
 	}
 }
 
-func TestVaultStandbyThatLags(t *testing.T) {
+// Each request fails once.
+func TestVaultRetriesTransientErrors(t *testing.T) {
 	t.Parallel()
+	status := func(code int) func(http.ResponseWriter) {
+		return func(w http.ResponseWriter) { w.WriteHeader(code) }
+	}
+	truncate := func(w http.ResponseWriter) {
+		w.Header().Set("Content-Length", "100")
+		_, _ = io.WriteString(w, `{"auth"`)
+	}
+
 	c := newCluster(t)
-	var requests atomic.Int64
-	standby := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if body, _ := io.ReadAll(r.Body); requests.Add(1)%2 == 1 {
-			w.WriteHeader(http.StatusPreconditionFailed)
-		} else if r.Method == http.MethodGet || strings.Contains(string(body), "jwt") {
-			_, _ = io.WriteString(w, `{"auth": {"client_token": "login"}, "data": {"password": "hidden"}}`)
+	for name, x := range map[string]struct {
+		fail    func(http.ResponseWriter)
+		isFinal bool
+	}{
+		"a standby lags":         {fail: status(http.StatusPreconditionFailed)},
+		"the leader changes":     {fail: status(http.StatusInternalServerError)},
+		"sealed":                 {fail: status(http.StatusServiceUnavailable)},
+		"a rate limit":           {fail: status(http.StatusTooManyRequests)},
+		"the connection closes":  {fail: func(http.ResponseWriter) { panic(http.ErrAbortHandler) }},
+		"the response is cut":    {fail: truncate},
+		"not initialized":        {fail: status(http.StatusNotImplemented), isFinal: true},
+		"the policy excludes it": {fail: status(http.StatusForbidden), isFinal: true},
+	} {
+		var requests atomic.Int64
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if body, _ := io.ReadAll(r.Body); requests.Add(1)%2 == 1 {
+				x.fail(w)
+			} else if r.Method == http.MethodGet || strings.Contains(string(body), "jwt") {
+				_, _ = io.WriteString(w, `{"auth": {"client_token": "login"}, "data": {"password": "hidden"}}`)
+			}
+		}))
+		c.set(settings.VaultURL, server.URL)
+		got, err := c.readVault("", map[string]string{"A": "kv/db#password"})
+		server.Close()
+
+		if x.isFinal && (err == nil || requests.Load() != 1) || !x.isFinal && got["A"] != "hidden" {
+			t.Errorf("%s: got %v after %d requests: %v", name, got, requests.Load(), err)
 		}
-	}))
-	defer standby.Close()
-	c.set(settings.VaultURL, standby.URL)
-	if got, err := c.readVault("", map[string]string{"A": "kv/db#password"}); err != nil || got["A"] != "hidden" {
-		t.Errorf("got %v: %v", got, err)
 	}
 }
 

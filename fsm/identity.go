@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // The settings that an identity depends on. Package internal/settings defines them.
@@ -71,6 +72,8 @@ func (p policy) claims(b *Build, j *Job) *credential.Claims {
 	claims := &credential.Claims{
 		Repository: r.Name, RepositoryID: strconv.FormatUint(uint64(r.ID), 10), Trust: string(p.trust(b)),
 		Job: j.Name, JobID: j.ID.String(), Build: strconv.FormatUint(uint64(b.ID), 10), Attempt: strconv.Itoa(attempt.N),
+		Actor:  cmp.Or(b.By, ByCluster), // not Commit.Pusher, which only the webhook asserts
+		Runner: "self-hosted",
 	}
 	if i := strings.LastIndex(r.Name, "/"); i >= 0 {
 		claims.RepositoryOwner = r.Name[:i]
@@ -80,12 +83,16 @@ func (p policy) claims(b *Build, j *Job) *credential.Claims {
 		return claims
 	}
 	claims.SHA, claims.Event, claims.Environment = c.SHA, string(b.TrustedEvent()), j.Environment()
-	if w := j.workflow(); w != nil {
-		claims.Workflow = w.File
-	}
 	if b.Verification == Verified {
 		claims.Ref, claims.RefType = c.Ref, refType(c)
+		claims.RefProtected = strconv.FormatBool(p.trust(b) == TrustProtected)
 	}
+	if w := j.workflow(); w != nil {
+		claims.Workflow = w.File
+		addRunClaims(claims, b, w)
+		addSourceClaims(claims, b, w)
+	}
+
 	switch {
 	case claims.Environment != "":
 		claims.Subject = credential.Subject(r.Name, "environment", claims.Environment)
@@ -95,6 +102,32 @@ func (p policy) claims(b *Build, j *Job) *credential.Claims {
 		claims.Subject = credential.Subject(r.Name, "ref", c.Ref)
 	}
 	return claims
+}
+
+// addRunClaims adds nothing for a build from before runs had IDs.
+func addRunClaims(claims *credential.Claims, b *Build, w *jobspec.Spec) {
+	if run, ok := b.Run(w.File); ok {
+		claims.RunID = strconv.FormatUint(uint64(run.ID), 10)
+		claims.RunNumber = strconv.FormatUint(run.Number, 10)
+		claims.RunAttempt = strconv.Itoa(run.Attempt)
+	}
+}
+
+// addSourceClaims locates the files of a job's workflow, if claims has a confirmed ref. The name of another repository
+// has its host, because a job can call a repository with the same path on any server.
+func addSourceClaims(claims *credential.Claims, b *Build, w *jobspec.Spec) {
+	if claims.Ref == "" {
+		return
+	}
+
+	own := jobspec.Source{Repo: claims.Repository, Path: w.File, Ref: claims.Ref, SHA: cmp.Or(b.Merge.SHA, claims.SHA)}
+	claims.WorkflowRef = own.String()
+	claims.WorkflowSHA = own.SHA
+
+	if source, ok := w.Source(own); ok && source.SHA != "" {
+		claims.JobWorkflowRef = strings.TrimPrefix(source.Host+"/"+source.String(), "/")
+		claims.JobWorkflowSHA = source.SHA
+	}
 }
 
 func refType(c *Commit) string {

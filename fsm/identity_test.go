@@ -76,6 +76,7 @@ func TestClaimsOfADeployment(t *testing.T) {
 		Subject: "repo:acme/api:environment:production", Repository: "acme/api", RepositoryID: "1", RepositoryOwner: "acme",
 		Ref: mainRef, RefType: "branch", SHA: "a", Event: "push", Environment: "production", Trust: "protected",
 		Job: "deploy", JobID: "1.1", Build: "1", Attempt: "1",
+		RefProtected: "true", Actor: ByCluster, Runner: "self-hosted",
 	}
 	if got := env.JobGrant(env.first(b.ID)).Identity; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -88,6 +89,60 @@ func TestClaimsOfADeployment(t *testing.T) {
 	env.must(setProduction(env.restriction("main")))
 	if g := env.JobGrant(env.plan(request(EventPush, topicRef, nil), atHead, job)); g.Identity != nil {
 		t.Errorf("a job that its environment refuses has the claims %+v", g.Identity)
+	}
+}
+
+func TestActorIsAuthenticated(t *testing.T) {
+	for want, change := range map[string]func(*AddBuild){
+		ByCluster: func(add *AddBuild) { add.Commit.Pusher, add.Commit.Author = "alice", "alice" },
+		"bob":     func(add *AddBuild) { add.Commit.Pusher, add.Commit.Unverified, add.By = "alice", true, "bob" },
+	} {
+		env := newIssuerEnv(t)
+		got := env.JobGrant(env.plan(request(EventPush, topicRef, change), atHead, usesToken)).Identity
+		if got.Actor != want || got.RefProtected != "false" {
+			t.Errorf("got the claims %+v, want the actor %s on an unprotected ref", got, want)
+		}
+	}
+}
+
+func TestClaimsOfAWorkflow(t *testing.T) {
+	const file, shared = ".github/workflows/ci.yml", ".github/workflows/shared.yml"
+	const own = "acme/api/" + file + "@refs/heads/main a"
+	push, pull := request(EventPush, mainRef, nil), request(EventPullRequest, ownPullRef, nil)
+	upload := request(EventManual, mainRef, func(add *AddBuild) { add.Commit.Bundle, add.Commit.CloneURL = "b", "" })
+
+	for name, c := range map[string]struct {
+		add          Command
+		verification *RefVerification
+		called       *jobspec.Source
+		want         string // the run, the workflow and the job's workflow
+	}{
+		"own steps":  {push, atHead, nil, "1001 7 1 " + own + " " + own},
+		"local call": {push, atHead, &jobspec.Source{Path: shared}, "1001 7 1 " + own + " acme/api/" + shared + "@refs/heads/main a"},
+		"the same path on another server": {
+			push, atHead, &jobspec.Source{Host: "git.test", Repo: "acme/api", Path: shared, Ref: mainRef, SHA: "c"},
+			"1001 7 1 " + own + " git.test/acme/api/" + shared + "@refs/heads/main c",
+		},
+		"unresolved call":      {push, atHead, &jobspec.Source{Repo: "acme/api", Path: shared, Ref: mainRef}, "1001 7 1 " + own},
+		"unknown call":         {push, atHead, &jobspec.Source{}, "1001 7 1 " + own},
+		"unconfirmed ref":      {pull, onBranchOnly, nil, "1001 7 1"},
+		"upload that has main": {upload, nil, nil, ""},
+	} {
+		job := usesToken
+		job.Workflow = &jobspec.Spec{File: file, Key: "deploy", RunsIf: jobspec.Succeeded, RunID: 1001, RunNumber: 7}
+		if c.called != nil {
+			job.Workflow.Key = "call/deploy"
+			job.Workflow.Calls = []jobspec.Call{{RunsIf: jobspec.Succeeded}}
+			job.Workflow.Called = *c.called
+		}
+
+		env := newIssuerEnv(t)
+		env.configure("acme/api", settingWorkflows, "true", "")
+		id := env.JobGrant(env.plan(c.add, c.verification, job)).Identity
+		values := []string{id.RunID, id.RunNumber, id.RunAttempt, id.WorkflowRef, id.WorkflowSHA, id.JobWorkflowRef, id.JobWorkflowSHA}
+		if got := strings.Join(slices.DeleteFunc(values, func(v string) bool { return v == "" }), " "); got != c.want {
+			t.Errorf("%s:\ngot  %s\nwant %s", name, got, c.want)
+		}
 	}
 }
 

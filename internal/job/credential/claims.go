@@ -11,10 +11,12 @@ type Claims struct {
 	RepositoryID    string `json:"repository_id"`
 	RepositoryOwner string `json:"repository_owner,omitempty"`
 
-	Ref     string `json:"ref,omitempty"`
-	RefType string `json:"ref_type,omitempty"` // branch or tag
-	SHA     string `json:"sha,omitempty"`
+	Ref          string `json:"ref,omitempty"`
+	RefType      string `json:"ref_type,omitempty"`      // branch or tag
+	RefProtected string `json:"ref_protected,omitempty"` // true or false
+	SHA          string `json:"sha,omitempty"`
 
+	Actor       string `json:"actor"` // a name that narwhal has authenticated
 	Event       string `json:"event_name"`
 	Environment string `json:"environment,omitempty"`
 	Trust       string `json:"trust_level"`
@@ -24,6 +26,17 @@ type Claims struct {
 	JobID    string `json:"job_id"`
 	Build    string `json:"build_id"`
 	Attempt  string `json:"attempt"`
+	Runner   string `json:"runner_environment"`
+
+	RunID      string `json:"run_id,omitempty"`
+	RunNumber  string `json:"run_number,omitempty"`
+	RunAttempt string `json:"run_attempt,omitempty"`
+
+	// WorkflowRef locates Workflow, and JobWorkflowRef the file that has the job's steps.
+	WorkflowRef    string `json:"workflow_ref,omitempty"`
+	WorkflowSHA    string `json:"workflow_sha,omitempty"`
+	JobWorkflowRef string `json:"job_workflow_ref,omitempty"`
+	JobWorkflowSHA string `json:"job_workflow_sha,omitempty"`
 }
 
 // subjectEscaper keeps a name from adding a part to a subject.

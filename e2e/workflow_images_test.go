@@ -71,11 +71,18 @@ func (s *imageSuite) testPush(t *testing.T, r workflowRepo) {
 	s.requireSecret(r, `first line\nsecond line\n`)
 	must(t, s.c.SetSecret(t.Context(), r.path, "PASSWORD", registrytest.Password))
 	name := s.registry.Secure + "/acme/api"
+	login := `
+- uses: docker/login-action@v3
+  with: {registry: "` + s.registry.Secure + `", username: ` + registrytest.User + `, password: "${{ secrets.PASSWORD }}"}`
+	helper := `
+- run: |
+    mkdir -p ~/.docker "$RUNNER_TEMP/bin" && cd "$RUNNER_TEMP/bin" && pwd >> "$GITHUB_PATH"
+    echo '{"credHelpers": {"` + s.registry.Secure + `": "file"}}' > ~/.docker/config.json
+    echo '{"Username": "` + registrytest.User + `", "Secret": "${{ secrets.PASSWORD }}"}' > login
+    printf '#!/bin/sh\ncat %s/login' "$PWD" > docker-credential-file && chmod +x docker-credential-file`
 	steps := `
 - uses: docker/setup-qemu-action@v3
 - uses: docker/setup-buildx-action@v3
-- uses: docker/login-action@v3
-  with: {registry: "` + s.registry.Secure + `", username: ` + registrytest.User + `, password: "${{ secrets.PASSWORD }}"}
 - {id: meta, run: 'printf "tags<<E\n%s:main\n%s:$GITHUB_SHA\nE\n" ` + name + ` ` + name + ` >>$GITHUB_OUTPUT'}
 - id: build
   uses: docker/build-push-action@v6
@@ -88,7 +95,7 @@ func (s *imageSuite) testPush(t *testing.T, r workflowRepo) {
     cache-from: type=gha
     cache-to: type=gha,mode=max
 - run: echo digest ${{ steps.build.outputs.digest }}`
-	b := r.run(oneJob(on(s.tc.Nodes[0]), steps), fsm.Passed)
+	b := r.run(oneJob(on(s.tc.Nodes[0]), login+steps), fsm.Passed)
 	found, err := s.registry.Get(t, "acme/api:"+b.SHA)
 	must(t, err)
 	r.wantLines(b, "ci/test", "digest "+found.Digest.String())
@@ -101,7 +108,7 @@ func (s *imageSuite) testPush(t *testing.T, r workflowRepo) {
 	}
 	s.engine.awaitNoContainers(t, job(t, b, "ci/test").ID)
 
-	b = r.run(oneJob(on(s.tc.Nodes[1]), steps), fsm.Passed)
+	b = r.run(oneJob(on(s.tc.Nodes[1]), helper+steps), fsm.Passed)
 	if log := logText(t, s.c, job(t, b, "ci/test").ID); strings.Contains(log, "\ncompiling with") {
 		t.Errorf("another node did not reuse the layers:\n%s", log)
 	}

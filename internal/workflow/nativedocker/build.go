@@ -42,6 +42,9 @@ func (r *Runner) build(ctx context.Context, step *steps.NativeStep) error {
 	if err != nil {
 		return err
 	}
+	if err := r.addHelperLogins(ctx, step, request); err != nil {
+		return err
+	}
 	secrets, err := r.addSecrets(&request.Build, step, in)
 	if err != nil {
 		return err

@@ -76,12 +76,20 @@ func (f configFile) logins() (map[string]imagebuild.Login, error) {
 	return logins, err
 }
 
+const dockerHub = "docker.io"
+
 // authKey returns the name under which Docker stores the login for a registry.
 func authKey(host string) string {
-	if host == "docker.io" {
+	if host == dockerHub {
 		return "https://index.docker.io/v1/"
 	}
 	return host
+}
+
+// maskLogin also hides the form that the configuration and an HTTP header have.
+func (r *Runner) maskLogin(user, password string) {
+	r.Mask(password)
+	r.Mask(base64.StdEncoding.EncodeToString([]byte(user + ":" + password)))
 }
 
 func (r *Runner) login(step *steps.NativeStep) error {
@@ -94,10 +102,8 @@ func (r *Runner) login(step *steps.NativeStep) error {
 		if c.Username == "" || c.Password == "" {
 			return fmt.Errorf("the username or the password for %s is empty; a missing secret is empty, and forks and bots get none", c.Registry)
 		}
-		pair := []byte(c.Username + ":" + c.Password)
-		r.Mask(c.Password)
-		r.Mask(base64.StdEncoding.EncodeToString(pair))
-		added[authKey(c.Registry)] = auth{Auth: pair}
+		r.maskLogin(c.Username, c.Password)
+		added[authKey(c.Registry)] = auth{Auth: []byte(c.Username + ":" + c.Password)}
 	}
 
 	file := configOf(step)

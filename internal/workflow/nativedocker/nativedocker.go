@@ -1,7 +1,7 @@
 // Package nativedocker performs docker/login-action, setup-buildx-action, setup-qemu-action and build-push-action in a job
 // without a Docker engine. It runs in the supervisor, and sends each build to the job's builder.
 //
-// Invariant: a push uses only the logins in the job's own Docker configuration.
+// Invariant: a push uses only the logins in the job's own Docker configuration, and those of its credential helpers.
 //
 // Start reading at Runner.Run.
 package nativedocker

@@ -75,7 +75,8 @@ type NativeStep struct {
 	// Printf writes a line to the step's log.
 	Printf func(format string, args ...any)
 
-	// Build runs a process that has Build, with its output in the step's log. Return its error from the hook.
+	// Build runs a build, or a process that prepares one, with its output in the step's log. Return the error of a
+	// build from the hook.
 	Build func(ctx context.Context, p Process) (imagebuild.Result, error)
 	// Outputs receives the step's outputs. It is not nil.
 	Outputs map[string]string

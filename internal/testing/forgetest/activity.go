@@ -112,7 +112,7 @@ func (p *pullRequest) labelObjects(kind string) []object {
 
 func (d *fakeDriver) WriteComment(t testing.TB, project string, u User, number int, text string) {
 	t.Helper()
-	repo, user := d.describe(project), object{"login": u.Login}
+	repo, user := d.describe(project), d.userObject(u.Login)
 	if d.Kind == "gitlab" {
 		d.deliver(t, project, "note", "Note Hook", object{
 			"object_kind": "note", "project": repo, "user": object{"username": u.Login}, "merge_request": object{"iid": number},
@@ -135,7 +135,7 @@ func (d *fakeDriver) PublishRelease(t testing.TB, project string, u User, tag st
 	}
 	for _, action := range map[string][]string{"github": {"created", "published", "released"}, "gitea": {"published"}}[d.Kind] {
 		d.deliver(t, project, "release", "release", object{
-			"action": action, "repository": repo, "sender": object{"login": u.Login}, "release": object{"tag_name": tag},
+			"action": action, "repository": repo, "sender": d.userObject(u.Login), "release": object{"tag_name": tag},
 		})
 	}
 }

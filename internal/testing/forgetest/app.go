@@ -43,6 +43,7 @@ type App struct {
 type InstallationToken struct {
 	User
 	Revoked bool
+	owner   string // of the installation
 	expires time.Time
 	uses    int
 }
@@ -97,11 +98,24 @@ func (f *Forge) ReinstallApp() {
 	f.App.tokens = nil
 }
 
-func (a *App) userOf(token string) *User {
+// indexOf returns the position of a token in a.tokens, or -1. a may be nil.
+func (a *App) indexOf(token string) int {
 	if a == nil {
-		return nil
+		return -1
 	}
-	i := slices.IndexFunc(a.tokens, func(t InstallationToken) bool { return t.Token == token })
+	return slices.IndexFunc(a.tokens, func(t InstallationToken) bool { return t.Token == token })
+}
+
+// ownerOf returns the account of a token's installation.
+func (a *App) ownerOf(token string) (owner string, ok bool) {
+	if i := a.indexOf(token); i >= 0 {
+		return a.tokens[i].owner, true
+	}
+	return "", false
+}
+
+func (a *App) userOf(token string) *User {
+	i := a.indexOf(token)
 	if i < 0 {
 		return nil
 	}
@@ -195,19 +209,18 @@ func (c *call) createInstallationToken() {
 		expires: time.Now().Add(c.App.TokenLifetime),
 	}
 	var repos []object
-	found := false
 	for _, project := range c.Projects {
 		if strconv.FormatInt(c.installationID(path.Dir(project)), 10) != c.r.PathValue("id") {
 			continue
 		}
-		found = true
+		t.owner = path.Dir(project)
 		if in.Repositories == nil || slices.Contains(in.Repositories, path.Base(project)) {
 			repos = append(repos, c.repoObject(project))
 			t.Repos[project] = "admin"
 		}
 	}
 	switch {
-	case !found:
+	case t.owner == "":
 		c.notFound()
 	case len(t.Repos) < len(in.Repositories):
 		c.fail(http.StatusUnprocessableEntity, "There is at least one repository that does not exist or is not accessible")
@@ -225,7 +238,7 @@ func (c *call) revokeInstallationToken() {
 		c.fail(http.StatusForbidden, "This endpoint requires an installation access token")
 		return
 	}
-	c.App.tokens[slices.IndexFunc(c.App.tokens, func(t InstallationToken) bool { return t.Token == c.user.Token })].Revoked = true
+	c.App.tokens[c.App.indexOf(c.user.Token)].Revoked = true
 	c.w.WriteHeader(http.StatusNoContent)
 }
 

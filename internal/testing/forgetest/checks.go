@@ -172,7 +172,7 @@ func (f *Forge) Rerequest(t testing.TB, login string, run CheckRun) Delivery {
 		event, subject = "check_suite", object{"head_sha": run.SHA, "latest_check_runs_count": len(f.CheckRuns(run.SHA)), "app": app}
 	}
 	body, _ := json.Marshal(object{ // these values can be encoded
-		"action": "rerequested", event: subject, "repository": f.describe(run.Project), "sender": object{"login": login},
+		"action": "rerequested", event: subject, "repository": f.describe(run.Project), "sender": f.userObject(login),
 	})
 	f.mu.Lock()
 	url, secret := f.App.WebhookURL, f.App.webhookSecret

@@ -43,7 +43,7 @@ func (c *call) commentObject(comment Comment) object {
 	if c.Kind == "gitlab" {
 		return object{"id": comment.ID, "body": comment.Body, "author": object{"username": comment.Author}}
 	}
-	return object{"id": comment.ID, "body": comment.Body, "user": object{"login": comment.Author}}
+	return object{"id": comment.ID, "body": comment.Body, "user": c.userObject(comment.Author)}
 }
 
 func (c *call) listComments() {

@@ -35,10 +35,17 @@ func (f *Forge) OpenPullRequest(t testing.TB, project, branch string, number int
 // PushFiles is like Commit, and also sends the event of the push.
 func (f *Forge) PushFiles(t testing.TB, project, branch string, files map[string]string) {
 	t.Helper()
+	f.PushFilesAs(t, "otter", project, branch, files)
+}
+
+// PushFilesAs is PushFiles for another user, or for a bot such as AppLogin. It returns the commit's SHA.
+func (f *Forge) PushFilesAs(t testing.TB, login, project, branch string, files map[string]string) string {
+	t.Helper()
 	ref := "refs/heads/" + branch
 	before := f.refs(t, project)[ref]
-	f.commit(t, project, branch, files)
-	f.sendPush(t, project, "otter", ref, before, f.refs(t, project)[ref])
+	sha := f.commit(t, project, branch, files)
+	f.sendPush(t, project, login, ref, before, f.refs(t, project)[ref])
+	return sha
 }
 
 // RequestMergeGroupChecks sends GitHub's event for a merge queue of main. ref is the queue's branch, which must exist.
@@ -46,7 +53,7 @@ func (f *Forge) RequestMergeGroupChecks(t testing.TB, project, ref string) []Del
 	t.Helper()
 	refs := f.refs(t, project)
 	return f.deliver(t, project, "merge_group", "merge_group", object{
-		"action": "checks_requested", "repository": f.describe(project), "sender": object{"login": "otter"},
+		"action": "checks_requested", "repository": f.describe(project), "sender": f.userObject("otter"),
 		"merge_group": object{
 			"head_ref": ref, "head_sha": refs[ref].id, "base_ref": "refs/heads/main", "base_sha": refs["refs/heads/main"].id,
 		},
@@ -110,14 +117,14 @@ func (f *Forge) sendPullRequestEvent(t testing.TB, p *pullRequest, sender string
 		})
 	}
 	pull := object{
-		"number": p.number, "title": title, "user": object{"login": p.author}, "labels": p.labelObjects(f.Kind), "merged": p.merged,
+		"number": p.number, "title": title, "user": f.userObject(p.author), "labels": p.labelObjects(f.Kind), "merged": p.merged,
 		"head": object{"sha": p.head, "ref": p.branch(), "repo": source, "repo_id": source["id"]},
 		"base": object{"sha": f.refs(t, p.project)["refs/heads/main"].id, "ref": "main", "repo": repo, "repo_id": repo["id"]},
 	}
 	if p.merged {
 		pull["merge_commit_sha"] = p.head
 	}
-	event := object{"number": p.number, "repository": repo, "sender": object{"login": sender}, "pull_request": pull}
+	event := object{"number": p.number, "repository": repo, "sender": f.userObject(sender), "pull_request": pull}
 	maps.Copy(event, change)
 	return f.deliver(t, p.project, "pull_request", "pull_request", event)
 }
@@ -125,7 +132,7 @@ func (f *Forge) sendPullRequestEvent(t testing.TB, p *pullRequest, sender string
 // sendPush sends the event for a ref that was created, moved or deleted.
 func (f *Forge) sendPush(t testing.TB, project, pusher, ref string, before, after target) {
 	t.Helper()
-	none, repo, sender := strings.Repeat("0", 40), f.describe(project), object{"login": pusher}
+	none, repo, sender := strings.Repeat("0", 40), f.describe(project), f.userObject(pusher)
 	event := object{"ref": ref, "before": cmp.Or(before.id, none), "after": cmp.Or(after.id, none)}
 	commit := object{"id": after.commit, "message": after.message, "author": object{"name": after.author}}
 	branch, isBranch := strings.CutPrefix(ref, "refs/heads/")

@@ -18,7 +18,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 )
 
 // Forge serves one kind of forge. Set its fields before the first request.
@@ -45,11 +44,9 @@ type Forge struct {
 	gitRoot   string
 	override  func(w http.ResponseWriter) // see Override
 	requests  int
-	fetches   int  // see Fetches
-	limited   bool // see LimitRate
-	limit     int
-	remaining int
-	reset     time.Time
+	fetches   int // see Fetches
+
+	requestLimit, writeLimit rateLimit // see LimitRate and LimitWrites
 
 	oldPaths   map[string]int    // the position in Projects of each renamed project
 	disabled   []int64           // IDs of users
@@ -93,13 +90,6 @@ func (f *Forge) Requests() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.requests
-}
-
-// LimitRate allows n more API requests before the time reset.
-func (f *Forge) LimitRate(n int, reset time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.limited, f.limit, f.remaining, f.reset = true, n, n, reset
 }
 
 // call is one API request.
@@ -175,6 +165,7 @@ var routes = []route{
 	{"github", "GET REPO/installation", appKey, (*call).getInstallation},
 	{"github", "POST /app/installations/{id}/access_tokens", appKey, (*call).createInstallationToken},
 	{"github", "GET /installation/repositories", readRepos, (*call).listInstalledRepos},
+	{"github", "GET /rate_limit", anyToken, (*call).getRateLimit},
 	{"github", "GET /meta", nothing, func(c *call) { c.send(http.StatusOK, object{"installed_version": "3.17.0"}) }},
 	{"gitlab", "GET /version", readUser, func(c *call) { c.send(http.StatusOK, object{"version": "18.2.0"}) }},
 	{"gitea", "GET /version", nothing, (*call).getGiteaVersion},
@@ -235,37 +226,12 @@ func (c *call) serve(rt route) {
 		c.w.Header().Set("X-Gitlab-Meta", `{"version":"1"}`)
 	}
 	switch {
-	case !c.withinRateLimit() || !c.authorize(rt.needs):
+	case !c.withinRateLimits() || !c.authorize(rt.needs):
 	case moved:
 		c.respondMoved(name)
 	default:
 		rt.handle(c)
 	}
-}
-
-// withinRateLimit counts the request and responds if it exceeds the limit. Gitea has no limit of its own, so its
-// response is that of a proxy.
-func (c *call) withinRateLimit() bool {
-	if !c.limited || time.Now().After(c.reset) {
-		return true
-	}
-	c.remaining--
-	h := c.w.Header()
-	if prefix := map[string]string{"github": "X-RateLimit-", "gitlab": "RateLimit-"}[c.Kind]; prefix != "" {
-		h.Set(prefix+"Limit", strconv.Itoa(c.limit))
-		h.Set(prefix+"Remaining", strconv.Itoa(max(c.remaining, 0)))
-		h.Set(prefix+"Reset", strconv.FormatInt(c.reset.Unix(), 10))
-	}
-	switch {
-	case c.remaining >= 0:
-		return true
-	case c.Kind == "github":
-		c.fail(http.StatusForbidden, "API rate limit exceeded for user ID 1.")
-	default:
-		h.Set("Retry-After", strconv.Itoa(int(time.Until(c.reset).Seconds())+1))
-		http.Error(c.w, "Retry later", http.StatusTooManyRequests)
-	}
-	return false
 }
 
 // object is a JSON object in a response.

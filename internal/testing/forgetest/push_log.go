@@ -33,7 +33,7 @@ func (c *call) listPushes() {
 	var all []object
 	for _, p := range slices.Backward(c.pushLog) {
 		ref := "refs/heads/" + p.branch
-		user := object{"login": p.login}
+		user := c.userObject(p.login)
 
 		switch filter := c.r.URL.Query().Get("ref"); {
 		case p.project != c.project:

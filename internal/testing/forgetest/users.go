@@ -59,6 +59,22 @@ func (f *Forge) userOf(token string) *User {
 	return f.App.userOf(token)
 }
 
+// isBot reports whether a login is that of a GitHub App.
+func (f *Forge) isBot(login string) bool {
+	return f.Kind == "github" && strings.HasSuffix(login, "[bot]")
+}
+
+// userObject describes the sender of an event, or an author.
+func (f *Forge) userObject(login string) object {
+	user := object{"login": login}
+	if f.isBot(login) {
+		user["type"] = "Bot"
+	} else if f.Kind == "github" {
+		user["type"] = "User"
+	}
+	return user
+}
+
 // need is the access that an operation requires.
 type need int
 
@@ -158,6 +174,8 @@ func (c *call) authorize(n need) bool {
 	switch {
 	case c.Kind == "gitea" && strings.HasPrefix(c.r.URL.Path, c.Path()+"/user/") && !c.user.tokenAllows(c.Kind, readUser):
 		c.refuseScope(readUser) // all routes below /user need that scope too
+	case c.isBot(c.user.Login) && strings.HasPrefix(c.r.URL.Path+"/", c.Path()+"/user/"): // an installation has no user
+		c.refuseScope(n)
 	case !c.user.tokenAllows(c.Kind, n):
 		c.refuseScope(n)
 	case c.project == "":

@@ -54,6 +54,7 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api bucket bundle cluster copies executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/jobtoken internal/forge/repos
+		internal/forge/health
 		internal/worker/gateway internal/worker/tunnel internal/history internal/history/testhistory internal/identity
 		internal/job/causetext internal/job/credential internal/job/outline internal/lib/backoff
 		internal/lib/bootstraptoken internal/lib/errmark internal/lib/hostaddr internal/lib/stage internal/lib/tlstrust internal/node/acme
@@ -122,7 +123,7 @@ var mayImport = map[string]string{
 	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
 		internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
-	"internal/forge":            "fsm internal/job/failedstart internal/lib/errmark internal/lib/backoff internal/forge/activity internal/lib/tlstrust",
+	"internal/forge":            "fsm internal/job/failedstart internal/lib/errmark internal/lib/backoff internal/forge/activity internal/forge/health internal/lib/tlstrust",
 	"internal/origin":           "fsm",
 	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
 	"internal/forge/source":     "bundle fsm internal/forge link pipeline",
@@ -333,7 +334,7 @@ var mayImport = map[string]string{
 	"access":     "fsm internal/lib/ratelimit",
 	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext
 		internal/settings joblog joblog/book pipeline snapshot`,
-	"meter": "fsm internal/settings",
+	"meter": "fsm internal/forge/health internal/settings",
 	"trace": "fsm",
 
 	"internal/storage/cacheindex": "fsm internal/peer",

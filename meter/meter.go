@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"context"
 	"net/http"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/health"
 )
 
 // Config provides the values that are read on each scrape.
@@ -24,7 +26,9 @@ type Config struct {
 	// Disk returns the used fraction of the data directory's disk, from 0 to 1, and whether the node rejects jobs
 	// because the disk is full. It may be nil.
 	Disk func() (used float64, full bool)
-	Now  func() time.Time
+	// Quotas returns the rate limits at the forges. It may be nil.
+	Quotas func(context.Context) []health.Quota
+	Now    func() time.Time
 }
 
 // Meter holds a node's metrics.
@@ -39,19 +43,21 @@ type Meter struct {
 	Requests *Requests
 
 	commits prometheus.Histogram
+	quotas  *quotaCollector
 }
 
 // New returns a node's metrics.
 func New(cfg Config) *Meter {
 	m := &Meter{
 		registry: prometheus.NewRegistry(), Turns: newBuildMetrics(), Calls: newDockerMetrics(), Requests: newRequests(),
+		quotas: &quotaCollector{read: cfg.Quotas},
 		commits: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "narwhal_log_commit_seconds", Help: "Time from proposing commands until they are committed and applied on this node.",
 			Buckets: shortBuckets,
 		}),
 	}
 	m.registry.MustRegister(
-		&stateCollector{cfg}, &raftCollector{cfg.Standing}, &storeCollector{cfg.Stores, cfg.Disk}, m.commits,
+		&stateCollector{cfg}, &raftCollector{cfg.Standing}, &storeCollector{cfg.Stores, cfg.Disk}, m.commits, m.quotas,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	m.registry.MustRegister(m.Turns.collectors()...)
@@ -64,7 +70,11 @@ func (m *Meter) Committed(took time.Duration) { m.commits.Observe(took.Seconds()
 
 // Handler returns the handler for Prometheus scrapes.
 func (m *Meter) Handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry})
+	scrape := promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		m.quotas.refresh(r.Context())
+		scrape.ServeHTTP(w, r)
+	})
 }
 
 // Histogram buckets, in seconds.

@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/health"
 	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
@@ -53,7 +54,9 @@ type Config struct {
 	CheckToken func(context.Context, *fsm.NotificationTarget) fsm.DeliveryResult
 	// TokenExpiry returns the expiry of a forge's token. It is zero if the forge reports none.
 	TokenExpiry func(context.Context, *fsm.NotificationTarget) time.Time
-	Now         func() time.Time
+	// Quotas reads the rate limits at the forges. It may be nil.
+	Quotas func(context.Context, *fsm.State) []health.Quota
+	Now    func() time.Time
 	// Certificates returns the node's HTTPS certificates.
 	Certificates func() []Certificate
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/codepr/narwhal/internal/forge/health"
 )
 
-// checkForges checks the webhooks, and the token of each forge. Only this node does so, because GitHub locks out a
-// client after several requests with an invalid token.
+// checkForges checks the webhooks, and the token and quotas of each forge. Only this node does so, because GitHub locks
+// out a client after several requests with an invalid token.
 func (d *Doctor) checkForges(ctx context.Context, s *fsm.State) []api.Finding {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -22,7 +22,22 @@ func (d *Doctor) checkForges(ctx context.Context, s *fsm.State) []api.Finding {
 		return t.Kind == fsm.KindWebhook
 	})
 	tokens := inParallel(forges, func(forge *fsm.NotificationTarget) []api.Finding { return d.checkToken(ctx, forge) })
-	return append(slices.Concat(tokens...), checkWebhooks(s)...)
+	return slices.Concat(slices.Concat(tokens...), d.checkQuotas(ctx, s), checkWebhooks(s))
+}
+
+func (d *Doctor) checkQuotas(ctx context.Context, s *fsm.State) (findings []api.Finding) {
+	if d.cfg.Quotas == nil {
+		return nil
+	}
+
+	for _, q := range d.cfg.Quotas(ctx, s) {
+		if p, isLow := q.Low(); isLow {
+			findings = append(findings, warning("forge", p.Fix, "%s", p.Cause))
+		} else {
+			findings = append(findings, ok("forge", "%s", q))
+		}
+	}
+	return findings
 }
 
 func (d *Doctor) checkToken(ctx context.Context, forge *fsm.NotificationTarget) []api.Finding {

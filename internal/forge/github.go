@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/google/go-github/v88/github"
 
@@ -27,6 +29,8 @@ type gitHub struct {
 	gitHubRepos
 	api   *github.Client
 	token string
+
+	rejectedAt atomic.Pointer[time.Time] // see rateLimits
 }
 
 func newGitHub(cfg Config, t *transport) (Client, error) {

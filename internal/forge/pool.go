@@ -21,6 +21,8 @@ type Pool struct {
 
 	mu      sync.Mutex
 	clients map[string]pooled // by the forge's name
+
+	recent quotaCache
 }
 
 type pooled struct {

@@ -49,6 +49,8 @@ func TestConnectedForges(t *testing.T) {
 	run("no-fetch-app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBuildWithoutFetch)
 	run("app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testAppTokensExpire)
 	run("checks", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testCheckRuns)
+	run("quota", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testQuota)
+	run("bots", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBots)
 	run("refusals", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testRefusals)
 	run("no-admin", &forgetest.Forge{Kind: "gitlab"}, (*connectFixture).testWithoutWebhookPermission)
 	run("reach", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testReachOfCredentials)

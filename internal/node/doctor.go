@@ -31,7 +31,7 @@ func (n *node) newDoctor() *doctor.Doctor {
 	return doctor.New(doctor.Config{
 		Host: host, Flags: n.cfg.policyFlags(), Members: n.cluster.Members, Transport: n.peers, Ping: n.cluster.Ping,
 		CheckToken: n.notifier.CheckToken, TokenExpiry: n.tokenExpiry, Now: time.Now, Certificates: n.certificates,
-		Census: n.storage.Census, ArtifactsEvictedAt: n.storage.ArtifactsEvictedAt,
+		Census: n.storage.Census, ArtifactsEvictedAt: n.storage.ArtifactsEvictedAt, Quotas: n.forges.Quotas,
 		Dial: func(ctx context.Context, id string) (net.Conn, error) { return n.cluster.DialNode(ctx, id, peer.ALPN) },
 		Self: n.cluster.Self, AddressFlag: n.addressFlag(), KnowsPeers: n.cluster.KnowsPeers,
 		Brokers: func() []agent.BrokerStatus {

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	"github.com/shirou/gopsutil/v4/disk"
 
 	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/internal/forge/health"
 	"github.com/codepr/narwhal/meter"
 )
 
@@ -14,8 +16,16 @@ import (
 func (n *node) newMeter() *meter.Meter {
 	return meter.New(meter.Config{
 		State: n.replica.State, Standing: n.clusterStats, Stores: n.storeSizes, Disk: n.diskUsage, Now: time.Now,
-		Archived: n.countArchived,
+		Archived: n.countArchived, Quotas: n.recentQuotas,
 	})
+}
+
+// recentQuotas returns nothing on a follower, because each node would need a token of each installation.
+func (n *node) recentQuotas(ctx context.Context) []health.Quota {
+	if !n.leading() {
+		return nil
+	}
+	return n.forges.RecentQuotas(ctx, n.replica.State())
 }
 
 func (n *node) clusterStats() meter.RaftStats {

@@ -1,5 +1,6 @@
 // Package health describes the problems of a forge connection that nothing else reports: a webhook that does not
-// arrive, and a token that is about to expire. The API, the web UI and `narwhal doctor` show the same text.
+// arrive, a token that is about to expire, and a low quota. The API, the web UI and `narwhal doctor` show the same
+// text.
 //
 // Invariant: it reads only its arguments. It sends no request and resolves no name.
 //
@@ -99,4 +100,36 @@ func TokenCommand(address, webURL string) string {
 		return "`narwhal forge connect " + scheme + "://" + address + "`"
 	}
 	return "`narwhal forge set " + address + "`"
+}
+
+// Quota is the rate limit of a token, or of an installation of a GitHub App, in requests.
+type Quota struct {
+	Forge        string // its address
+	Installation string // the account, or "" for a token
+
+	Limit, Remaining int
+	ResetAt          time.Time
+}
+
+// String describes the remaining requests.
+func (q Quota) String() string {
+	user := "the token for " + q.Forge
+	if q.Installation != "" {
+		user = fmt.Sprintf("the App's installation on %s at %s", q.Installation, q.Forge)
+	}
+	return fmt.Sprintf("%s has %d of %d requests left until %s", user, q.Remaining, q.Limit, q.ResetAt.UTC().Format("15:04 UTC"))
+}
+
+// Low returns a problem if less than a fifth of the quota is left.
+func (q Quota) Low() (p Problem, ok bool) {
+	if 5*q.Remaining >= q.Limit {
+		return Problem{}, false
+	}
+
+	p.Cause = q.String() + "; at 0, commit statuses wait"
+	p.Fix = "all tokens of its user share the quota; use a separate account, or connect a GitHub App"
+	if q.Installation != "" {
+		p.Fix = "the tokens of jobs share the quota; give a job that makes many requests another token, as a secret"
+	}
+	return p, true
 }

@@ -45,12 +45,12 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 // succeeds, the target's other pending notifications become due. Job statuses are too many for that: they wait like
 // retries. After a rate limit, the pending status of a job stays in the queue until the job's result replaces it.
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notification, next time.Duration) {
-	return dueWithout(s, busy, nil, now)
+	return dueWithout(s, busy, nil, func(*fsm.Notification) bool { return false }, now)
 }
 
-// dueWithout is Due without the job statuses of the quotas in paced.
+// dueWithout is Due without the job statuses of the quotas in paced. isRequired is that of byPriority.
 func dueWithout(
-	s *fsm.State, busy map[lane]bool, paced map[string]bool, now time.Time,
+	s *fsm.State, busy map[lane]bool, paced map[string]bool, isRequired func(*fsm.Notification) bool, now time.Time,
 ) (due []*fsm.Notification, next time.Duration) {
 	next = time.Hour
 	for target := range s.NotificationTargets() {
@@ -62,7 +62,8 @@ func dueWithout(
 		next = min(next, limits.nextChange())
 
 		if backingOff := limits.shared.all > 0; !backingOff || !target.Spared {
-			due = append(due, dueForTarget(target, byPriority(s, target, limits.allow), busy, backingOff)...)
+			queue := byPriority(s, target, limits.allow, isRequired)
+			due = append(due, dueForTarget(target, queue, busy, backingOff)...)
 		}
 	}
 	return due, next

@@ -50,7 +50,7 @@ func (nt *Notifier) postToForge(
 func (nt *Notifier) statusOf(n *fsm.Notification) forge.Status {
 	b := n.Build
 	status := forge.Status{
-		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.StatusEvent()), State: b.Result(),
+		SHA: b.Commit.SHA, Name: buildStatusName(b), State: b.Result(),
 		Description: describe(b), URL: nt.link(b), Ref: gitlabRef(n),
 	}
 	if status.State == fsm.Skipped { // so that required checks pass
@@ -62,6 +62,8 @@ func (nt *Notifier) statusOf(n *fsm.Notification) forge.Status {
 	}
 	return status
 }
+
+func buildStatusName(b *fsm.Build) string { return "narwhal/" + string(b.Commit.StatusEvent()) }
 
 // link returns the URL of a build's page, or of the start page if b is nil.
 func (nt *Notifier) link(b *fsm.Build) string {

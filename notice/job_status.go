@@ -18,16 +18,22 @@ const maxStatusName = 255
 // jobStatus turns the commit status of a build into that of one of its jobs. A skipped job is a success, because
 // GitHub has no other state that satisfies a required check, and older versions of GitLab reject "skipped".
 func jobStatus(s forge.Status, j *fsm.JobStatus) forge.Status {
-	s.Name, s.State = statusName(s.Name+"/"+j.Name), j.Status
-	if j.Workflow != "" {
-		s.Name = statusName(j.Name)
-	}
+	s.Name = statusName(fullJobName(s.Name, j))
+	s.State = j.Status
 	if j.Status == fsm.Skipped || j.Allowed {
 		s.State = fsm.Passed
 	}
 	s.Description = singleLine(strings.Map(acceptedRune, describeJob(j)), maxDescription)
 	s.URL += "#job-" + j.Job.String()
 	return s
+}
+
+// fullJobName returns the name of a job's status before statusName applies. ofBuild is that of its build's status.
+func fullJobName(ofBuild string, j *fsm.JobStatus) string {
+	if j.Workflow != "" {
+		return j.Name
+	}
+	return ofBuild + "/" + j.Name
 }
 
 // statusName returns name if every forge accepts it. Otherwise it returns a shorter name with a hash that keeps it

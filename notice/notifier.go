@@ -66,6 +66,8 @@ type Notifier struct {
 	busy     map[lane]bool
 	windows  map[string]*window // by target
 	released chan struct{}      // signaled when a lane is released
+	paced    map[string]bool    // the quotas whose job statuses had to wait in the last claimDue
+	rules    map[branchKey]branchRules
 }
 
 // New returns a Notifier.
@@ -81,6 +83,7 @@ func New(cfg Config) *Notifier {
 	nt := &Notifier{
 		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1), forges: forge.NewPool(cfg.Open),
 		pace: newPace(time.Now), schedules: newScheduleStatuses(), checks: newKnownChecks(), windows: make(map[string]*window),
+		rules: make(map[branchKey]branchRules),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
 			// Following a redirect could leak the secret to another host.
@@ -113,6 +116,9 @@ func (nt *Notifier) Run(ctx context.Context) error {
 				target, _ := seen.NotificationTarget(n.To)
 				posts.Go(func() { nt.deliver(ctx, target, n) })
 			}
+			if s, keys := seen, nt.claimBranches(seen); len(keys) > 0 {
+				posts.Go(func() { nt.readRules(ctx, s, keys) })
+			}
 		}
 		select {
 		case <-changed:
@@ -138,10 +144,11 @@ func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time
 	}
 
 	next = time.Hour
-	paced := make(map[string]bool)
+	nt.paced = make(map[string]bool)
+	isRequired := func(n *fsm.Notification) bool { return nt.isRequired(s, n) }
 	for again := true; again; {
 		again = false
-		candidates, wait := dueWithout(s, nt.busy, paced, time.Now())
+		candidates, wait := dueWithout(s, nt.busy, nt.paced, isRequired, time.Now())
 		next = min(next, wait)
 
 		for _, n := range candidates {
@@ -151,7 +158,7 @@ func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time
 			}
 			if wait := nt.paceDelay(target, n); wait > 0 {
 				next = min(next, wait)
-				paced[quotaOf(target, n)] = true
+				nt.paced[quotaOf(target, n)] = true
 				again = true // another notification can take its place
 				continue
 			}

@@ -11,9 +11,10 @@ import (
 // byPriority yields the allowed notifications of a target. A webhook gets them in the order of their age.
 //
 // A forge gets failures first. Then follow the statuses of builds, the results of jobs, and the pending statuses of
-// jobs. If the forge is slow, a job's result replaces its unsent pending status.
+// jobs. If the forge is slow, a job's result replaces its unsent pending status. In each group of jobs, those for which
+// isRequired is true come first.
 func byPriority(
-	s *fsm.State, target *fsm.NotificationTarget, allow func(*fsm.Notification) bool,
+	s *fsm.State, target *fsm.NotificationTarget, allow, isRequired func(*fsm.Notification) bool,
 ) iter.Seq[*fsm.Notification] {
 	if target.Kind == fsm.KindWebhook {
 		return s.Notifications(target.Name)
@@ -32,10 +33,17 @@ func byPriority(
 		}
 	}
 
-	failedBuilds, builds := splitFailures(builds)
-	failedJobs, results := splitFailures(results)
+	failedBuilds, builds := split(builds, isFailure)
+	failedJobs, results := split(results, isFailure)
+	requiredFailures, failedJobs := split(failedJobs, isRequired)
+	requiredResults, results := split(results, isRequired)
+	requiredPending, pending := split(pending, isRequired)
+
+	groups := [][]*fsm.Notification{
+		failedBuilds, requiredFailures, failedJobs, builds, requiredResults, results, requiredPending, pending,
+	}
 	return func(yield func(*fsm.Notification) bool) {
-		for _, group := range [][]*fsm.Notification{failedBuilds, failedJobs, builds, results, pending} {
+		for _, group := range groups {
 			for _, n := range group {
 				if allow(n) && !yield(n) {
 					return
@@ -57,18 +65,18 @@ func statusKeyOf(n *fsm.Notification) statusKey {
 	return statusKey{c.SHA, string(c.StatusEvent())}
 }
 
-// splitFailures separates the failures in a queue from the rest, and keeps the order of each. A failure stays behind an
-// older notification with its statusKey, which would otherwise replace it at the forge.
-func splitFailures(queue []*fsm.Notification) (failures, rest []*fsm.Notification) {
-	if !slices.ContainsFunc(queue, isFailure) {
+// split separates the urgent notifications in a queue from the rest, and keeps the order of each. An urgent one stays
+// behind an older notification with its statusKey, which would otherwise replace it at the forge.
+func split(queue []*fsm.Notification, isUrgent func(*fsm.Notification) bool) (urgent, rest []*fsm.Notification) {
+	if !slices.ContainsFunc(queue, isUrgent) {
 		return nil, queue
 	}
 
 	inRest := make(map[statusKey]bool)
 	for _, n := range queue {
 		key := statusKeyOf(n)
-		if isFailure(n) && !inRest[key] {
-			failures = append(failures, n)
+		if isUrgent(n) && !inRest[key] {
+			urgent = append(urgent, n)
 			continue
 		}
 
@@ -77,7 +85,7 @@ func splitFailures(queue []*fsm.Notification) (failures, rest []*fsm.Notificatio
 			inRest[key] = true
 		}
 	}
-	return failures, rest
+	return urgent, rest
 }
 
 func isFailure(n *fsm.Notification) bool {

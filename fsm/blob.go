@@ -45,6 +45,8 @@ type NamedArtifact struct {
 	ID uint64 `json:"id,omitempty" since:"11"`
 	// MediaType is set if that upload was one file without a zip archive around it.
 	MediaType string `json:"media_type,omitempty" since:"11"`
+	// Digest is "sha256:HEX" of that file, as the job has reported it.
+	Digest string `json:"digest,omitempty" since:"12" optional:"true"`
 }
 
 // Find looks up a named artifact.

@@ -30,7 +30,9 @@ func listArtifacts(t *executor.Task) error {
 	for _, a := range t.Work.Artifacts {
 		for _, named := range a.Named {
 			if named.ID != 0 { // the others are unpacked before the first step
-				all = append(all, channel.Artifact{ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType})
+				all = append(all, channel.Artifact{
+					ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType, Digest: named.Digest,
+				})
 			}
 		}
 	}
@@ -205,7 +207,7 @@ func (m *uploadMerger) merge(ctx context.Context, uploads []channel.Artifact, ad
 		}
 		content := &io.LimitedReader{R: f, N: m.remaining}
 		dir := m.directoryFor(upload.Name)
-		named := fsm.NamedArtifact{Name: upload.Name, ID: upload.ID, MediaType: upload.MediaType}
+		named := fsm.NamedArtifact{Name: upload.Name, ID: upload.ID, MediaType: upload.MediaType, Digest: upload.Digest}
 		err = archive.Each(ctx, content, archive.Limits{}, func(e archive.Entry, content io.Reader) error {
 			if e.Link != "" || !strings.HasPrefix(e.Path, upload.Name+"/") {
 				return fmt.Errorf("%w: it is a link, or outside the artifact's directory", archive.ErrUnsafe)

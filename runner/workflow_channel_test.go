@@ -203,10 +203,11 @@ func TestUploadsPassBetweenJobs(t *testing.T) {
 	fx := newArchiveFixture(t)
 	first := fx.channelJob()
 	first.upload(channel.Artifact{ID: 1, Name: "a", Retention: time.Hour, Bytes: 99}, archive.Entry{Path: "a/x", Subsets: "b"})
-	first.upload(channel.Artifact{ID: 2, Name: "a,b", Retention: 2 * time.Hour}, archive.Entry{Path: "a,b/x"})
+	digest := "sha256:" + strings.Repeat("ab", 32)
+	first.upload(channel.Artifact{ID: 2, Name: "a,b", Retention: 2 * time.Hour, Digest: digest}, archive.Entry{Path: "a,b/x"})
 	o := fx.mustCollect(first.task, fsm.Outcome{Status: fsm.Failed})
 	a := o.Artifacts
-	want := []fsm.NamedArtifact{{Name: "a", Files: 1, Bytes: 3, ID: 1}, {Name: "a,b", Files: 1, Bytes: 5, ID: 2}}
+	want := []fsm.NamedArtifact{{Name: "a", Files: 1, Bytes: 3, ID: 1}, {Name: "a,b", Files: 1, Bytes: 5, ID: 2, Digest: digest}}
 	if a == nil || !slices.Equal(a.Named, want) || len(a.Archive.Holders) != 2 || a.ExpireAt != fx.now.Add(2*time.Hour) ||
 		!slices.Equal(o.DeletedArtifacts, []uint64{9}) {
 		t.Fatalf("the outcome is %+v, with the artifacts %+v", o, a)
@@ -215,7 +216,8 @@ func TestUploadsPassBetweenJobs(t *testing.T) {
 	j := fx.channelJob()
 	j.task.Work.Artifacts = map[string]fsm.Artifacts{"first": *a}
 	fx.mustFetchInputs(&j.task)
-	if listed, err := channel.ReadJSON[[]channel.Artifact](j.In, channel.ManifestFile); len(listed) != 2 || j.task.Restore != nil {
+	listed, err := channel.ReadJSON[[]channel.Artifact](j.In, channel.ManifestFile)
+	if len(listed) != 2 || listed[1].Digest != digest || j.task.Restore != nil {
 		t.Errorf("the job sees %v, %v, and restores %v", listed, err, j.task.Restore)
 	}
 	defer j.serve()()
@@ -243,6 +245,7 @@ func TestInvalidUploadsAreAnError(t *testing.T) {
 		"another directory": func(j *channelJob) { j.upload(valid, archive.Entry{Path: "b/x"}) },
 		"link":              func(j *channelJob) { j.upload(valid, archive.Entry{Path: "a/x", Mode: fs.ModeSymlink, Link: "y"}) },
 		"name":              func(j *channelJob) { j.upload(channel.Artifact{ID: 1, Name: "~"}, archive.Entry{Path: "~/x"}) },
+		"digest":            func(j *channelJob) { j.upload(channel.Artifact{ID: 1, Name: "a", Digest: "sha256:"}, file) },
 		"repeated name":     func(j *channelJob) { j.upload(valid, file); j.upload(channel.Artifact{ID: 2, Name: "a"}, file) },
 		"manifest":          func(j *channelJob) { j.fx.write(filepath.Join(j.Out, channel.ManifestFile), "{") },
 		"archive":           func(j *channelJob) { j.upload(valid); j.fx.write(filepath.Join(j.Out, valid.File()), "text") },

@@ -102,8 +102,8 @@ func (fx fixture) start(c fsm.Commit, level credential.Level) *fsm.Job {
 	fx.pass(fx.assign(id, 0), o)
 
 	fx.pass(fx.assign(id, 1), fsm.Outcome{Artifacts: &fsm.Artifacts{
-		Archive: fsm.Blob{Digest: fmt.Sprint("of build ", id)}, Named: []fsm.NamedArtifact{{Name: "dist", ID: artifactID}},
-		ExpireIn: time.Hour,
+		Archive: fsm.Blob{Digest: fmt.Sprint("of build ", id)}, ExpireIn: time.Hour,
+		Named: []fsm.NamedArtifact{{Name: "dist", ID: artifactID, Digest: "sha256:ab"}},
 	}})
 	return fx.assign(id, 2)
 }
@@ -228,6 +228,10 @@ func TestDownloadIsFromTheListedBuild(t *testing.T) {
 		if got.Status != want || (got.Archive != nil) != (want == 302) || want == 302 && got.Archive.Digest != "of build 2" {
 			t.Errorf("build %d: got %d %s %v, want %d", build, got.Status, got.Body, got.Archive, want)
 		}
+	}
+
+	if got := fx.serve(j, getRun(j)+"/artifacts", channel.APIRequest{}); !strings.Contains(string(got.Body), `"digest":"sha256:ab"`) {
+		t.Errorf("the list lacks the digest: %s", got.Body)
 	}
 
 	pending := channel.Manifest{Uploaded: []channel.Artifact{{ID: artifactID + 1, Name: "new"}}, Deleted: []uint64{artifactID}}

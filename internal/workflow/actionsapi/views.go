@@ -226,6 +226,7 @@ type artifactView struct {
 	ID          uint64          `json:"id"`
 	Name        string          `json:"name"`
 	Size        int64           `json:"size_in_bytes"`
+	Digest      nullable        `json:"digest"`
 	Expired     bool            `json:"expired"`
 	CreatedAt   nullable        `json:"created_at"`
 	UpdatedAt   nullable        `json:"updated_at"`
@@ -245,7 +246,7 @@ type artifactRunView struct {
 func (c *call) artifactView(a artifact) artifactView {
 	repo, headRepo := c.repoViews(a.run.build)
 	v := artifactView{
-		ID: a.ID, Name: a.Name, Size: a.Bytes, Expired: a.expired,
+		ID: a.ID, Name: a.Name, Size: a.Bytes, Digest: nullable(a.Digest), Expired: a.expired,
 		CreatedAt: timestamp(a.CreatedAt()), UpdatedAt: timestamp(a.CreatedAt()),
 		URL: c.link("artifacts/%d", a.ID), DownloadURL: c.link("artifacts/%d/zip", a.ID),
 		Run: artifactRunView{a.run.ID, repo.ID, headRepo.ID, headOf(a.run.build)},

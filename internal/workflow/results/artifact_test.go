@@ -160,6 +160,16 @@ func TestVersion7(t *testing.T) {
 	if j.downloadZip("dist")["a"] != "1" || j.download("app.zip").body != zipped {
 		t.Error("a zip file has changed")
 	}
+
+	// The client fails a download that differs from the listed digest.
+	var list struct{ Artifacts []map[string]string }
+	must(t, json.Unmarshal([]byte(j.twirp(200, "ArtifactService/ListArtifacts", `{}`).body), &list))
+	for _, a := range list.Artifacts {
+		want := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(j.download(a["name"]).body)))
+		if a["digest"] != want && (a["name"] != "dist" || a["digest"] != "") {
+			t.Errorf("%s has the digest %q, want %s", a["name"], a["digest"], want)
+		}
+	}
 }
 
 func TestDownloadWaitsForTheNode(t *testing.T) {

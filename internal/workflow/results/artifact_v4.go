@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
@@ -82,6 +83,10 @@ func (s *artifactService) finalize(_ context.Context, in *resultspb.UploadedArti
 	if err := checkHash(io.NewSectionReader(f, 0, in.Size), in.Hash.GetValue()); err != nil {
 		return nil, err
 	}
+	if p.artifact.MediaType != "" {
+		p.artifact.Digest = in.Hash.GetValue()
+	}
+
 	id, err := s.store.save(p.artifact, func(add addFile) error {
 		if p.artifact.MediaType == "" {
 			return unzip(path, add)
@@ -118,17 +123,25 @@ func (s *artifactService) list(_ context.Context, in *resultspb.ArtifactQuery) (
 				"give each its own name", a.Name)
 		default:
 			listed[a.Name] = true
-			out.Artifacts = append(out.Artifacts, &resultspb.Artifact{
-				WorkflowRunBackendId:    runBackendID,
-				WorkflowJobRunBackendId: strconv.FormatUint(a.ID, 10),
-				DatabaseId:              int64(a.ID),
-				Name:                    a.Name,
-				Size:                    a.Bytes,
-				CreatedAt:               timestamppb.New(a.CreatedAt()),
-			})
+			out.Artifacts = append(out.Artifacts, listEntry(a))
 		}
 	}
 	return out, nil
+}
+
+func listEntry(a channel.Artifact) *resultspb.Artifact {
+	entry := &resultspb.Artifact{
+		WorkflowRunBackendId:    runBackendID,
+		WorkflowJobRunBackendId: strconv.FormatUint(a.ID, 10),
+		DatabaseId:              int64(a.ID),
+		Name:                    a.Name,
+		Size:                    a.Bytes,
+		CreatedAt:               timestamppb.New(a.CreatedAt()),
+	}
+	if a.Digest != "" {
+		entry.Digest = wrapperspb.String(a.Digest)
+	}
+	return entry
 }
 
 // find returns the artifact that a request names.

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // Limits on the artifacts of one attempt. They keep its outcome within a Raft log entry.
@@ -29,7 +31,10 @@ type Artifact struct {
 	Name  string `json:"name"`
 	Bytes int64  `json:"bytes"` // total size of the files
 	// MediaType is set if the artifact is one file that was uploaded without a zip archive around it.
-	MediaType string        `json:"media_type,omitempty"`
+	MediaType string `json:"media_type,omitempty"`
+	// Digest is "sha256:HEX" of that file. A zipped artifact has none: its download has the same files, in other bytes.
+	Digest string `json:"digest,omitempty"`
+
 	Retention time.Duration `json:"retention,omitempty"` // 0 means the cluster's retention
 }
 
@@ -56,7 +61,9 @@ func (a Artifact) File() string { return "artifact-" + strconv.FormatUint(a.ID, 
 // Subset returns the artifact's name in the form of archive.Entry.Subsets.
 func (a Artifact) Subset() string { return strings.ReplaceAll(a.Name, ",", "/") }
 
-// Check returns an error if the name, the media type or the retention is invalid.
+var digestPattern = lazyregexp.New(`^sha256:[0-9a-f]{64}$`)
+
+// Check returns an error if the name, the media type, the digest or the retention is invalid.
 func (a Artifact) Check() error {
 	const forbidden = `"\/:<>|*?`
 	switch {
@@ -66,6 +73,8 @@ func (a Artifact) Check() error {
 			maxNameLength, forbidden)
 	case len(a.MediaType) > maxMediaTypeLength || !isPrintable(a.MediaType):
 		return fmt.Errorf("an artifact's media type is invalid; use at most %d printable bytes", maxMediaTypeLength)
+	case a.Digest != "" && !digestPattern.MatchString(a.Digest):
+		return errors.New("an artifact's digest is invalid; use sha256: and 64 hexadecimal digits")
 	case a.Retention < 0 || a.Retention > MaxRetention:
 		return fmt.Errorf("an artifact's retention is invalid; set retention-days to at most %.0f", MaxRetention.Hours()/24)
 	}

@@ -641,7 +641,7 @@ func (x *ArtifactList) GetArtifacts() []*Artifact {
 	return nil
 }
 
-// Artifact has no digest, because a download has the files of the upload, but not the bytes of its zip file.
+// Artifact is an entry of ArtifactList.
 type Artifact struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowRunBackendId string                 `protobuf:"bytes,1,opt,name=workflow_run_backend_id,json=workflowRunBackendId,proto3" json:"workflow_run_backend_id,omitempty"`
@@ -651,8 +651,10 @@ type Artifact struct {
 	Name                    string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	Size                    int64                  `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
 	CreatedAt               *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// The client compares a download with it, unless it is absent.
+	Digest        *wrapperspb.StringValue `protobuf:"bytes,7,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Artifact) Reset() {
@@ -723,6 +725,13 @@ func (x *Artifact) GetSize() int64 {
 func (x *Artifact) GetCreatedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *Artifact) GetDigest() *wrapperspb.StringValue {
+	if x != nil {
+		return x.Digest
 	}
 	return nil
 }
@@ -874,7 +883,7 @@ const file_results_proto_rawDesc = "" +
 	"nameFilter\x128\n" +
 	"\tid_filter\x18\x04 \x01(\v2\x1b.google.protobuf.Int64ValueR\bidFilter\"G\n" +
 	"\fArtifactList\x127\n" +
-	"\tartifacts\x18\x01 \x03(\v2\x19.narwhal.results.ArtifactR\tartifacts\"\x83\x02\n" +
+	"\tartifacts\x18\x01 \x03(\v2\x19.narwhal.results.ArtifactR\tartifacts\"\xb9\x02\n" +
 	"\bArtifact\x125\n" +
 	"\x17workflow_run_backend_id\x18\x01 \x01(\tR\x14workflowRunBackendId\x12<\n" +
 	"\x1bworkflow_job_run_backend_id\x18\x02 \x01(\tR\x17workflowJobRunBackendId\x12\x1f\n" +
@@ -883,7 +892,8 @@ const file_results_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x05 \x01(\x03R\x04size\x129\n" +
 	"\n" +
-	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"_\n" +
+	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x124\n" +
+	"\x06digest\x18\a \x01(\v2\x1c.google.protobuf.StringValueR\x06digest\"_\n" +
 	"\vArtifactRef\x12<\n" +
 	"\x1bworkflow_job_run_backend_id\x18\x02 \x01(\tR\x17workflowJobRunBackendId\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\",\n" +
@@ -931,11 +941,12 @@ var file_results_proto_depIdxs = []int32{
 	16, // 4: narwhal.results.ArtifactQuery.id_filter:type_name -> google.protobuf.Int64Value
 	11, // 5: narwhal.results.ArtifactList.artifacts:type_name -> narwhal.results.Artifact
 	14, // 6: narwhal.results.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	15, // 7: narwhal.results.Artifact.digest:type_name -> google.protobuf.StringValue
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_results_proto_init() }

@@ -2,6 +2,7 @@ package notice
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -99,5 +100,27 @@ func TestSecondaryRateLimitDelaysOneInstallation(t *testing.T) {
 
 	if own, others := len(f.Statuses(sha)), len(f.Statuses(other)); own != 2 || others != 1 {
 		t.Errorf("the installations have %d and %d statuses, want 2 and 1", own, others)
+	}
+}
+
+func TestUnknownCommitDelaysNoOtherStatus(t *testing.T) {
+	for _, checks := range []string{"", "write"} {
+		fx := newFixture(t)
+		f, cloneURL := fx.startApp()
+		f.SetAppPermission("checks", checks)
+		known := f.Commit(t, "acme/api", "main", map[string]string{"a": "1"})
+
+		fx.push(cloneURL, sha)
+		fx.startNotifier()
+		fx.waitFor("GitHub rejects the status", func(s *fsm.State) bool {
+			last := firstTarget(s).Last
+			return last != nil && last.Fate == fsm.Rejected && last.Code == http.StatusUnprocessableEntity
+		})
+
+		fx.push(cloneURL, known)
+		fx.waitFor("the next one is delivered", func(s *fsm.State) bool { return firstTarget(s).Last.Fate == fsm.Delivered })
+		if got := len(f.Statuses(known)) + len(f.CheckRuns(known)); got != 1 {
+			t.Errorf("with checks=%q, the known commit has %d statuses", checks, got)
+		}
 	}
 }

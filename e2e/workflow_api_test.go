@@ -9,6 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/testing/needs"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // TestRunsAPIInJobs runs the real gh against the API that narwhal serves inside a job.
@@ -45,7 +46,7 @@ on: {workflow_dispatch: {inputs: {run: {required: true}}}}`+env+`jobs:
           gh run download ${{ inputs.run }} --name dist --dir by-id; cat by-id/app
           gh run download --name dist --dir latest; cat latest/app
           gh run list --workflow CI --json conclusion,headBranch
-          echo "$GITHUB_ACTOR"`)
+          echo "$GITHUB_ACTOR"; echo "run $GITHUB_RUN_ID"`)
 	r.commitWorkflow("follow.yml", `on: {workflow_run: {workflows: [CI], types: [completed]}}
 permissions: {actions: write}`+env+`jobs:
   follow:
@@ -57,7 +58,9 @@ permissions: {actions: write}`+env+`jobs:
           gh run view $RUN --json jobs --jq '.jobs[] | .name + " " + .conclusion'
           gh workflow run deploy.yml --ref main -f typo=1 || echo rejected
           gh workflow run deploy.yml --ref main -f run=$RUN
-          gh workflow run Deploy --ref main -f run=$RUN`)
+          gh workflow run Deploy --ref main -f run=$RUN
+          printf '{"ref": "main", "inputs": {"run": "%s"}, "return_run_details": true}' $RUN |
+            gh api repos/$GH_REPO/actions/workflows/deploy.yml/dispatches --input - --jq '"run \(.workflow_run_id)"'`)
 
 	built := r.run("name: CI"+env+oneJob(first, `
 - run: git init -q; echo "version 1" >app; git add app; git archive -o app.zip $(git write-tree)
@@ -69,12 +72,14 @@ permissions: {actions: write}`+env+`jobs:
 	r.wantLines(followed, "follow/follow", "version 1", "test success", "rejected")
 
 	deployed := r.finish(r.awaitCreated(fsm.EventManual, built.SHA), fsm.Passed)
+	runID := new(jobspec.Numbering).Identify(uint64(deployed.ID), 0, "").ID
 	r.wantLines(deployed, "deploy/deploy", "version 1", "version 1", `[{"conclusion":"success","headBranch":"main"}]`,
-		"github-actions[bot]")
+		"github-actions[bot]", fmt.Sprint("run ", runID))
+	r.wantLines(followed, "follow/follow", fmt.Sprint("run ", runID))
 
 	list, err := r.c.Builds(t.Context(), client.Filter{Repo: r.path, Event: fsm.EventManual})
 	if err != nil || len(list.Builds) != 1 {
-		t.Errorf("two equal requests have started %d builds: %v", len(list.Builds), err)
+		t.Errorf("equal requests have started %d builds: %v", len(list.Builds), err)
 	}
 }
 

@@ -165,7 +165,7 @@ func TestStatusOfEachRequest(t *testing.T) {
 
 		{main, "GET runs/12345/artifacts", toForge}, {main, "GET artifacts/12345/zip", toForge},
 		{main, "GET workflows/12345", toForge}, {plain, "POST workflows/codeql.yml/dispatches", toForge},
-		{main, fmt.Sprintf("POST workflows/%d/dispatches", workflowID("codeql.yml")), toForge},
+		{main, fmt.Sprintf("POST workflows/%d/dispatches", jobspec.WorkflowID("codeql.yml")), toForge},
 		{main, "GET workflows/typo.yml", 404}, {main, getRun(main) + "/logs", 404}, {main, "GET runs?created=today", 422},
 		{main, "GET workflows/.github%2Fworkflows%2Fdeploy.yml/runs", 200},
 
@@ -181,6 +181,43 @@ func TestStatusOfEachRequest(t *testing.T) {
 	if b, ok := fx.State().Build(other.ID.Build + 1); !ok || b.Inputs["n"] != "1" || b.Inputs["dry"] != "true" {
 		t.Errorf("the dispatch has started %+v", b)
 	}
+}
+
+// TestDispatchedRunExistsAtOnce guards scripts that wait for the newest run, and would take the result of an older one.
+func TestDispatchedRunExistsAtOnce(t *testing.T) {
+	fx := newFixture(t)
+	j := fx.start(push("acme/api", "main"), credential.Write)
+
+	got := fx.serve(j, `POST workflows/ci.yml/dispatches {"ref": "main", "return_run_details": true}`, channel.APIRequest{})
+	var details github.WorkflowDispatchRunDetails
+	if err := json.Unmarshal(got.Body, &details); err != nil || got.Status != http.StatusOK {
+		t.Fatalf("the dispatch returned %d %q", got.Status, got.Body)
+	}
+
+	want := func(status, conclusion string) {
+		t.Helper()
+		var run github.WorkflowRun
+		var list github.WorkflowRuns
+		err := errors.Join(
+			json.Unmarshal(fx.serve(j, "GET "+details.GetRunURL(), channel.APIRequest{}).Body, &run),
+			json.Unmarshal(fx.serve(j, "GET workflows/ci.yml/runs", channel.APIRequest{}).Body, &list))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, r := range []*github.WorkflowRun{&run, list.WorkflowRuns[0]} {
+			if r.GetID() != details.GetWorkflowRunID() || r.GetStatus() != status || r.GetConclusion() != conclusion {
+				t.Errorf("got run %d, %s %s; want %d, %s %s",
+					r.GetID(), r.GetStatus(), r.GetConclusion(), details.GetWorkflowRunID(), status, conclusion)
+			}
+		}
+	}
+	want("queued", "")
+
+	plan := fx.assign(j.ID.Build+1, 0)
+	failure := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}
+	fx.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: plan.Ref(plan.Attempts[0]), Outcome: failure}})
+	want("completed", "failure")
 }
 
 func TestListsOfRuns(t *testing.T) {

@@ -45,6 +45,21 @@ func runIn(b *fsm.Build, file string, id uint64) run {
 	}, b}
 }
 
+// runsOf returns the runs of a build. A build of one workflow has its run before its plan, and also if that fails: a
+// script that waits for the newest run would otherwise take the result of an older one.
+func (c *call) runsOf(b *fsm.Build) []fsm.WorkflowRun {
+	if b.Commit.Workflow == "" || b.Jobs > 1 {
+		return b.Runs
+	}
+
+	file := c.workflowPath(b.Commit.Workflow)
+	id := cmp.Or(b.Numbering, new(jobspec.Numbering)).Identify(uint64(b.ID), 0, file)
+	return []fsm.WorkflowRun{{
+		ID: id.ID, Number: id.Number, Attempt: id.Attempt, File: file, Name: file, Status: b.Outcome(),
+		StartedAt: b.StartedAt, EndedAt: b.EndedAt,
+	}}
+}
+
 // ownRuns returns the runs that need no permission: the job's own, and the attempt that a workflow_run follows.
 func (c *call) ownRuns() []run {
 	own := []run{runIn(c.build, fileOf(c.job), c.request.RunID)}
@@ -60,7 +75,7 @@ func (c *call) ownRuns() []run {
 func (c *call) runsIn(id uint64) []run {
 	runs := slices.DeleteFunc(c.ownRuns(), func(r run) bool { return uint64(r.build.ID) != id })
 	if b, ok := c.findBuild(id); ok && c.grant.NoRead == "" {
-		for _, r := range b.Runs {
+		for _, r := range c.runsOf(b) {
 			runs = append(runs, run{r, b})
 		}
 	}
@@ -90,15 +105,23 @@ func (c *call) findRun(id uint64) (run, error) {
 		return run{}, err
 	}
 
-	b, r, ok := c.view.Run(jobspec.RunID(id))
-	if !ok || b.Commit.Repo != c.job.Repo {
-		return run{}, errorf(http.StatusNotFound, "%s has no run %d, or it has expired", c.job.Repo, id)
+	if b, r, ok := c.view.Run(jobspec.RunID(id)); ok && b.Commit.Repo == c.job.Repo {
+		return run{r, b}, nil
 	}
-	return run{r, b}, nil
+	for _, r := range c.runsIn(jobspec.RunID(id).Build()) { // the history knows only the runs of a plan
+		if uint64(r.ID) == id {
+			return r, nil
+		}
+	}
+	return run{}, errorf(http.StatusNotFound, "%s has no run %d, or it has expired", c.job.Repo, id)
 }
 
 // findAttempt returns r, or one of the attempts that it retries.
 func (c *call) findAttempt(r run, number string) (run, error) {
+	if strconv.Itoa(r.Attempt) == number {
+		return r, nil
+	}
+
 	for b, ok := r.build, true; ok; b, ok = c.findBuild(uint64(b.RetryOf)) {
 		if attempt := runIn(b, r.File, uint64(r.ID)); strconv.Itoa(attempt.Attempt) == number {
 			return attempt, nil
@@ -162,7 +185,7 @@ func (c *call) recentRuns(q history.Query) iter.Seq[run] {
 	return func(yield func(run) bool) {
 		seen, builds := make(map[jobspec.RunID]bool), 0
 		for b := range c.view.Builds(q) {
-			for _, r := range b.Runs {
+			for _, r := range c.runsOf(b) {
 				if r.Reused || seen[r.ID] {
 					continue
 				}

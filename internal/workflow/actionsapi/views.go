@@ -148,13 +148,13 @@ func (c *call) runView(r run) runView {
 	subject, _, _ := strings.Cut(b.Commit.Message, "\n")
 	v := runView{
 		ID: r.ID, Number: r.Number, Attempt: r.Attempt, Name: cmp.Or(r.Title, r.Name),
-		Title: cmp.Or(r.Title, subject, r.Name), Path: r.File, WorkflowID: workflowID(r.File), Event: event.Name(b.Commit),
+		Title: cmp.Or(r.Title, subject, r.Name), Path: r.File, WorkflowID: jobspec.WorkflowID(r.File), Event: event.Name(b.Commit),
 		progress: progressOf(r.Status), head: headOf(b), Commit: commitView{b.Commit.SHA, b.Commit.Message},
 		Actor: userView{actorOf(b)}, PullRequests: []pullView{},
 		CreatedAt: timestamp(b.CreatedAt), StartedAt: timestamp(b.CreatedAt),
 		UpdatedAt: timestamp(cmp.Or(r.EndedAt, r.StartedAt, b.CreatedAt)),
 		URL:       self, JobsURL: self + "/jobs", ArtifactsURL: self + "/artifacts",
-		WorkflowURL: c.link("workflows/%d", workflowID(r.File)), PageURL: fmt.Sprintf("%s/builds/%d", c.URL, b.ID),
+		WorkflowURL: c.link("workflows/%d", jobspec.WorkflowID(r.File)), PageURL: c.pageURL(b.ID),
 	}
 
 	v.Repo, v.HeadRepo = c.repoViews(b)
@@ -162,6 +162,14 @@ func (c *call) runView(r run) runView {
 		v.PullRequests = []pullView{{n, refView{v.Branch, v.SHA}, refView{b.Commit.Base, b.Merge.Base}}}
 	}
 	return v
+}
+
+func (c *call) pageURL(id fsm.BuildID) string { return fmt.Sprintf("%s/builds/%d", c.URL, id) }
+
+type dispatchView struct {
+	RunID   jobspec.RunID `json:"workflow_run_id"`
+	RunURL  string        `json:"run_url"`
+	PageURL string        `json:"html_url"`
 }
 
 // activity is the part that jobs and steps have in common.
@@ -266,6 +274,6 @@ type workflowView struct {
 }
 
 func (c *call) workflowView(w workflow) workflowView {
-	id := workflowID(w.path)
+	id := jobspec.WorkflowID(w.path)
 	return workflowView{ID: id, Name: w.name, Path: w.path, State: "active", URL: c.link("workflows/%d", id)}
 }

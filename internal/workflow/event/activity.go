@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/filter"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Subscriptions returns the activities that a workflow asks for.
@@ -72,7 +73,8 @@ func activityEvent(w *link.Work, run jobspec.Run, repo expr.Value) expr.Value {
 	case a.Run != nil:
 		url := fmt.Sprintf("%s/repos/%s/actions/runs/%d", run.APIURL, run.Repository, cmp.Or(a.Run.ID, a.Run.Build))
 		ended := runObject(w, repo).Merge(texts("url", url, "jobs_url", url+"/jobs", "artifacts_url", url+"/artifacts"))
-		return event.With("workflow_run", ended).With("workflow", texts("name", a.Subject(), "path", a.Run.Path))
+		file := texts("name", a.Subject(), "path", a.Run.Path).With("id", ended.Get("workflow_id"))
+		return event.With("workflow_run", ended).With("workflow", file)
 	}
 	issue := expr.Map().With("number", expr.Num(float64(a.Issue))).With("labels", labelObjects(c.Labels))
 	if a.OnPullRequest {
@@ -98,11 +100,22 @@ func runObject(w *link.Work, repo expr.Value) expr.Value {
 	return texts("name", a.Subject(), "path", run.Path, "status", activity.Completed, "conclusion", run.Conclusion,
 		"event", run.Event, "head_branch", run.Branch, "head_sha", run.SHA).
 		With("id", expr.Num(float64(cmp.Or(run.ID, run.Build)))).
+		With("workflow_id", expr.Num(float64(jobspec.WorkflowID(cmp.Or(run.Path, pipeline.FileNames()[0]))))).
 		With("run_number", expr.Num(float64(cmp.Or(run.Number, run.Build)))).
 		With("run_attempt", expr.Num(float64(max(run.Attempt, 1)))).
 		With("display_title", expr.Str(cmp.Or(run.Title, a.Subject()))).
 		With("head_commit", head).With("actor", texts("login", w.Commit.Pusher)).
 		With("pull_requests", expr.List(pulls...)).With("repository", repo).With("head_repository", headRepository(w, repo))
+}
+
+// withRunLink adds the page of the run that a workflow_run follows.
+func withRunLink(event expr.Value, c fsm.Commit, narwhalURL string) expr.Value {
+	if c.Activity == nil || c.Activity.Run == nil || narwhalURL == "" {
+		return event
+	}
+
+	page := buildURL(narwhalURL, fsm.BuildID(c.Activity.Run.Build))
+	return event.With("workflow_run", event.Get("workflow_run").With("html_url", expr.Str(page)))
 }
 
 // withLabel adds the label that was added or removed, if the forge has named one.

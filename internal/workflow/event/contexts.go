@@ -26,7 +26,7 @@ func Contexts(w *link.Work, build fsm.BuildID, narwhalURL string) expr.Value {
 		refType = "tag"
 	}
 	stored := recordOf(c)
-	event := eventPayload(w, run, stored)
+	event := withRunLink(eventPayload(w, run, stored), c, narwhalURL)
 	github := expr.Strings(map[string]string{
 		"event_name": name, "sha": cmp.Or(w.Merge.SHA, c.SHA), "ref": fullRef, "ref_name": shortRef(fullRef),
 		"ref_type": refType, "head_ref": headRef, "base_ref": baseRef,

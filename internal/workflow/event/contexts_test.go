@@ -46,7 +46,9 @@ func TestGitHubContextOfEachEvent(t *testing.T) {
 		"comment": `event_name=issue_comment | ref=refs/heads/main | event.comment.body=/test | event.issue.number=7 |
 			event.issue.pull_request.url=https://ci.test/api/v3/repos/acme/api/pulls/7`,
 		"run": `event_name=workflow_run | sha=abc | event.workflow_run.head_sha=def | event.workflow_run.conclusion=failure |
-			event.workflow_run.name=C++ | event.workflow_run.id=4`,
+			event.workflow_run.name=C++ | event.workflow_run.id=4 |
+			event.workflow_run.html_url=https://ci.test/builds/4 |
+			event.workflow_run.workflow_id=275532151903359`,
 		"cron":     `event_name=schedule | event.schedule=0 3 * * * | ref=refs/heads/main`,
 		"dispatch": `event_name=workflow_dispatch | event.inputs.dry=true | event.workflow=` + ciPath,
 	} {

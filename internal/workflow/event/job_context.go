@@ -14,7 +14,7 @@ import (
 func WithJob(contexts expr.Value, spec *jobspec.Spec, build fsm.BuildID, narwhalURL string) expr.Value {
 	members := make(map[string]string)
 	if narwhalURL != "" {
-		members["build_url"] = fmt.Sprintf("%s/builds/%d", strings.TrimSuffix(narwhalURL, "/"), build)
+		members["build_url"] = buildURL(narwhalURL, build)
 	}
 
 	github := func(name string) string { return contexts.Get("github", name).String() }
@@ -26,4 +26,8 @@ func WithJob(contexts expr.Value, spec *jobspec.Spec, build fsm.BuildID, narwhal
 		members["workflow_file_path"] = source.Path
 	}
 	return contexts.With("job", expr.Strings(members))
+}
+
+func buildURL(narwhalURL string, build fsm.BuildID) string {
+	return fmt.Sprintf("%s/builds/%d", strings.TrimSuffix(narwhalURL, "/"), build)
 }

@@ -70,7 +70,9 @@ func commits() map[string]fsm.Commit {
 		"comment": with(fsm.Commit{Event: activity.IssueComment, Action: "created", Ref: main},
 			activity.Activity{Subjects: []string{"/test"}, Issue: 7, OnPullRequest: true}),
 		"run": with(fsm.Commit{Event: activity.WorkflowRun, Action: "completed", Ref: main}, activity.Activity{
-			Subjects: []string{"C++"}, Run: &activity.Run{Build: 4, Conclusion: "failure", SHA: "def", Branch: "topic/a"},
+			Subjects: []string{"C++"}, Run: &activity.Run{
+				Build: 4, Path: ciPath, Conclusion: "failure", SHA: "def", Branch: "topic/a",
+			},
 		}),
 		"own-cron": {Event: fsm.EventSchedule, Ref: main},
 	}

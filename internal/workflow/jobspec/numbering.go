@@ -2,6 +2,8 @@ package jobspec
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"path"
@@ -32,6 +34,12 @@ func (id RunID) Build() uint64 {
 	return uint64(id-firstRunID) / runsPerBuild
 }
 
+// WorkflowID derives a workflow's ID from the name of its file. It has at most 15 digits, like the numbers in expressions.
+func WorkflowID(file string) uint64 {
+	sum := sha256.Sum256([]byte(path.Base(file)))
+	return firstRunID + binary.BigEndian.Uint64(sum[:])>>16
+}
+
 // Identity identifies one attempt of a run.
 type Identity struct {
 	ID      RunID  `json:"id,omitempty"`
@@ -48,7 +56,8 @@ type Numbering struct {
 }
 
 // Identify returns the identity of the run of a file, which is the workflow with the given index in the build's commit.
-// It returns the zero value if n is nil.
+// In a build of only one workflow, the index is 0, so that the ID is known before the plan. It returns the zero value if
+// n is nil.
 func (n *Numbering) Identify(build uint64, index int, file string) Identity {
 	if n == nil {
 		return Identity{}

@@ -217,6 +217,10 @@ func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jo
 // identify returns base with the identity of the workflow's run. It sets the attempt for the run's expressions.
 func (p *planner) identify(base jobspec.Spec) jobspec.Spec {
 	index := slices.Index(p.input.pipelines, p.pipeline)
+	if p.input.Work.Commit.Workflow != "" {
+		index = 0
+	}
+
 	run := p.input.Work.Workflow.Numbering.Identify(uint64(p.input.Build), index, base.File)
 	base.RunID = run.ID
 	base.RunNumber = run.Number

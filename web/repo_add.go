@@ -63,7 +63,7 @@ func addRepo(u *userAPI, in values) (outcome, error) {
 }
 
 // postRepo adds a repository, and shows its checklist with the remaining setup steps. A polled repository stays disabled
-// if its first build would fail.
+// if its first build would fail, or if its files could not be planned in time.
 func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 	isPolled := request.Settings[settings.Poll] != ""
 	if isPolled {
@@ -85,17 +85,22 @@ func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 	}
 
 	page := remainingSteps(result)
+	problem, isProblem := errors.AsType[*api.Problem](listErr)
 	wouldFail := listErr == nil && (!list.Ready || slices.ContainsFunc(list.Items, isSetting(settings.Workflows)))
-	if isPolled && wouldFail {
+	switch {
+	case !isPolled:
+	case wouldFail:
 		page.Notice = &notice{Bad: true, Text: "Polling starts when you enable builds, at the end of this list."}
-	} else if isPolled {
+	case isProblem && problem.Code == api.CodeRemoteFailed:
+		page.Notice = &notice{Bad: true, Text: "Polling starts when you enable builds. Check again, or enable them in the settings."}
+	default:
 		if _, err := changeRepo(u, name, api.RepoChange{Unset: []string{settings.Enabled}}); err != nil {
 			return outcome{}, err
 		}
 		list.Items = slices.DeleteFunc(list.Items, isSetting(settings.Enabled))
 	}
 
-	page.Panels = slices.Insert(page.Panels, len(page.Panels)-1, checklistPanels(u, list, listErr)...)
+	page.Panels = slices.Insert(page.Panels, len(page.Panels)-1, checklistPanels(u, name, list, listErr)...)
 	return outcome{Page: page}, nil
 }
 

@@ -29,12 +29,13 @@ func checklistTabPanels(u *userAPI, repo string) []*panel {
 	}
 
 	list, err := readChecklist(u, repo)
-	return checklistPanels(u, list, err)
+	return checklistPanels(u, repo, list, err)
 }
 
 // checklistPanels shows the results of readChecklist.
-func checklistPanels(u *userAPI, list api.Checklist, err error) []*panel {
+func checklistPanels(u *userAPI, repo string, list api.Checklist, err error) []*panel {
 	todo := &panel{ID: "checklist", Title: "To do", Tab: checklistTab, Empty: "Nothing is missing."}
+	todo.Links = []link{{checklistURL(repo), "Check again"}}
 	if err != nil {
 		todo.Empty = "There is no checklist: " + err.Error()
 		return []*panel{todo}
@@ -42,7 +43,6 @@ func checklistPanels(u *userAPI, list api.Checklist, err error) []*panel {
 
 	todo.Intro = fmt.Sprintf("The files of %s at %.10s were planned for each of their events. No step has run.",
 		strings.TrimPrefix(list.Ref, "refs/heads/"), list.SHA)
-	todo.Links = []link{{checklistURL(list.Repo), "Check again"}}
 	for i, item := range list.Items {
 		todo.Rows = append(todo.Rows, checklistRow(u, list.Repo, item, i))
 	}

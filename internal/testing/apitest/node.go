@@ -56,6 +56,7 @@ type Node struct {
 	Workflows    []api.Workflow   // the workflows of every commit
 	InputsDelay  time.Duration    // how long the node takes to read them
 	PipelineFile []byte           // the ci.yml of every commit; nil if there is none
+	ChecklistErr error            // if set, computing a checklist fails
 	StaleLeader  fsm.NodeID       // if set, Leader returns this node instead of the real leader
 	LeaderCalled chan struct{}    // if set, notified when Leader is called
 	WaitCalled   chan struct{}    // if set, notified when Wait is called

@@ -33,5 +33,5 @@ func (n *Node) checklist(_ context.Context, s *fsm.State, head fsm.Commit) (api.
 	if len(n.Workflows) > 0 && !s.RunsWorkflows(head.Repo) {
 		list.Items = []api.ChecklistItem{{Kind: "setting", Name: "workflows", Result: api.CheckFailure}}
 	}
-	return list, nil
+	return list, n.ChecklistErr
 }

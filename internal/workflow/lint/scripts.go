@@ -9,7 +9,8 @@ import (
 
 // forgeRunsURL matches a URL of the repository's own runs that does not start with the variable GITHUB_API_URL.
 var forgeRunsURL = lazyregexp.New(`(api\.github\.com|github\.api_url *\}\})/repos/` +
-	`(\$\{\{ *github\.repository *\}\}|\$\{?GITHUB_REPOSITORY\}?)/actions/(runs|jobs|artifacts|workflows)\b`)
+	`(\$\{\{ *github\.repository *\}\}|\$\{?GITHUB_REPOSITORY\}?)/actions/(runs|jobs|artifacts|workflows)\b|` +
+	`\b(curl|wget)\b.*github\.event\.workflow_run\.(artifacts_|jobs_)?url\b`)
 
 // scripts warns about commands that cannot reach the services that narwhal runs inside a job.
 func (c *checker) scripts(file string, steps []workflow.Step) {

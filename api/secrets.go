@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
@@ -131,19 +132,14 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 
 var envName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
 
-// reservedPrefixes lists the prefixes of the environment variables that narwhal sets.
-var reservedPrefixes = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
-
 func checkSecretName(name string) error {
 	if !envName.MatchString(name) {
 		return problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"name %.60q: must be a valid environment variable name: use letters, digits and _, and do not start with a digit", name)
 	}
-	for _, prefix := range reservedPrefixes {
-		if strings.HasPrefix(name, prefix) {
-			return problem(http.StatusUnprocessableEntity, CodeInvalid,
-				"name %.60q: the prefix %s is reserved: choose another name", name, prefix)
-		}
+	if prefix := grant.ReservedPrefix(name); prefix != "" {
+		return problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"name %.60q: the prefix %s is reserved: choose another name", name, prefix)
 	}
 	return nil
 }

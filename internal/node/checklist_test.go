@@ -20,6 +20,7 @@ type checklistCase struct {
 	files    map[string]string // workflows by their names, and narwhal.yml
 	settings map[string]string
 	checks   []forgetest.RequiredCheck
+	noApp    bool // it is on a forge that is not connected
 
 	items []string // all of them, as "RESULT KIND NAME: COMMAND" without "narwhal" and --repo
 	texts []string // parts of the files' descriptions and of the messages
@@ -80,6 +81,50 @@ jobs:
 		"failure secret LABELED: secret set LABELED", "warning secret PAT: secret set PAT",
 		"failure variable RUNNER: config set var.RUNNER VALUE", "warning job ci/never: ",
 	},
+}, {
+	name: "alternatives",
+	files: ciWorkflow(`on: push
+jobs:
+  a:
+    runs-on: linux
+    steps:
+      - run: ${{ vars.SET || vars.SECOND || vars.THIRD }} ${{ vars.UNSET || vars.LAST }} ${{ vars.FAST && '-O' || '' }}
+      - if: success() && !vars.OFF
+        run: a
+      - if: github.ref_type == 'branch' && vars.ON
+        run: a
+      - if: fromJSON(vars.PARSED)
+        run: a`),
+	settings: map[string]string{"var.SET": "1"},
+	items: []string{
+		"warning variable FAST: config set var.FAST VALUE", "failure variable LAST: config set var.LAST VALUE",
+		"warning variable OFF: config set var.OFF VALUE", "warning variable ON: config set var.ON VALUE",
+		"failure variable PARSED: config set var.PARSED VALUE", "warning variable SECOND: config set var.SECOND VALUE",
+		"warning variable THIRD: config set var.THIRD VALUE", "warning variable UNSET: config set var.UNSET VALUE",
+	},
+}, {
+	name: "names",
+	files: ciWorkflow(`on: push
+jobs:
+  a: {runs-on: linux, steps: [{run: "${{ secrets.MATRIX_TOKEN }} ${{ vars.CI }} ${{ vars.a-b }} ${{ secrets['QUOTED'] }}"}]}
+  b: {runs-on: linux, steps: [{run: "${{ secrets[format('KEY_{0}', github.ref_name)] }}"}]}`),
+	items: []string{
+		"failure secret MATRIX_TOKEN: secret set matrix_token", "failure secret QUOTED: secret set QUOTED",
+		"failure variable A-B: ", "failure variable CI: config set var.ci VALUE", "warning secret of ci/b: ",
+	},
+}, {
+	name: "dispatch", noApp: true,
+	files: ciWorkflow(`on: {push: {branches: [main]}}
+jobs: {a: {runs-on: linux, permissions: {actions: write, contents: write}, steps: [{run: a}]}}`),
+	items: []string{"failure grant actions=write: config set token-permissions 'read,actions=write:protected'"},
+}, {
+	name: "default-permissions", ready: true,
+	files: ciWorkflow(`on: push
+jobs:
+  tag: {runs-on: linux, steps: [{run: git push --tags}]}
+  own: {runs-on: linux, permissions: {contents: read}, steps: [{run: git push mirror}]}`),
+	items: []string{"warning grant permissions: "},
+	texts: []string{"[ci/tag]"},
 }, {
 	name: "environments",
 	files: map[string]string{"ci.yml": `on: [push, pull_request]
@@ -222,9 +267,15 @@ func (tt checklistCase) run(t *testing.T, fx *connectFixture) {
 		}
 		files[name] = text
 	}
-	fx.Commit(t, repo, "main", files)
-	fx.RequireChecks(repo, tt.checks...)
-	_, err := fx.c.AddRepo(t.Context(), api.NewRepo{CloneURL: repo, RepoOptions: api.RepoOptions{Settings: tt.settings}})
+
+	fake, url := fx.Forge, repo
+	if tt.noApp {
+		fake = (&forgetest.Forge{Kind: "gitea", Projects: []string{repo}, Public: []string{repo}}).Start(t)
+		url = fake.CloneURL(repo)
+	}
+	fake.Commit(t, repo, "main", files)
+	fake.RequireChecks(repo, tt.checks...)
+	_, err := fx.c.AddRepo(t.Context(), api.NewRepo{CloneURL: url, RepoOptions: api.RepoOptions{Settings: tt.settings}})
 	must(t, err)
 
 	list, err := fx.c.Checklist(t.Context(), repo)

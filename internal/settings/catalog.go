@@ -44,6 +44,8 @@ const (
 	Capabilities  = fsm.CapabilitiesSetting
 
 	TokenPermissions = "token-permissions"
+	// WorkflowPermissions is the level that the job of a workflow asks for if it has no permissions.
+	WorkflowPermissions = "workflow-permissions"
 
 	AllowTriggers = fsm.AllowTriggersSetting
 
@@ -221,7 +223,7 @@ func jobSettings() []Definition {
 			Summary: "The most that a job's token from a GitHub App may do: none, or entries as [SCOPE=]read|write[:protected]",
 		},
 		{
-			Name: "workflow-permissions", Kind: KindChoice, Scope: Anywhere, Default: "read", Restricted: true,
+			Name: WorkflowPermissions, Kind: KindChoice, Scope: Anywhere, Default: "read", Restricted: true,
 			Label: "GITHUB_TOKEN of workflows without permissions", Section: accessSection,
 			Options: []Option{{"read", "Read contents"}, {"write", "Read and write"}},
 			Summary: "What the token of a workflow's job without permissions may do, within token-permissions",

@@ -106,6 +106,8 @@ func (c *checker) checkTokenPermissions() {
 		asked := make(credential.Permissions)
 		if j.grant.ForgeToken != nil {
 			asked = j.Spec.Credentials.ForgePermissions().Listed()
+		} else if j.Spec.StepRuntime() != nil { // narwhal serves the requests for runs, whichever token a step has
+			asked[credential.ActionsScope] = j.Spec.Credentials.ForgePermissions().Of(credential.ActionsScope)
 		}
 		if j.usesGitHubRegistry() && j.grant.RegistryToken == "" { // a stored login can push, whatever the job asks for
 			asked[credential.PackagesScope] = credential.Write
@@ -117,8 +119,27 @@ func (c *checker) checkTokenPermissions() {
 		return missing
 	}
 	c.addGrants(settings.TokenPermissions, lacks, func([]string) string {
-		return "the job's token lacks it until an admin of the cluster allows it; a GitHub App needs it too"
+		return "the job lacks it until an admin of the cluster allows it; a GitHub App needs it too, except for actions"
 	})
+}
+
+// writingCommands lists common commands that a token with read access cannot run.
+var writingCommands = []string{"git push", "gh release create", "gh release upload", "gh workflow run"}
+
+// checkDefaultPermissions finds the jobs that may rely on GitHub's setting for workflows without permissions.
+func (c *checker) checkDefaultPermissions() {
+	if level, _ := settings.For(c.state, c.head.Repo).Text(settings.WorkflowPermissions); level == credential.Write.String() {
+		return
+	}
+
+	const message = "a step may write to the forge, but without permissions the job's token only reads; list them in the " +
+		"workflow, or raise the settings workflow-permissions and token-permissions"
+	for _, j := range c.jobs() {
+		hasDefault := j.grant.ForgeToken != nil && j.Spec.Credentials.ForgePermissions() == nil
+		if hasDefault && slices.ContainsFunc(writingCommands, j.mentions) {
+			c.add(item{kind: kindGrant, name: "permissions", message: message, isWarning: true}, j)
+		}
+	}
 }
 
 func (c *checker) checkEnvironments() {

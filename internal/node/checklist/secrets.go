@@ -8,19 +8,27 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/pipeline"
 )
 
-const optionalMessage = "it is not set, but the files have a default for it or only compare it"
+const optionalMessage = "it is not set, but the files have a default for it or only test it"
 
-// isOptional reports whether the files name a member of a context, and never need its value.
-func (c *checker) isOptional(context, name string) (optional bool) {
+// isOptional reports whether the files name a member of a context, and never need its value. unset has the
+// members that the jobs read and lack.
+func (c *checker) isOptional(context, name string, unset []string) (optional bool) {
+	isSet := func(member string) bool {
+		return !slices.ContainsFunc(unset, func(other string) bool { return strings.EqualFold(other, member) })
+	}
+
 	for _, f := range c.files {
 		for _, use := range f.Uses {
 			if use.Context != context || !strings.EqualFold(use.Name, name) {
 				continue
 			}
-			if !use.Optional {
+			if !use.Optional && !slices.ContainsFunc(use.DefaultFor, isSet) {
 				return false
 			}
 			optional = true
@@ -61,17 +69,39 @@ func (c *checker) checkSecrets() {
 	names, jobs := c.jobsBy(job.missingSecrets)
 	for _, name := range names {
 		it := item{kind: kindSecret, name: name, message: "it is not set; the command reads it from standard input"}
-		if c.isOptional("secrets", name) {
+		if c.isOptional("secrets", name, names) {
 			it.message, it.isWarning = optionalMessage, true
+		}
+
+		stored := name
+		if grant.ReservedPrefix(name) != "" { // expressions ignore the case
+			stored = strings.ToLower(name)
 		}
 
 		isShared := slices.ContainsFunc(jobs[name], func(j job) bool { return j.Environment() == "" })
 		for _, j := range jobs[name] {
-			it.command = c.command("secret", "set", name)
+			it.command = c.command("secret", "set", stored)
 			if !isShared {
-				it.command = c.command("secret", "set", name, "--environment", j.Environment())
+				it.command = c.command("secret", "set", stored, "--environment", j.Environment())
 			}
 			c.add(it, j)
+		}
+	}
+}
+
+// computedName matches a secret or a variable whose name is an expression.
+var computedName = lazyregexp.New(`\b(secrets|vars)\[ *[a-z]`)
+
+func (c *checker) checkComputedNames() {
+	const message = "its name is known only in a build; set each one that the job can read"
+	kinds := map[string]string{"secrets": kindSecret, "vars": kindVariable}
+
+	for _, j := range c.jobs() {
+		if j.Spec.Workflow == nil {
+			continue
+		}
+		for _, m := range computedName.FindAllStringSubmatch(j.Spec.Workflow.Program, -1) {
+			c.add(item{kind: kinds[m[1]], name: "of " + j.Spec.DeclaredName(), message: message, isWarning: true}, j)
 		}
 	}
 }
@@ -116,7 +146,11 @@ func (c *checker) checkRegistryLogin() {
 
 func (c *checker) variableItem(name, message string) item {
 	it := item{kind: kindVariable, name: name, message: message}
-	if _, err := settings.Find(settings.VariablePrefix + name); err != nil {
+	if pipeline.CheckVariableName(name) != nil { // it may be reserved, and expressions ignore the case
+		name = strings.ToLower(name)
+	}
+
+	if err := pipeline.CheckVariableName(name); err != nil {
 		it.message = "it cannot be set: " + err.Error()
 	} else {
 		it.command = c.command("config", "set", settings.VariablePrefix+name, "VALUE")
@@ -135,7 +169,7 @@ func (c *checker) checkVariables() {
 
 	for _, name := range names {
 		it := c.variableItem(name, "it is not set; replace VALUE in the command")
-		if c.isOptional("vars", name) {
+		if c.isOptional("vars", name, names) {
 			it.message, it.isWarning = optionalMessage, true
 		}
 		c.add(it, jobs[name]...)

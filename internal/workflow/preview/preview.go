@@ -9,7 +9,6 @@ package preview
 
 import (
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -44,23 +43,6 @@ type File struct {
 	// Unsupported says for each event that starts no build why that is so.
 	Unsupported []string `json:"unsupported,omitempty"`
 	Uses        []Use    `json:"uses,omitempty"`
-}
-
-// Use is a place in a file's text that names a secret or a variable.
-type Use struct {
-	Context string `json:"context"` // "secrets" or "vars"
-	Name    string `json:"name"`
-	// Optional is true if the value has a default there, or is only compared.
-	Optional bool `json:"optional,omitempty"`
-}
-
-var contextUse = lazyregexp.New(`\b(secrets|vars)\.(\w+)\s*(\|\||[=!]=)?`)
-
-func usesIn(text string) (all []Use) {
-	for _, m := range contextUse.FindAllStringSubmatch(text, -1) {
-		all = append(all, Use{Context: m[1], Name: m[2], Optional: m[3] != ""})
-	}
-	return all
 }
 
 // Plan is the result for one Build. The jobs of its workflows are never placeholders.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -79,8 +80,11 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit, DetectReports: t.Work.DetectReports,
 		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit, MaskKey: t.MaskKey.Public(),
 	}
-	if !t.Work.FromFork() { // as with secrets, the variables stay unset
-		s.Credentials, s.ForgeToken = spec.Credentials, t.Work.ForgeToken
+	s.ForgeToken = t.Work.ForgeToken
+	if !t.Work.FromFork() {
+		s.Credentials = spec.Credentials
+	} else if s.ForgeToken { // as with secrets, the variables of a fork's other credentials stay unset
+		s.Credentials = &credential.Spec{Permissions: spec.Credentials.ForgePermissions()}
 	}
 	if spec.Generate != nil {
 		s.Generate = spec.Generate.File

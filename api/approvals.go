@@ -59,6 +59,7 @@ func expectedRefusals(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) (warnings []W
 		env, ok := s.Environment(j.Repo, j.Environment())
 		keptResult := planned == b.ID && (j.TakenFrom != nil || j.Status.Terminal() && j.Cause != fsm.CauseRejected)
 		keptResult = keptResult || b.Replans && j.Status == fsm.Passed
+		keptResult = keptResult || c.RetryRun != "" && !(fsm.WorkflowRun{File: c.RetryRun}).Has(j)
 		if !ok || !env.RequireRollback || j.Spec.Skip != "" || keptResult {
 			continue
 		}

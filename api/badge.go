@@ -43,7 +43,7 @@ func (h *badgeHandler) register(reg *registrar) {
 			branch,
 			{
 				Name: "workflow", In: "query", Schema: text,
-				Description: "Path, file name or name of the only workflow to show",
+				Description: "File of the only workflow to show, such as ci.yml",
 			},
 		},
 		Responses: map[string]*huma.Response{"200": {Description: "SVG image", Content: map[string]*huma.MediaType{

@@ -5,14 +5,29 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/codepr/narwhal/fsm"
 )
 
-func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
+type cancelInput struct {
 	ID       fsm.BuildID `path:"id"`
 	Workflow string      `query:"workflow" maxLength:"1000" doc:"Path, file name or name of the only workflow to cancel"`
-},
-) (*buildOutput, error) {
+}
+
+var _ huma.Resolver = (*cancelInput)(nil)
+
+// Resolve rejects an empty workflow, which a script with an unset variable would send.
+func (in *cancelInput) Resolve(ctx huma.Context) []error {
+	if u := ctx.URL(); in.Workflow == "" && u.Query().Has("workflow") {
+		return []error{&huma.ErrorDetail{
+			Location: "query.workflow", Message: "it is empty; name a workflow, or omit it to cancel the whole build",
+		}}
+	}
+	return nil
+}
+
+func (h *buildHandler) cancelBuild(ctx context.Context, in *cancelInput) (*buildOutput, error) {
 	b, ok := withArchived(ctx, h.state.State(), in.ID).Build(in.ID)
 	if !ok {
 		return nil, buildNotFound(in.ID)

@@ -15,7 +15,7 @@ type Retry struct {
 	Inputs map[string]string `json:"inputs,omitzero" doc:"Inputs that replace those of the original build; {} means none. If absent, the original inputs are used"`
 	Failed bool              `json:"failed,omitempty" doc:"Rerun only the jobs that did not pass. The new build reuses the plan, the passed jobs and their artifacts. Cannot be combined with inputs"`
 
-	Workflow string `json:"workflow,omitempty" maxLength:"1000" doc:"Path, file name or name of the only workflow to run again. The results of the other jobs are reused. Cannot be combined with inputs"`
+	Workflow string `json:"workflow,omitempty" minLength:"1" maxLength:"1000" doc:"Path, file name or name of the only workflow to run again. The results of the other jobs are reused. Cannot be combined with inputs"`
 	Debug    bool   `json:"debug,omitempty" doc:"Turn on debug logging in the workflows that run again"`
 
 	Rollback bool `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
@@ -54,6 +54,10 @@ func (o *Retry) applyTo(c *fsm.AddBuild, s *fsm.State, b *fsm.Build) *Problem {
 			"debug: it applies to workflows, and build %d has none; omit it", b.ID)
 	}
 
+	if p := checkHasReusedJobs(b); p != nil && (o.Failed || o.Workflow != "") {
+		return p
+	}
+
 	if o.Workflow != "" {
 		run, p := findRun(b, o.Workflow)
 		if p != nil {
@@ -73,6 +77,16 @@ func (o *Retry) applyTo(c *fsm.AddBuild, s *fsm.State, b *fsm.Build) *Problem {
 		c.Inputs = o.Inputs
 	}
 	return nil
+}
+
+// checkHasReusedJobs rejects a partial retry of b, if b is a partial retry whose new plan has not passed. b then lacks
+// the results that it was to reuse, so those jobs would run again.
+func checkHasReusedJobs(b *fsm.Build) *Problem {
+	if !b.Replans || b.Jobs > 1 {
+		return nil
+	}
+	return problem(http.StatusConflict, CodeConflict,
+		"build %d has no jobs, because its plan has not passed: repeat the retry of build %d instead", b.ID, b.RetryOf)
 }
 
 // retryOf returns the command that retries all jobs of b.

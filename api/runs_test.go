@@ -1,10 +1,8 @@
 package api_test
 
 import (
-	"encoding/xml"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -76,6 +74,7 @@ func TestRetryOneWorkflow(t *testing.T) {
 	}
 
 	retry("a", `{"workflow":"other"}`).WantProblem(422, api.CodeInvalid)
+	retry("a", `{"workflow":""}`).WantProblem(422, api.CodeInvalid)
 	retry("a", `{"workflow":"ci","inputs":{}}`).WantProblem(422, api.CodeInvalid)
 	retry("a", `{"workflow":"docs","failed":true}`).WantProblem(409, api.CodeConflict)
 
@@ -92,6 +91,21 @@ func TestRetryOneWorkflow(t *testing.T) {
 	}
 
 	wantJobStatuses(t, retry("b", `{"workflow":"DOCS"}`).Want(201), fsm.Failed, fsm.Passed, fsm.Queued)
+}
+
+func TestPartialRetryWithoutAPlanRepeatsNoJob(t *testing.T) {
+	w, n := newUpgradedWorld(t)
+	invalid := apitest.WorkflowJob("ci/test", "")
+	invalid.Workflow.Failure = "unknown runner"
+	w.Run(w.WorkflowBuild(nil, invalid, apitest.WorkflowJob("cd/deploy", "")), "", fsm.Passed)
+
+	n.Call("POST", "/api/v1/builds/1/retry", `{"workflow":"ci"}`).Want(201)
+	w.Assign(job(2, 0), "a")
+	w.Finish(job(2, 0), fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig})
+
+	n.Call("POST", "/api/v1/jobs/2.0/retry", "").WantProblem(409, api.CodeConflict)
+	n.Call("POST", "/api/v1/builds/2/retry", `{"failed":true}`).WantProblem(409, api.CodeConflict)
+	n.Call("POST", "/api/v1/builds/2/retry", `{"workflow":"ci"}`).WantProblem(409, api.CodeConflict)
 }
 
 func TestOptionsForWorkflowsNeedAWorkflow(t *testing.T) {
@@ -112,6 +126,7 @@ func TestCancelOneWorkflow(t *testing.T) {
 	}
 
 	cancel("other").WantProblem(422, api.CodeInvalid)
+	cancel("").WantProblem(422, api.CodeInvalid)
 	for range 2 {
 		wantJobStatuses(t, cancel("ci.yml").Want(200), fsm.Canceled, fsm.Canceled, fsm.Queued)
 	}
@@ -121,38 +136,4 @@ func TestCancelOneWorkflow(t *testing.T) {
 	if b := wantJobStatuses(t, cancel("ci").Want(200), fsm.Canceled, fsm.Canceled, fsm.Passed); b.Status != fsm.Canceled {
 		t.Errorf("the build is %s", b.Status)
 	}
-}
-
-func TestBadgeOfAWorkflow(t *testing.T) {
-	w, n := newUpgradedWorld(t)
-	want := func(query, title string) {
-		t.Helper()
-		var svg struct {
-			Title string `xml:"title"`
-		}
-		body := n.Call("GET", "/badges/acme/api.svg?"+query, "").Want(200).Body
-		if err := xml.Unmarshal([]byte(body), &svg); err != nil || svg.Title != title {
-			t.Errorf("%s: got %q and the error %v, want %q", query, svg.Title, err, title)
-		}
-	}
-
-	w.Run(addTwoWorkflows(w, nil), fsm.Failed, fsm.Passed, fsm.Passed)
-	want("workflow=ci.yml", "CI: failed")
-	want("workflow=docs", "DOCS: passed")
-	want("workflow=docs&branch=topic", "narwhal: unknown")
-	want("workflow=%3Cscript%3E", "narwhal: unknown")
-
-	// A scheduled run passes without the failed job.
-	nightly := func(c *fsm.AddBuild) {
-		c.Commit.Event, c.Commit.Workflow = fsm.EventSchedule, "ci.yml"
-	}
-	w.Run(w.WorkflowBuild(nightly, apitest.WorkflowJob("ci/lint", "")), fsm.Passed)
-	want("workflow=ci.yml", "CI: failed")
-
-	fixed := apitest.WorkflowJob("ci/test", "")
-	fixed.Workflow.Workflow = `<b> & "c"`
-	next := func(c *fsm.AddBuild) { c.Commit.Before, c.Commit.SHA = apitest.SHA, strings.Repeat("b", 40) }
-	w.Run(w.WorkflowBuild(next, fixed), fsm.Passed)
-	want("workflow=ci.yml", `<b> & "c": passed`)
-	want("workflow=docs", "DOCS: passed")
 }

@@ -67,6 +67,10 @@ func (h *buildHandler) retryJob(ctx context.Context, in *struct {
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"cannot retry plan job %s because build %d has not finished: retry the whole build instead", j.ID, b.ID)
 	}
+	if p := checkHasReusedJobs(b); p != nil {
+		return nil, p
+	}
+
 	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
 	retry.RetryJob = j.ID.Seq // 0 for the plan job, on which all other jobs depend
 	retry.Rollback = in.Body != nil && in.Body.Rollback

@@ -237,13 +237,20 @@ func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
 	return status, job.Job.Build
 }
 
-// RunResult is BranchResult for one workflow. run is its newest run on the ref of b that has a result.
+// RunResult is BranchResult for one workflow, whose run in b is given. It combines the last real result of each of its
+// jobs. While that run has no result, only a failure counts.
 func (s *State) RunResult(b *Build, run WorkflowRun) (Status, BuildID) {
 	tx := begin(s, s.index)
-	isOfRef := func(id *sourceID) bool { return id.Ref == b.Commit.Ref && !id.Activity }
 	hasEnded := func(_ *sourceID, j *jobRecord) bool { return j.File == run.File && isRealResult(j.Status) }
 
-	v := decidingResults{jobs: tx.decide(tx.resultsOf(&b.Commit), b.Commit.Repo, isOfRef, hasEnded).jobs}
+	ref := refVerdict{last: make(map[string]*jobRecord)}
+	for _, source := range tx.resultsOf(&b.Commit).Sources {
+		if source.ID.Ref == b.Commit.Ref && source.ID.Level != TrustFork {
+			ref.add(source, hasEnded)
+		}
+	}
+
+	v := decidingResults{jobs: sortedRecords(ref.last)}
 	for _, j := range tx.branchOf(&b.Commit).failures() {
 		if j.File == run.File {
 			v.jobs = append(v.jobs, j)
@@ -251,7 +258,8 @@ func (s *State) RunResult(b *Build, run WorkflowRun) (Status, BuildID) {
 	}
 
 	status, job := v.overall()
-	if job == nil || severity(status) <= severity(run.Result) {
+	isRecorded := isRealResult(run.Result) && !b.Unreported && !b.StatusWithheld
+	if job == nil || status == run.Result || !job.hasFailed() && !isRecorded {
 		return run.Result, b.ID
 	}
 	return status, job.Job.Build

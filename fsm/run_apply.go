@@ -3,6 +3,7 @@ package fsm
 // This file retries and cancels the run of one workflow. The rest of its build is not affected.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -72,6 +73,10 @@ func (tx *txn) withNextAttempts(runs []WorkflowRun, again []*Job, debug bool) []
 			r.Attempt = tx.lastAttempt(r.ID, r.File) + 1
 			r.Reused = false
 			r.Debug = debug
+		}
+		if i := slices.IndexFunc(again, r.Has); i >= 0 { // a new plan can have corrected them
+			r.Name = again[i].workflow().Workflow
+			r.Title = cmp.Or(again[i].workflow().RunName, r.Title)
 		}
 	}
 	return runs

@@ -7,6 +7,7 @@ package fsm
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 
@@ -43,10 +44,10 @@ func (tx *txn) lastReservation(repo string) jobspec.Counters {
 	return jobspec.Counters{}
 }
 
-// retriedRuns returns Numbering.Retried for the new build b.
+// retriedRuns returns Numbering.Retried for the new build b. A retry with other inputs starts new runs.
 func (tx *txn) retriedRuns(b *Build) map[string]jobspec.Identity {
 	old, ok := tx.builds.Get(b.RetryOf.key())
-	if !ok {
+	if !ok || !maps.Equal(b.Inputs, old.Inputs) {
 		return nil
 	}
 

@@ -105,6 +105,15 @@ func TestRetriesKeepTheIdentityOfARun(t *testing.T) {
 	}
 }
 
+func TestRetryWithOtherInputsIsANewRun(t *testing.T) {
+	env := newRunEnv(t)
+	first := env.planRuns(env.pushNewBranch(), workflowJob("a/x"))
+	retry := env.retry(first, func(c *AddBuild) { c.Inputs = map[string]string{"database": "other"} })
+
+	env.planRuns(env.must(retry).Build, workflowJob("a/x"))
+	env.wantRuns(2, "A #2.1 queued")
+}
+
 func TestRetryOfOneRun(t *testing.T) {
 	env := newRunEnv(t)
 	b := env.planRuns(env.pushNewBranch(), workflowJob("a/x"), workflowJob("a/y"), workflowJob("b/x"))

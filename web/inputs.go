@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -24,8 +25,8 @@ type declaredInput struct {
 const fieldPrefix = "input."
 
 func (p *Pages) declaredInputs(r *http.Request, b *fsm.Build) (all []declaredInput) {
-	if !b.Status.Terminal() {
-		return nil // only a finished build can be retried
+	if !b.Status.Terminal() && b.Outcome() != fsm.AwaitingApproval {
+		return nil // they are for a retry or an approval
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), inputsTimeout)
 	defer cancel()
@@ -41,6 +42,16 @@ func (p *Pages) declaredInputs(r *http.Request, b *fsm.Build) (all []declaredInp
 		all = append(all, declaredInput{in, value})
 	}
 	return all
+}
+
+// InputValues returns the inputs with which the build runs. It has the defaults too, if the page has read them.
+func (v *buildPage) InputValues() map[string]string {
+	values := make(map[string]string)
+	for _, in := range v.Declared {
+		values[in.Name] = in.Value
+	}
+	maps.Copy(values, v.Build.Inputs)
+	return values
 }
 
 // Field returns the input's form field name.

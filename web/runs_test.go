@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestListShowsRuns(t *testing.T) {
@@ -54,7 +55,9 @@ func TestApproverSeesInputs(t *testing.T) {
 	w.WorkflowBuild(func(c *fsm.AddBuild) {
 		c.Commit.Event, c.Inputs = fsm.EventManual, map[string]string{"database": "<customers>"}
 	}, restore)
+	n.Inputs = []pipeline.Input{{Name: "database", Default: "scratch"}, {Name: "wipe", Default: "everything"}}
 
+	wantInPage(t, n.Call("GET", "/builds/1", "").Want(200), "everything</code>")
 	for _, path := range []string{"/approvals", "/builds/1"} {
 		wantInPage(t, n.Call("GET", path, "").Want(200), "&lt;customers&gt;</code>")
 	}

@@ -126,19 +126,28 @@ func (v *View) Run(id jobspec.RunID) (latest *fsm.Build, run fsm.WorkflowRun, ok
 // maxStatusCandidates limits the builds that WorkflowStatus decodes for one query.
 const maxStatusCandidates = 200
 
-// WorkflowStatus returns the status of a workflow as its badge shows it: that of its newest run on a branch that has
-// passed, failed or errored, unless one of its jobs has not passed since a failure. If branch is empty, it uses the
-// default branch, or else all refs. Forks, uploads and older commits never count.
-func (v *View) WorkflowStatus(repo, workflow, branch string) (st BranchStatus) {
+// WorkflowStatus returns the status of a workflow's file as its badge shows it: the result of its jobs on the newest
+// commit of a branch that has one. If branch is empty, it uses the default branch, or else all refs. Forks, uploads and
+// older commits never count.
+func (v *View) WorkflowStatus(repo, file, branch string) (st BranchStatus) {
 	refs := []string{"refs/heads/" + branch}
 	if branch == "" {
 		refs = []string{v.state.DefaultRef(repo), ""}
 	}
 
 	for _, ref := range refs {
-		if st = v.newestRunResult(Query{Repo: repo, Workflow: workflow, Ref: ref}); st != (BranchStatus{}) {
+		if st = v.newestRunResult(Query{Repo: repo, Workflow: file, Ref: ref}); st != (BranchStatus{}) {
 			break
 		}
+	}
+	if st.Result != fsm.Passed || st.Build.Commit.Event != fsm.EventPush {
+		return st
+	}
+
+	// A later push without a plan has no runs, but would probably have started this workflow.
+	head := v.BranchStatus(repo, st.Build.Commit.Branch())
+	if head.Result == fsm.Errored && head.Build.ID > st.Build.ID && head.Build.Jobs == 1 {
+		return head
 	}
 	return st
 }
@@ -152,15 +161,21 @@ func (v *View) newestRunResult(q Query) (st BranchStatus) {
 		}
 
 		run, ok := b.Run(q.Workflow)
-		if !ok || b.RefState != fsm.RefCurrent || b.Commit.Bundle != "" || b.FromFork() {
+		if !ok || !namesFile(run, q.Workflow) || b.RefState != fsm.RefCurrent || b.Commit.Bundle != "" || b.FromFork() {
 			continue
 		}
+
 		st.Running = st.Running || !run.Status.Terminal()
-		if isVerdict(run.Result) {
-			result, id := v.state.RunResult(b, run)
+		if result, id := v.state.RunResult(b, run); isVerdict(result) {
 			st.Build, st.Result = v.buildOr(id, b), result
 			break
 		}
 	}
 	return st
+}
+
+// namesFile reports whether text selects a run by its file. Several workflows can have the same name.
+func namesFile(r fsm.WorkflowRun, text string) bool {
+	r.Name = r.File
+	return slices.Contains(r.Names(), strings.ToLower(text))
 }

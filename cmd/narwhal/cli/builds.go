@@ -43,7 +43,7 @@ of the jobs that have ended.
 
 With --workflow, the status and the duration are those of that workflow's run.
 The table for --branch includes the branch's pull requests. With --json or
---template, add --event pull_request to get them; that also lists those of forks.`,
+--template, add "--event pull_request" to get them, and those of forks.`,
 		Example: `narwhal builds --repo acme/api --branch main
 
 # List the runs of one workflow

@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // WorkflowBuild adds a push to main of acme/api, and plans it with jobs from WorkflowJob. change, unless it is nil,
-// can alter the command.
+// can alter the command. Later builds can also be for events of issues.
 func (w *World) WorkflowBuild(change func(*fsm.AddBuild), jobs ...pipeline.Job) fsm.BuildID {
 	w.T.Helper()
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
@@ -36,8 +37,9 @@ func (w *World) WorkflowBuild(change func(*fsm.AddBuild), jobs ...pipeline.Job) 
 		j.Workflow.RunNumber = run.Number
 	}
 
+	plan := &pipeline.Pipeline{Jobs: jobs, Subscriptions: activity.Subscriptions{{Event: activity.Issues}}}
 	w.Assign(Job(id, 0), w.Order[0])
-	w.Finish(Job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}})
+	w.Finish(Job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: plan})
 	return id
 }
 

@@ -124,15 +124,21 @@ func (w *world) selectRun(a *action) (r request, workflow string) {
 
 func (w *world) cancelBuild(a *action) request {
 	r, workflow := w.selectRun(a)
-	r.query = url.Values{"workflow": {workflow}}
+	if workflow != "" {
+		r.query = url.Values{"workflow": {workflow}}
+	}
 	return r
 }
 
 func (w *world) retryBuild(a *action) request {
 	r, workflow := w.selectRun(a)
-	r.body = encodeJSON(object{"failed": a.Other, "rollback": a.Claim, "workflow": workflow, "debug": workflow != ""})
-	if a.Input && workflow == "" {
+	switch {
+	case workflow != "":
+		r.body = encodeJSON(object{"failed": a.Other, "rollback": a.Claim, "workflow": workflow, "debug": a.Input})
+	case a.Input:
 		r.body = encodeJSON(object{"inputs": a.inputs()})
+	default:
+		r.body = encodeJSON(object{"failed": a.Other, "rollback": a.Claim})
 	}
 	return r
 }

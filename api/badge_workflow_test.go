@@ -1,0 +1,111 @@
+package api_test
+
+import (
+	"encoding/xml"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/testing/apitest"
+)
+
+func wantBadge(t *testing.T, n *apitest.Node, query, title string) {
+	t.Helper()
+	var svg struct {
+		Title string `xml:"title"`
+	}
+	body := n.Call("GET", "/badges/acme/api.svg?"+query, "").Want(200).Body
+	if err := xml.Unmarshal([]byte(body), &svg); err != nil || svg.Title != title {
+		t.Errorf("%s: got %q and the error %v, want %q", query, svg.Title, err, title)
+	}
+}
+
+func secondCommit(c *fsm.AddBuild) {
+	c.Commit.Before = apitest.SHA
+	c.Commit.SHA = strings.Repeat("b", 40)
+}
+
+func TestBadgeOfAWorkflow(t *testing.T) {
+	w, n := newUpgradedWorld(t)
+	w.Run(addTwoWorkflows(w, nil), fsm.Failed, fsm.Passed, fsm.Passed)
+	wantBadge(t, n, "workflow=ci.yml", "CI: failed")
+	wantBadge(t, n, "workflow=docs", "DOCS: passed")
+	wantBadge(t, n, "workflow=docs&branch=topic", "narwhal: unknown")
+	wantBadge(t, n, "workflow=%3Cscript%3E", "narwhal: unknown")
+
+	fixed := apitest.WorkflowJob("ci/test", "")
+	fixed.Workflow.Workflow = `<b> & "c"`
+	w.Run(w.WorkflowBuild(secondCommit, fixed), fsm.Passed)
+	wantBadge(t, n, "workflow=ci.yml", `<b> & "c": passed`)
+	wantBadge(t, n, "workflow=docs", "DOCS: passed")
+}
+
+func TestWorkflowBadgeStaysRedWithoutTheFailedJob(t *testing.T) {
+	only := func(event fsm.Event, file string) func(*fsm.AddBuild) {
+		return func(c *fsm.AddBuild) { c.Commit.Event, c.Commit.Workflow = event, file }
+	}
+
+	t.Run("schedule", func(t *testing.T) {
+		w, n := newUpgradedWorld(t)
+		w.Run(addTwoWorkflows(w, nil), fsm.Failed, fsm.Passed, fsm.Passed)
+		w.Run(w.WorkflowBuild(only(fsm.EventSchedule, "ci.yml"), apitest.WorkflowJob("ci/lint", "")), fsm.Passed)
+		wantBadge(t, n, "workflow=ci.yml", "CI: failed")
+	})
+
+	t.Run("another file with that name", func(t *testing.T) {
+		w, n := newUpgradedWorld(t)
+		w.Run(addTwoWorkflows(w, nil), fsm.Failed, fsm.Passed, fsm.Passed)
+		other := apitest.WorkflowJob("manual/test", "")
+		other.Workflow.Workflow = "CI"
+		w.Run(w.WorkflowBuild(only(fsm.EventSchedule, "manual.yml"), other), fsm.Passed)
+		wantBadge(t, n, "workflow=ci", "CI: failed")
+	})
+
+	t.Run("canceled retry", func(t *testing.T) {
+		w, n := newUpgradedWorld(t)
+		w.Run(addTwoWorkflows(w, nil), fsm.Passed, fsm.Passed, fsm.Passed)
+		w.Run(addTwoWorkflows(w, secondCommit), fsm.Failed, fsm.Passed)
+		n.Call("POST", "/api/v1/builds/2/retry", `{"workflow":"ci"}`).Want(201)
+		n.Call("POST", "/api/v1/builds/2/cancel?workflow=ci", "").Want(200)
+		wantBadge(t, n, "workflow=ci.yml", "CI: failed")
+	})
+
+	t.Run("other event", func(t *testing.T) {
+		w, n := newUpgradedWorld(t)
+		issue := func(c *fsm.AddBuild) {
+			c.Commit.Event, c.Commit.Action = activity.Issues, activity.Opened
+			c.Commit.Activity = &activity.Activity{ID: c.Key, Issue: 1, Writer: true}
+		}
+		w.Run(addTwoWorkflows(w, nil), fsm.Passed, fsm.Passed, fsm.Passed)
+		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/deploy", "")), fsm.Failed)
+		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/report", "")), fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: failed")
+	})
+}
+
+func TestWorkflowBadgeCombinesRetries(t *testing.T) {
+	w, n := newUpgradedWorld(t)
+	w.Run(addTwoWorkflows(w, nil), fsm.Failed, fsm.Failed, fsm.Passed)
+
+	n.Call("POST", "/api/v1/jobs/1.1/retry", "").Want(201)
+	w.Run(2, fsm.Passed)
+	wantBadge(t, n, "workflow=ci.yml", "CI: failed")
+
+	n.Call("POST", "/api/v1/jobs/1.2/retry", "").Want(201)
+	w.Run(3, "", fsm.Passed)
+	wantBadge(t, n, "workflow=ci.yml", "CI: passed")
+}
+
+func TestWorkflowBadgeShowsAFailedPlan(t *testing.T) {
+	w, n := newUpgradedWorld(t)
+	w.Run(addTwoWorkflows(w, nil), fsm.Passed, fsm.Passed, fsm.Passed)
+
+	first, _ := n.State().Build(1)
+	push := &fsm.AddBuild{Key: "second", Commit: first.Commit}
+	secondCommit(push)
+	plan := job(w.Must(fsm.Command{AddBuild: push}).Build, 0)
+	w.Assign(plan, "a")
+	w.Finish(plan, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig})
+	wantBadge(t, n, "workflow=ci.yml", "narwhal: errored")
+}

@@ -239,6 +239,28 @@ func TestUploadsPassBetweenJobs(t *testing.T) {
 	}
 }
 
+func TestAnotherRunGetsOnlyTheRequestedArtifact(t *testing.T) {
+	fx := newArchiveFixture(t)
+	first, dist := fx.channelJob(), channel.Artifact{ID: 1, Name: "dist", Retention: time.Hour}
+	first.upload(dist, archive.Entry{Path: "dist/app"})
+	first.upload(channel.Artifact{ID: 2, Name: "deleted", Retention: time.Hour}, archive.Entry{Path: "deleted/key"})
+	stored := fx.mustCollect(first.task, fsm.Outcome{Status: fsm.Passed}).Artifacts.Archive
+	fx.api = func(context.Context, fsm.AttemptRef, channel.APIRequest) (channel.APIResponse, *fsm.Blob, error) {
+		return channel.APIResponse{Download: &dist}, &stored, nil
+	}
+
+	j := fx.channelJob()
+	j.task.Work.StateVersion = fsm.StateVersion
+	defer j.serve()()
+	r, err := j.CallAPI(t.Context(), channel.APIRequest{})
+
+	data, readErr := os.ReadFile(filepath.Join(j.In, r.File))
+	sum, listErr := archive.List(t.Context(), bytes.NewReader(data), archive.Limits{})
+	if err := errors.Join(err, readErr, listErr); err != nil || len(sum.Entries) != 1 || sum.Entries[0].Path != "dist/app" {
+		t.Errorf("the job can read %+v, with the error %v", sum.Entries, err)
+	}
+}
+
 func TestInvalidUploadsAreAnError(t *testing.T) {
 	valid, file := channel.Artifact{ID: 1, Name: "a"}, archive.Entry{Path: "a/x"}
 	for name, damage := range map[string]func(*channelJob){

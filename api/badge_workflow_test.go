@@ -81,6 +81,10 @@ func TestWorkflowBadgeStaysRedWithoutTheFailedJob(t *testing.T) {
 		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/deploy", "")), fsm.Failed)
 		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/report", "")), fsm.Passed)
 		wantBadge(t, n, "workflow=cd.yml", "CD: failed")
+
+		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/deploy", "")), fsm.Passed)
+		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/report", "")), fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: passed")
 	})
 }
 

@@ -22,13 +22,14 @@ func TestWebRuns(t *testing.T) {
 	id := r.start("name: CI\n" + oneJob("ubuntu-latest", "\n- run: exit 1"))
 	awaitRunning(t, r.c, id, "docs/test")
 
-	b, base := newBrowserTab(t), tc.Nodes[0].URL()
+	_, base := newProxy(t, tc.Nodes[0])
+	b := newBrowserTab(t)
 	b.signIn(base, tc.Nodes[0])
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d?tab=overview", base, id)))
 	awaitRuns := func(ci, docs string) {
 		t.Helper()
-		b.await(ci+" and "+docs, loaded+fmt.Sprintf(
-			` && [...document.querySelectorAll("#runs .state")].map((e) => e.textContent).join() === "%s,%s"`, ci, docs))
+		b.await(ci+" and "+docs, fmt.Sprintf(
+			`[...document.querySelectorAll("#runs .state")].map((e) => e.textContent).join() === "%s,%s"`, ci, docs))
 	}
 	awaitRuns("failed", "running")
 	b.wantAccessible("runs of a build")

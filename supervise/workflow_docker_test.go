@@ -57,3 +57,26 @@ steps:
 		t.Errorf("the log has a password:\n%s", log)
 	}
 }
+
+// The missing file ends the step after the helper, because the step container cannot build.
+func TestCredentialHelperRunsInTheJob(t *testing.T) {
+	j := newWorkflowJob(t, `
+env: {DOCKER_CONFIG: docker}
+steps:
+  - run: chmod +x bin/* && echo "$PWD/bin" >> "$GITHUB_PATH"
+  - uses: docker/build-push-action@v6
+    with: {context: ., push: true, tags: r.test/app, secret-files: a=missing}
+    continue-on-error: true
+  - run: echo = $(cat asked) hunter$((1 + 1))`)
+	j.startStepContainer()
+	j.task.Workflow.Docker.Builder = "sat"
+	j.task.Workflow.Docker.Shared = []string{j.task.Dir}
+	j.addFiles(j.task.Dir, "Dockerfile", "", "docker/config.json", `{"credHelpers": {"r.test": "own"}}`,
+		"bin/docker-credential-own", `cat > asked; echo '{"Username": "me", "Secret": "hunter2"}'`)
+
+	j.run(t.Context())
+	j.expectPrinted("r.test ***")
+	if log := j.wholeLog(); strings.Contains(log, "hunter2") {
+		t.Errorf("the log has the password:\n%s", log)
+	}
+}

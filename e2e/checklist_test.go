@@ -175,7 +175,7 @@ func (s *workflowSuite) testChecklistPage(t *testing.T) {
 	b.do(chromedp.Navigate(base + "/settings/repos"))
 	b.submit("add-repo", "clone_url", s.fake.CloneURL(r.path))
 	b.awaitTextIn("#runs-here", movedCheck)
-	b.awaitTextIn("#stays", "job windows")
+	b.awaitTextIn("#stays", "job ci/windows")
 	b.screenshots(dir, "checklist")
 
 	for _, command := range eval[[]string](b, `[...document.querySelectorAll("#checklist .copy input")].map(e => e.value)`) {

@@ -57,7 +57,7 @@ jobs:
 	texts: []string{
 		"[push main push release/** tag v[0-9]+.[0-9]+ pull_request pull_request closed merge_group schedule " +
 			"workflow_dispatch release issue_comment workflow_run] [test]",
-		"discussion is not supported", "job windows:", "a step of test: actions/attest", "skip-workflows turns it off",
+		"discussion is not supported", "job ci/windows:", "a step of ci/test: actions/attest", "skip-workflows turns it off",
 	},
 }, {
 	name: "conditions",

@@ -3,7 +3,6 @@ package checklist
 // This file says what each file runs, and reports the errors of the plans.
 
 import (
-	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -142,31 +141,28 @@ func (c *checker) describeFiles() []api.ChecklistFile {
 
 	for _, j := range c.allJobs() {
 		if w := j.Spec.Workflow; w != nil {
-			j.describe(byPath[w.File], cmp.Or(w.Title, j.Name))
+			j.describe(byPath[w.File])
 		} else {
-			j.describe(&files[0], j.Name)
+			j.describe(&files[0])
 		}
 	}
 	return slices.DeleteFunc(files, func(f api.ChecklistFile) bool { return len(f.Jobs)+len(f.NotRun) == 0 })
 }
 
-func (j job) describe(f *api.ChecklistFile, title string) {
-	if j.TitlePrefix != nil {
-		title = cmp.Or(*j.TitlePrefix, j.Spec.Workflow.Key) + "…"
-	}
+func (j job) describe(f *api.ChecklistFile) {
 	if j.Cause == fsm.CauseNotRunHere {
-		f.NotRun = appendNew(f.NotRun, line("job "+title+": "+j.Message))
+		f.NotRun = appendNew(f.NotRun, line("job "+j.Name+": "+j.Message))
 	}
 	if !j.runs || j.failure() != "" {
 		return
 	}
 
-	f.Jobs = appendNew(f.Jobs, line(title))
+	f.Jobs = appendNew(f.Jobs, line(j.Name))
 	f.Events = appendNew(f.Events, line(j.build.Name))
 	if spec := j.Spec.StepRuntime(); spec != nil {
 		for _, name := range spec.SkippedActions {
 			action, _ := workflow.Hosted(name + "@v1")
-			f.NotRun = appendNew(f.NotRun, line("a step of "+title+": "+action.Reason()))
+			f.NotRun = appendNew(f.NotRun, line("a step of "+j.Name+": "+action.Reason()))
 		}
 	}
 }

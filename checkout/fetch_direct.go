@@ -44,7 +44,11 @@ func (m *mirror) tryDirectFetch(ctx context.Context) bool {
 
 // mayFetchDirect reports whether to try a direct request. failed is the time of the last failure.
 func (m *mirror) mayFetchDirect(failed time.Time) bool {
-	return m.remote.isHTTP() && m.git.relay == nil && !m.git.usesProxy() && time.Since(failed) >= directFetchPause
+	return m.allowsDirectFetch() && time.Since(failed) >= directFetchPause
+}
+
+func (m *mirror) allowsDirectFetch() bool {
+	return m.remote.isHTTP() && m.git.relay == nil && !m.git.usesProxy()
 }
 
 // abandonDirectFetch logs the error of a direct request. It sets failed if the next request would probably fail too.
@@ -91,12 +95,7 @@ func (m *mirror) fetchDirect(ctx context.Context) error {
 }
 
 func listBranchesAndTags(ctx context.Context, server gitproto.Remote) (listed []ref, err error) {
-	discoveryCtx, cancel := context.WithTimeout(ctx, discoveryTimeout)
-	defer cancel()
-	if err := server.Discover(discoveryCtx); err != nil {
-		return nil, err
-	}
-	refs, err := server.ListRefs(ctx, maxRefListing, "refs/heads/", "refs/tags/")
+	refs, err := listPrefixes(ctx, server, "refs/heads/", "refs/tags/")
 	if err != nil {
 		return nil, err
 	}
@@ -152,4 +151,15 @@ func (m *mirror) fetchPack(ctx context.Context, server gitproto.Remote, wants []
 	}
 	defer response.Pack.Close()
 	return m.indexPack(ctx, response.Pack, nil)
+}
+
+// listPrefixes returns the refs whose names start with one of the prefixes. They are not validated.
+func listPrefixes(ctx context.Context, server gitproto.Remote, prefixes ...string) ([]gitproto.Ref, error) {
+	discoveryCtx, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	defer cancel()
+
+	if err := server.Discover(discoveryCtx); err != nil {
+		return nil, err
+	}
+	return server.ListRefs(ctx, maxRefListing, prefixes...)
 }

@@ -35,17 +35,27 @@ func (s *Mirrors) Merge(ctx context.Context, c fsm.Commit, build fsm.BuildID) (f
 	if err != nil {
 		return fsm.Merge{}, markPermanent(err)
 	}
+	return m.mergeInto(ctx, c, base)
+}
+
+// mergeInto merges the pull request c into a commit of its base branch.
+func (m *mirror) mergeInto(ctx context.Context, c fsm.Commit, base string) (fsm.Merge, error) {
 	store, boundary, err := m.mergeInputs(ctx, c, base)
 	if err != nil {
 		return fsm.Merge{}, markPermanent(fmt.Errorf("clone.merge: %w", err))
 	}
+
 	sha, err := store.merge(ctx, c, fsm.Merge{Base: base}, boundary)
 	return fsm.Merge{Base: base, SHA: sha}, markPermanent(err)
 }
 
-// EnsureMerge recreates a merge commit that Merge returned, unless the mirror has it. The caller must call Ensure
-// first. The commit can then be checked out by its SHA.
+// EnsureMerge recreates a merge commit that Merge returned, or fetches one that ForgeMerge returned, unless the mirror has
+// it. The caller must call Ensure first. The commit can then be checked out by its SHA.
 func (s *Mirrors) EnsureMerge(ctx context.Context, c fsm.Commit, merge fsm.Merge) error {
+	if merge.Published {
+		return s.ensurePublished(ctx, c, merge)
+	}
+
 	m, err := s.mirrorFor(ctx, c)
 	if err == nil {
 		err = checkSHA(merge.SHA)

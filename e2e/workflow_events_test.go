@@ -104,6 +104,9 @@ jobs:
 	wantJobs(t, b, map[string]fsm.Status{"ci/test": fsm.Passed})
 	r.wantLines(b, "ci/test", "from main", "refs/pull/1/merge from feature to main", "opened Merge feature "+sha)
 	r.awaitStatus(sha, "Unit tests", fsm.Passed)
+	if b.Merge.Published != (s.site.Kind == "github") {
+		t.Errorf("the build on %s has the merge %+v", s.site.Kind, b.Merge)
+	}
 
 	// No workflow starts for the push of the branch, so it has no status.
 	awaitEnd(t, s.c, r.awaitCreated(fsm.EventPush, sha))

@@ -112,11 +112,13 @@ type RepoFacts struct {
 	Private string `json:"private,omitempty" since:"12" optional:"true"`
 }
 
-// Merge is the result of merging a pull request into its base branch. The commit is not on the remote. Each node
-// creates it from Base and the pull request's head, and checks that it gets the same SHA.
+// Merge is the result of merging a pull request into its base branch. Unless it is Published, the commit is not on the
+// remote. Each node then creates it from Base and the pull request's head, and checks that it gets the same SHA.
 type Merge struct {
-	Base string `json:"base" doc:"Head of the base branch when the build was planned"`
-	SHA  string `json:"sha" doc:"The merge commit, which exists only in workspaces"`
+	Base string `json:"base" doc:"The commit of the base branch that was merged"`
+	SHA  string `json:"sha" doc:"The merge commit"`
+
+	Published bool `json:"published,omitempty" since:"12" doc:"The forge has created the commit. Otherwise it exists only in workspaces."`
 }
 
 // Branch returns the branch name, or "" if Ref is not a branch.

@@ -11,7 +11,8 @@ import (
 // candidate is a node that can receive jobs in this round, with its remaining resources.
 type candidate struct {
 	node         *fsm.Node
-	index        int // in selector.nodes
+	index        int  // in selector.nodes
+	version      uint // Presence.StateVersion
 	have, images map[string]bool
 	free         pipeline.Resources
 	plans        int      // free slots for plan jobs; 0 if none is queued
@@ -30,7 +31,9 @@ func candidates(sel *selector, fleet Fleet) []*candidate {
 		if !p.available(sel.state, n) || n.Spent() {
 			continue
 		}
-		all[i] = candidate{node: n, index: i, have: p.Have, images: p.Images, free: n.Free(), closed: n.PlanOnly}
+		all[i] = candidate{
+			node: n, index: i, version: p.StateVersion, have: p.Have, images: p.Images, free: n.Free(), closed: n.PlanOnly,
+		}
 		out = append(out, &all[i])
 	}
 	return out

@@ -25,13 +25,13 @@ type Presence struct {
 // happens to a node without the Raft log that was offline when the version was raised.
 //
 // The version is raised without waiting for workers, so those of every release stay usable. They plan no builds, and
-// Work must give them only jobs that are safe without the newer fields.
+// get only jobs that are safe without the newer fields; see requiredVersion.
 func (p Presence) outdated(s *fsm.State, n *fsm.Node) bool {
 	required := s.Version()
 	if n.ID.IsWorker() {
 		required = stateversion.Outcomes
 	}
-	return p.StateVersion != 0 && p.StateVersion < required
+	return lacksVersion(p.StateVersion, required)
 }
 
 // available reports whether the node is connected and accepts jobs.
@@ -191,7 +191,7 @@ func (r *round) longestWaiting(jobs []*fsm.Job) (first *fsm.Job) {
 
 // fitsIdleNode reports whether an available node could run the class's jobs if it had no others.
 func (r *round) fitsIdleNode(class *jobClass) bool {
-	return slices.ContainsFunc(r.nodes, func(c *candidate) bool { return class.fitsIdle(c.index) })
+	return slices.ContainsFunc(r.nodes, func(c *candidate) bool { return class.suits(c) })
 }
 
 // choose returns the best node that has room for the job, or nil.
@@ -203,7 +203,7 @@ func (r *round) choose(class *jobClass, j *fsm.Job) *candidate {
 	var bestScore float64
 	var prefers preferences // computed only once a node has room
 	for _, c := range r.open {
-		if !c.accepts(j) || !class.fitsIdle(c.index) {
+		if !c.accepts(j) || !class.suits(c) {
 			continue
 		}
 		if best == nil {
@@ -242,7 +242,7 @@ func (r *round) reserveNode(class *jobClass, j *fsm.Job) bool {
 		if c.reservedFor != nil || c.closed {
 			continue
 		}
-		if shortfall := c.shortfall(request); (best == nil || shortfall < bestShortfall) && class.fitsIdle(c.index) {
+		if shortfall := c.shortfall(request); (best == nil || shortfall < bestShortfall) && class.suits(c) {
 			best, bestShortfall = c, shortfall
 		}
 	}

@@ -18,12 +18,14 @@ type selector struct {
 type classKey struct {
 	placement string // see fsm.State.PlacementKey
 	request   pipeline.Resources
+	version   uint // see requiredVersion
 }
 
 // jobClass stands for all jobs that may run on the same nodes, and request the same resources.
 type jobClass struct {
 	sel      *selector
 	job      *fsm.Job  // one of the jobs
+	version  uint      // see requiredVersion
 	verdicts []verdict // by index in sel.nodes
 	// processWorkers is the isolation refusal of all process workers, or nil until it is needed.
 	processWorkers *string
@@ -43,10 +45,10 @@ func newSelector(s *fsm.State) *selector {
 }
 
 func (sel *selector) classOf(j *fsm.Job) *jobClass {
-	key := classKey{sel.state.PlacementKey(j), j.Request()}
+	key := classKey{sel.state.PlacementKey(j), j.Request(), requiredVersion(sel.state, j)}
 	class := sel.classes[key]
 	if class == nil {
-		class = &jobClass{sel: sel, job: j, verdicts: make([]verdict, len(sel.nodes))}
+		class = &jobClass{sel: sel, job: j, version: key.version, verdicts: make([]verdict, len(sel.nodes))}
 		sel.classes[key] = class
 	}
 	return class

@@ -292,6 +292,7 @@ func (s *session) send(ctx context.Context) error {
 		state, _ := s.term.watch(s.d.cfg.States)
 		next, more := tracker.Next(state)
 		s.term.addGitPeers(state, s.node.ID, next)
+		s.term.reportOldWorkers(state, next)
 		d := &link.Down{Desired: next}
 		s.gather(d)
 		if d.Desired != nil || d.Beat != 0 || len(d.Acks) > 0 || d.Reserved {

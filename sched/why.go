@@ -157,6 +157,9 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
 			"runs narwhal %s, which does not support the cluster's state version %d: upgrade this %s",
 			n.Version, s.Version(), kindOf(n))}
+	case lacksVersion(p.StateVersion, class.version):
+		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
+			"runs narwhal %s, which cannot check out the job's commit: upgrade this %s", n.Version, kindOf(n))}
 	case p.awaitsReservation(n):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: "has --reserve-for, so it runs no jobs until all nodes are upgraded"}
 	case p.pauseReason(n) != "":

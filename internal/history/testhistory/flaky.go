@@ -14,7 +14,7 @@ import (
 
 // source is the code that a build runs. Two refs are two sources, because they may get different secrets.
 type source struct {
-	ref, sha, merge  string
+	ref, sha, base   string
 	pipeline, inputs string
 	whenEvent        fsm.Event
 	belongsToRef     bool
@@ -24,7 +24,7 @@ type source struct {
 func (r Reader) sourceOf(b *fsm.Build) source {
 	c := &b.Commit
 	return source{
-		ref: c.Ref, sha: c.SHA, merge: b.Merge.SHA, pipeline: c.Pipeline, inputs: fmt.Sprintf("%q", b.Inputs),
+		ref: c.Ref, sha: c.SHA, base: b.Merge.Base, pipeline: c.Pipeline, inputs: fmt.Sprintf("%q", b.Inputs),
 		whenEvent: c.WhenEvent, belongsToRef: r.belongsToRef(b), fork: r.State.Trust(b) == fsm.TrustFork,
 	}
 }

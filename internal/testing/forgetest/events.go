@@ -91,6 +91,7 @@ func (f *Forge) sendPullRequest(t testing.TB, p *pullRequest) []Delivery {
 	} else {
 		f.git(t, p.project, "fetch", "--quiet", f.gitDir(p.source), "+"+p.ref+":"+ref)
 	}
+	f.publishMerge(t, p)
 	change := map[string]object{"github": {"action": "opened"}, "gitlab": {"action": "open"}, "gitea": {"action": "opened"}}
 	if previous != "" {
 		change = map[string]object{

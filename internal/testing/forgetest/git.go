@@ -188,11 +188,15 @@ func (f *Forge) git(t testing.TB, project string, args ...string) string {
 	if err := os.MkdirAll(filepath.Dir(f.gitDir(project)), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("git", append([]string{"-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)
-	cmd.Env = append(os.Environ(), "GIT_DIR="+f.gitDir(project), "GIT_CONFIG_GLOBAL=/dev/null")
-	out, err := cmd.CombinedOutput()
+	out, err := f.gitCommand(project, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("git %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	return strings.TrimSpace(string(out))
+}
+
+func (f *Forge) gitCommand(project string, args ...string) *exec.Cmd {
+	cmd := exec.Command("git", append([]string{"-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)
+	cmd.Env = append(os.Environ(), "GIT_DIR="+f.gitDir(project), "GIT_CONFIG_GLOBAL=/dev/null")
+	return cmd
 }

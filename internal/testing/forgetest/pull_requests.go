@@ -1,11 +1,14 @@
 package forgetest
 
-// This file serves the pull requests for which the forge has sent no webhook.
+// This file serves the pull requests for which the forge has sent no webhook, and publishes merge commits.
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
+	"testing"
 )
 
 // PullRequest is an open pull request from Branch of the project Source to Base of Project.
@@ -79,4 +82,23 @@ func (c *call) pullRequestHead(sha string) (_ object, ok bool) {
 		"gitea":  {"sha": sha, "commit": object{"author": author, "committer": committer}},
 		"gitlab": {"id": sha, "author_name": author["name"], "committer_name": committer["name"]},
 	}[c.Kind], true
+}
+
+// publishMerge points refs/pull/N/merge to a merge of the pull request into main, as GitHub does. After a conflict, the ref
+// keeps its commit.
+func (f *Forge) publishMerge(t testing.TB, p *pullRequest) {
+	t.Helper()
+	if f.Kind != "github" {
+		return
+	}
+
+	base := f.head(t, p.project, "main")
+	tree, err := f.gitCommand(p.project, "merge-tree", "--write-tree", base, p.head).Output()
+	if err != nil {
+		return
+	}
+
+	message := fmt.Sprintf("Merge %s into %s", p.head, base)
+	sha := f.git(t, p.project, "commit-tree", strings.TrimSpace(string(tree)), "-p", base, "-p", p.head, "-m", message)
+	f.git(t, p.project, "update-ref", fmt.Sprintf("refs/pull/%d/merge", p.number), sha)
 }

@@ -63,6 +63,11 @@ func (g *Gateway) fetch(ctx context.Context, c permit.Checkout) (context.Context
 	if err := g.Git.Mirrors.EnsureFor(ctx, c.Commit, c.Build); err != nil {
 		return nil, err
 	}
+	if c.Merge.Published { // the worker recreates any other
+		if err := g.Git.Mirrors.EnsureMerge(ctx, c.Commit, c.Merge); err != nil {
+			return nil, err
+		}
+	}
 	if err := g.Git.Mirrors.Refresh(ctx, c.Commit, c.Build); err != nil {
 		g.Log.Warn("a worker's branches and tags may be out of date", "repo", c.Commit.Repo, "error", err)
 	}

@@ -133,6 +133,7 @@ func (w Worker) Log(ref fsm.AttemptRef) error {
 type Checkout struct {
 	Build  fsm.BuildID      `json:"build"`
 	Commit fsm.Commit       `json:"commit"`
+	Merge  fsm.Merge        `json:"merge,omitzero"`
 	Access *fsm.CloneAccess `json:"access,omitempty"` // for the node alone
 	LFS    bool             `json:"lfs,omitempty"`    // the job fetches LFS files
 }
@@ -142,7 +143,11 @@ func (w Worker) Checkouts(cloneURL string) (all []Checkout, err error) {
 	for b, j := range w.jobs() {
 		if c := b.Commit; c.CloneURL == cloneURL && c.Bundle == "" {
 			access := w.state.CloneAccess(c.Repo, c.CloneURL)
-			all = append(all, Checkout{Build: b.ID, Commit: c, Access: access, LFS: clone(j.Spec).LFS})
+			checkout := Checkout{Build: b.ID, Commit: c, Access: access, LFS: clone(j.Spec).LFS}
+			if j.Spec.Clone.Merge {
+				checkout.Merge = b.Merge
+			}
+			all = append(all, checkout)
 		}
 	}
 	if len(all) == 0 {

@@ -18,6 +18,8 @@ type Assignment struct {
 	Placeholder *Spec `json:"placeholder,omitempty"`
 	// Numbering is set for the first plan job.
 	Numbering *Numbering `json:"numbering,omitempty"`
+	// OldWorkers tells a plan job that a worker cannot fetch the forge's merge commit.
+	OldWorkers bool `json:"old_workers,omitempty"`
 
 	Run     Run            `json:"run,omitzero"`
 	Runners Runners        `json:"runners,omitzero"`

@@ -13,6 +13,7 @@ import (
 // as the verification of a commit.
 var (
 	_ defaultRefReader = (*checkout.Mirrors)(nil)
+	_ forgeMerger      = (*checkout.Mirrors)(nil)
 	_ historyReader    = (*checkout.Mirrors)(nil)
 	_ includeReader    = (*checkout.Mirrors)(nil)
 	_ merger           = (*checkout.Mirrors)(nil)

@@ -18,8 +18,8 @@ type merger interface {
 
 var errCannotMerge = errors.New("clone.merge is not supported by this runner's Checkout")
 
-// createMerge creates the merge commit of a plan job's pull request.
-func (p *Planner) createMerge(ctx context.Context) (fsm.Merge, error) {
+// createMerge returns the merge commit of a plan job's pull request. forPipeline is true if the pipeline file asks for it.
+func (p *Planner) createMerge(ctx context.Context, forPipeline bool) (fsm.Merge, error) {
 	git, ok := p.cfg.Checkout.(merger)
 	if !ok {
 		return fsm.Merge{}, errCannotMerge
@@ -32,10 +32,13 @@ func (p *Planner) createMerge(ctx context.Context) (fsm.Merge, error) {
 	}
 
 	merge, err := git.Merge(ctx, p.work.Commit, p.build)
-	if err == nil {
-		logMerge(p.logf, p.work.Commit, merge)
+	if err != nil {
+		return merge, err
 	}
-	return merge, err
+
+	merge = p.preferForgeMerge(ctx, merge, forPipeline)
+	logMerge(p.logf, p.work.Commit, merge)
+	return merge, nil
 }
 
 // RecreateMerge recreates the merge commit that a build's plan job created, possibly on another node.
@@ -52,7 +55,11 @@ func RecreateMerge(ctx context.Context, checkout Checkout, w *link.Work, logf Lo
 }
 
 func logMerge(logf Logf, c fsm.Commit, merge fsm.Merge) {
-	logf("merged %s into %s (%s) as %s", c.SHA, c.Base, merge.Base, merge.SHA)
+	owner := "which is not on the remote"
+	if merge.Published {
+		owner = "the forge's merge commit"
+	}
+	logf("merged %s into %s (%s) as %s, %s", c.SHA, c.Base, merge.Base, merge.SHA, owner)
 }
 
 func withSHA(c fsm.Commit, sha string) fsm.Commit {

@@ -194,7 +194,7 @@ func (p *Planner) planPipeline(ctx context.Context) fsm.Outcome {
 	name, plan, err := p.planFile(ctx, p.work.Commit)
 	var merge fsm.Merge
 	if err == nil && needsMerge(plan.Jobs) {
-		if merge, err = p.createMerge(ctx); err != nil {
+		if merge, err = p.createMerge(ctx, true); err != nil {
 			return failure.Outcome(err, fsm.CauseCheckout)
 		}
 		name, plan, err = p.planFile(ctx, withSHA(p.work.Commit, merge.SHA))

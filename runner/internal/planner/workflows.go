@@ -74,7 +74,7 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 
 	var conflict error
 	if event.Merges(c) || needsMerge(all.own.Jobs) {
-		all.merge, conflict = p.createMerge(ctx)
+		all.merge, conflict = p.createMerge(ctx, needsMerge(all.own.Jobs))
 	}
 	if conflict != nil {
 		all.merge, conflict = fsm.Merge{}, checkoutError{conflict}

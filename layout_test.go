@@ -71,8 +71,8 @@ var mayImport = map[string]string{
 	"internal/worker/gateway": `checkout cluster fsm internal/forge internal/worker/permit internal/worker/tunnel
 		internal/job/checkpoint internal/job/credential internal/lib/backoff internal/peer internal/settings
 		internal/storage internal/storage/cacheindex internal/worker link secret internal/lib/gatewayseed
-		internal/workflow/actionsapi`,
-	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex link pipeline sched`,
+		internal/workflow/actionsapi internal/workflow/jobspec`,
+	"internal/worker/permit": `fsm internal/job/grant internal/storage/cacheindex internal/workflow/jobspec link pipeline sched`,
 	"internal/worker/tunnel": `fsm internal/lib/gatewayseed internal/peer link pipeline`,
 	"internal/worker/remote": `api blob checkout cluster fsm internal/worker/tunnel internal/lib/atomicfile
 		internal/lib/backoff internal/lib/errmark internal/lib/tlstrust internal/peer
@@ -285,7 +285,7 @@ var mayImport = map[string]string{
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/diskusage
-		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust pipeline`,
+		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust internal/workflow/jobspec pipeline`,
 	"bundle": "blob fsm internal/lib/gitversion",
 
 	// Servers for the steps of a job

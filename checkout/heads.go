@@ -32,12 +32,17 @@ func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 // has no commit.
 func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
 	text, err := s.git.listRemote(ctx, url, maxHeadsBytes, []string{"--symref"}, "HEAD")
+	return parseDefaultRef(text), err
+}
+
+// parseDefaultRef returns the branch of HEAD in the output of git ls-remote --symref, or "".
+func parseDefaultRef(text string) string {
 	for line := range strings.Lines(text) {
 		if ref, ok := strings.CutSuffix(line, "\tHEAD\n"); ok && strings.HasPrefix(ref, "ref: refs/heads/") {
-			return strings.TrimPrefix(ref, "ref: "), nil
+			return strings.TrimPrefix(ref, "ref: ")
 		}
 	}
-	return "", err
+	return ""
 }
 
 // listRemote returns the output of git ls-remote. It fails if that exceeds limit bytes.

@@ -109,7 +109,7 @@ func (m *mirror) copyFromPeers(ctx context.Context, batch []*fetchRequest) (curr
 		return !o.Cloned || len(o.Commits) == 0 && m.cloned()
 	})
 	slices.SortStableFunc(offers, func(a, b peerOffer) int { return len(b.Commits) - len(a.Commits) })
-	covered := m.fresh.request(0)
+	start := m.fresh.start()
 	if len(offers) == 0 || m.shallow.relist(ctx) != nil {
 		return false
 	}
@@ -124,7 +124,7 @@ func (m *mirror) copyFromPeers(ctx context.Context, batch []*fetchRequest) (curr
 		m.logPeerFailure(offer, err)
 	}
 	if current {
-		m.fresh.record(covered, nil)
+		m.fresh.record(start, nil)
 	}
 	return current
 }

@@ -76,7 +76,7 @@ func (l *refListing) hasBranchAt(sha string) bool {
 
 // refreshListing lists the remote's refs for the shallow store m, unless they are current for the build.
 func (m *mirror) refreshListing(ctx context.Context, build fsm.BuildID) error {
-	return m.updateListing(ctx, func() (bool, error) { return m.fresh.covers(build) })
+	return m.updateListing(ctx, func() (bool, error) { return m.fresh.covers(ctx, build) })
 }
 
 // relist lists the remote's refs for the shallow store m in any case. It succeeds only if the remote accepts the
@@ -98,7 +98,7 @@ func (m *mirror) updateListing(ctx context.Context, current func() (bool, error)
 	if ok, err := current(); ok {
 		return err
 	}
-	covered := m.fresh.request(0)
+	start := m.fresh.start()
 	refs, err := m.listRefs(ctx)
 	if err == nil {
 		m.listing.mu.Lock()
@@ -106,7 +106,7 @@ func (m *mirror) updateListing(ctx context.Context, current func() (bool, error)
 		m.listing.mu.Unlock()
 	}
 	if ctx.Err() == nil {
-		m.fresh.record(covered, err)
+		m.fresh.record(start, err)
 	}
 	return err
 }

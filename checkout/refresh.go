@@ -23,9 +23,15 @@ const (
 type freshness struct {
 	mu        sync.Mutex
 	requested fsm.BuildID // the highest build ID requested so far
-	covered   fsm.BuildID // the value of requested when the last fetch started
+	last      fetchStart  // of the last fetch
 	fetchedAt time.Time
 	err       error // result of the last fetch
+}
+
+// fetchStart describes the start of a fetch.
+type fetchStart struct {
+	covered fsm.BuildID // the value of freshness.requested
+	at      time.Time
 }
 
 // request records that the build exists and returns the highest build ID so far.
@@ -36,17 +42,23 @@ func (f *freshness) request(build fsm.BuildID) fsm.BuildID {
 	return f.requested
 }
 
-func (f *freshness) record(covered fsm.BuildID, err error) {
+// start returns the value to record for a fetch that starts now.
+func (f *freshness) start() fetchStart { return fetchStart{f.request(0), time.Now()} }
+
+func (f *freshness) record(start fetchStart, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.covered, f.fetchedAt, f.err = covered, time.Now(), err
+	f.last, f.fetchedAt, f.err = start, time.Now(), err
 }
 
-// covers reports whether a recent fetch started after the build was created, and returns its error.
-func (f *freshness) covers(build fsm.BuildID) (bool, error) {
+// covers reports whether a recent fetch started after the build was created and after Scope.RefsAfter, and returns
+// its error.
+func (f *freshness) covers(ctx context.Context, build fsm.BuildID) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return build <= f.covered && time.Since(f.fetchedAt) < maxRefsAge, f.err
+
+	isLater := build <= f.last.covered && !f.last.at.Before(scopeOf(ctx).RefsAfter)
+	return isLater && time.Since(f.fetchedAt) < maxRefsAge, f.err
 }
 
 // EnsureFor is like Ensure, and also records that the given build exists. After the next fetch, Refresh does not
@@ -80,14 +92,14 @@ func (s *Mirrors) Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) 
 
 // refresh fetches branches and tags unless they are current for the build.
 func (m *mirror) refresh(ctx context.Context, build fsm.BuildID) error {
-	if ok, err := m.fresh.covers(build); ok {
+	if ok, err := m.fresh.covers(ctx, build); ok {
 		return err
 	}
 	if err := m.lock(ctx); err != nil {
 		return err
 	}
 	defer m.unlock()
-	if ok, err := m.fresh.covers(build); ok {
+	if ok, err := m.fresh.covers(ctx, build); ok {
 		return err
 	}
 	err := m.fetchRefs(ctx, refreshTimeout)
@@ -97,7 +109,7 @@ func (m *mirror) refresh(ctx context.Context, build fsm.BuildID) error {
 
 // fetchRefs makes the mirror's branches and tags equal to the remote's. The caller holds the write lock.
 func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
-	covered := m.fresh.request(0)
+	start := m.fresh.start()
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var partial bool
@@ -110,7 +122,7 @@ func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
 	}
 	m.invalidateRefs()
 	if ctx.Err() == nil {
-		m.fresh.record(covered, err)
+		m.fresh.record(start, err)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -30,6 +31,8 @@ type Scope struct {
 	// Repo identifies the repository of a pushed commit, or is 0 if unknown. It selects the mirror together with the
 	// name, because a name can pass to another repository, and a job can read all objects of its mirror.
 	Repo fsm.RepoID
+	// RefsAfter makes Refresh and RefHead ask the remote, unless a request has started since then.
+	RefsAfter time.Time
 }
 
 type scopeKey struct{}

@@ -22,6 +22,9 @@ const maxNesting = 8
 // addSubmodules checks out the submodules recursively. Git never contacts a URL that
 // submodulePolicy has not accepted.
 func (w *workspace) addSubmodules(ctx context.Context) error {
+	if w.parent != nil && w.step != nil && w.step.Flat {
+		return nil
+	}
 	if _, err := os.Lstat(filepath.Join(w.dir, ".gitmodules")); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -84,8 +87,11 @@ func (w *workspace) checkPaths(sub submodule, all []submodule) error {
 
 func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error) {
 	child := &workspace{
-		mirrors: w.mirrors, mirror: w.mirror, clone: w.clone, parent: w,
+		mirrors: w.mirrors, mirror: w.mirror, clone: w.clone, step: w.step, parent: w,
 		dir: filepath.Join(w.dir, sub.path), moduleDir: filepath.Join(w.gitDir(), "modules", sub.name),
+	}
+	if w.step != nil {
+		child.clone.Depth = w.step.Depth
 	}
 	if w.localDir != "" {
 		child.localDir = filepath.Join(w.localDir, sub.path)

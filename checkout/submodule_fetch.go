@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/gitconfig"
 )
 
 // createFromRemote checks out a submodule from its remote. It uses no mirror, because a mirror has other branches
@@ -58,7 +61,7 @@ func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
 	}
 	err := errors.Join(
 		os.MkdirAll(filepath.Join(w.gitDir(), "objects"), 0o755), os.MkdirAll(filepath.Join(w.gitDir(), "refs"), 0o755),
-		write("config", w.config()), write("HEAD", "ref: refs/heads/main\n"),
+		write("config", w.config()), write("HEAD", "ref: refs/narwhal/unborn\n"), // git fetches into no current branch
 	)
 	if err != nil {
 		return err
@@ -69,10 +72,73 @@ func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
 	} else {
 		args = append(args, "--update-shallow") // the remote itself may be shallow
 	}
+	fetch := func(options []string, refspecs ...string) error {
+		all := slices.Concat(args, options, []string{"--end-of-options", r.url}, refspecs)
+		return w.mirror.git.run(ctx, invocation{gitDir: w.gitDir(), remote: &r}, all...)
+	}
+
+	var options []string
+	if w.step != nil { // the action clones a submodule, and then adds the commit
+		if err := w.cloneBranches(ctx, r, fetch); err != nil {
+			return err
+		}
+		options = []string{"--no-tags"}
+	}
+
 	// git follows tags only if the refspec has a destination.
-	args = append(args, "--end-of-options", r.url, w.commit.SHA+":refs/narwhal/pinned")
-	if err := w.mirror.git.run(ctx, invocation{gitDir: w.gitDir(), remote: &r}, args...); err != nil {
+	if err := fetch(options, w.commit.SHA+":refs/narwhal/pinned"); err != nil {
 		return err
 	}
 	return errors.Join(write("HEAD", w.commit.SHA+"\n"), os.RemoveAll(filepath.Join(w.gitDir(), "refs", "narwhal")))
+}
+
+// defaultBranch returns the branch that the HEAD of a submodule's remote points to, or "".
+func (w *workspace) defaultBranch(ctx context.Context, r remote) (string, error) {
+	out := &limitedBuffer{limit: maxHeadsBytes}
+	inv := invocation{gitDir: w.gitDir(), remote: &r, stdout: out}
+	if err := w.mirror.git.run(ctx, inv, "ls-remote", "--quiet", "--symref", "--end-of-options", r.url, "HEAD"); err != nil {
+		return "", err
+	}
+
+	ref := parseDefaultRef(out.buf.String())
+	if !isBranchOrTag(ref) {
+		return "", nil
+	}
+	return strings.TrimPrefix(ref, "refs/heads/"), nil
+}
+
+// cloneBranches gives a submodule the refs of a clone. One with a depth has only the default branch.
+func (w *workspace) cloneBranches(ctx context.Context, r remote, fetch func(options []string, refspecs ...string) error) error {
+	branch, err := w.defaultBranch(ctx, r)
+	if branch == "" || err != nil {
+		return err
+	}
+
+	refspecs := []string{"+refs/heads/" + branch + ":refs/heads/" + branch, remoteBranches(branch)}
+	if w.clone.Depth == 0 {
+		refspecs = []string{refspecs[0], remoteBranches("*"), "+refs/tags/*:refs/tags/*"}
+	}
+	if err := fetch(nil, refspecs...); err != nil {
+		return err
+	}
+	return w.trackBranch(branch)
+}
+
+// remoteBranches returns the refspec that fetches the branches which match a pattern.
+func remoteBranches(pattern string) string {
+	return "+refs/heads/" + pattern + ":refs/remotes/origin/" + pattern
+}
+
+// trackBranch records the remote's default branch as git clone does. `git submodule update --remote` reads it.
+func (w *workspace) trackBranch(branch string) error {
+	config := w.config()
+	if w.clone.Depth > 0 {
+		config = strings.Replace(config, remoteBranches("*"), gitconfig.Quote(remoteBranches(branch)), 1)
+	}
+	config += gitconfig.Upstream(branch)
+
+	return errors.Join(
+		os.WriteFile(filepath.Join(w.gitDir(), "config"), []byte(config), 0o644),
+		os.WriteFile(filepath.Join(w.gitDir(), "refs/remotes/origin/HEAD"), []byte("ref: refs/remotes/origin/"+branch+"\n"), 0o644),
+	)
 }

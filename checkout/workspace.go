@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -24,11 +25,19 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	if clone.Skip {
 		return nil
 	}
+	return s.createWorkspace(ctx, workspace{commit: c, clone: clone, dir: dir})
+}
+
+// createWorkspace creates a top-level workspace. It sets the fields that depend on the mirror.
+func (s *Mirrors) createWorkspace(ctx context.Context, w workspace) error {
+	c, clone := w.commit, w.clone
 	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return markPermanent(err)
 	}
-	w := workspace{mirrors: s, mirror: m.workspaceStore(ctx, c, clone.Depth), commit: c, clone: clone, dir: dir}
+
+	w.mirrors = s
+	w.mirror = m.workspaceStore(ctx, c, clone.Depth)
 	if c.Bundle != "" {
 		w.localDir, w.pushed = s.cfg.Home, m.imports.get(c.Bundle)[""]
 	}
@@ -62,6 +71,8 @@ type workspace struct {
 	dir      string
 	localDir string  // the local checkout that the commit was pushed from, or empty
 	pushed   history // tags and shallow commits, if the commit comes from a bundle
+
+	step *jobspec.Checkout // set by Stage
 
 	// Set for a submodule.
 	parent    *workspace
@@ -175,6 +186,14 @@ func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (st
 	if branch := w.commit.Branch(); branch != "" {
 		overrides["refs/remotes/origin/"+branch] = w.commit.SHA
 	}
+	if c := w.commit; c.Bundle != "" && c.Base != "" && c.Before != "" && c.Base != c.Branch() && w.clone.Depth == 0 {
+		base := "refs/remotes/origin/" + c.Base // of a simulated pull request
+		if err := errors.Join(checkRef(base), checkSHA(c.Before)); err != nil {
+			return "", err
+		}
+		overrides[base] = c.Before
+	}
+
 	known := w.pushed.tags
 	var err error
 	switch {

@@ -105,13 +105,14 @@ jobs:
     steps:
       - {uses: actions/checkout@v4, with: {fetch-depth: 0}}
       - run: echo changed $(git diff --name-only ${{ github.event.pull_request.base.sha }} HEAD)
+      - run: echo since the base $(git diff --name-only origin/${{ github.base_ref }}...HEAD)
 `})
 	cmd := exec.Command("sh", "-ec", `
 commit() { touch $1; git add .; git -c user.name=a -c user.email=a@a.invalid commit -qm $1; }
 commit base; git checkout -qb topic; commit a; commit b; git checkout -q main; commit later; git checkout -q topic`)
 	cmd.Dir = co.dir
 	must(t, cmd.Run())
-	wantOutput(t, co.output(t, 0), `\| changed a b\n`)
+	wantOutput(t, co.output(t, 0), `(?s)\| changed a b\n.*\| since the base a b\n`)
 }
 
 // TestRunRepeatsTheFailedStep checks that the summary shows a failure, and not the output of the steps after it.

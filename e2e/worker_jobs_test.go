@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -53,6 +54,7 @@ func TestWorkerJobs(t *testing.T) {
 		"secrets": s.testSecrets, "artifacts": s.testArtifacts, "cache": s.testCache, "checkpoint": s.testCheckpoint,
 		"reuse": s.testReuse, "push": s.testUpload, "history": s.testHistory, "trust levels": s.testTrustLevels,
 		"action": s.testAction, "ID token": s.testIDToken, "large files": s.testLargeFiles, "cancel": s.testCancel,
+		"named ref": s.testNamedRef,
 	})
 	t.Run("private repository", func(t *testing.T) { t.Parallel(); s.testPrivateRepository(t) })
 }
@@ -267,6 +269,38 @@ func (s workerSuite) testTrustLevels(t *testing.T, r workflowRepo) {
 	b = r.finish(r.awaitCreated(fsm.EventPullRequest, sha), fsm.Passed)
 	wantAttemptsOn(t, b, "build", forks)
 	r.wantLines(b, "build", "in the fork", "on main", "key=.")
+}
+
+// testNamedRef pushes between two jobs of a build. The second job gets that push, although the node has fetched for the
+// build before, and although the job has no token.
+func (s workerSuite) testNamedRef(t *testing.T, r workflowRepo) {
+	s.worker(r, fsm.TrustProtected, "a")
+	dir := t.TempDir()
+	id := r.start(`
+on: {push: {branches: [main]}}
+jobs:
+  bump:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: cd ` + dir + `; touch started; until test -e pushed; do sleep 0.05; done
+  publish:
+    needs: bump
+    runs-on: ubuntu-latest
+    steps:
+      - {uses: actions/checkout@v4, with: {ref: main, path: named}}
+      - {uses: actions/checkout@v4, with: {fetch-depth: 0, path: all}}
+      - run: echo $(cat named/VERSION) $(git -C all tag) $(ls all)`)
+	await(t, "the first job", func(context.Context) (bool, error) {
+		_, err := os.Stat(filepath.Join(dir, "started"))
+		return err == nil, nil
+	})
+
+	r.commit("VERSION", "1.1")
+	r.git("commit", "--quiet", "--amend", "--message", "Bump the version [skip ci]")
+	r.push("HEAD:refs/heads/main", "HEAD:refs/tags/v1.1")
+	must(t, os.WriteFile(filepath.Join(dir, "pushed"), nil, 0o600))
+	r.wantLines(r.finish(id, fsm.Passed), "ci/publish", "1.1 v1.1 README")
 }
 
 func (s workerSuite) testAction(t *testing.T, r workflowRepo) {

@@ -281,7 +281,7 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	}
 	c, err := r.workspaceCommit(a, sysLog)
 	if err == nil && spec != nil {
-		err = r.stageSources(a, c, runtimeDir(t))
+		err = r.stageSources(a, c, runtimeDir(t), sysLog)
 	}
 	if err != nil || a.work.Spec.Workflow != nil || a.work.Spec.Clone.Skip {
 		return err

@@ -30,10 +30,16 @@ func (r *Runner) fetch(a *attempt, sysLog *systemLog) error {
 	if a.work.Kind == fsm.KindPlan && c.Event != fsm.EventPullRequest { // a plan reads only the base branch
 		return nil
 	}
-	if err := refresher.Refresh(a.prepCtx, c, build); err != nil && a.prepCtx.Err() == nil {
-		sysLog.logf("warning: branches and tags may be out of date: %v", err)
+	if err := refresher.Refresh(a.prepCtx, c, build); err != nil {
+		warnOfOldRefs(a, sysLog, err)
 	}
 	return a.prepCtx.Err()
+}
+
+func warnOfOldRefs(a *attempt, sysLog *systemLog, err error) {
+	if a.prepCtx.Err() == nil {
+		sysLog.logf("warning: branches and tags may be out of date: %v", err)
+	}
 }
 
 // fetchDepth returns the number of commits that an attempt reads, or 0 for the full history.

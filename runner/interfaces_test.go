@@ -11,6 +11,7 @@ import (
 var (
 	_ fileLister  = (*checkout.Mirrors)(nil)
 	_ repoLocator = (*checkout.Mirrors)(nil)
+	_ stager      = (*checkout.Mirrors)(nil)
 
 	_ dirEmptier      = (*executor.Docker)(nil)
 	_ imageLRU        = (*executor.Docker)(nil)

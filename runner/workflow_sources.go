@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/actions"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -45,28 +46,40 @@ func fetchedClone(job *pipeline.Job) pipeline.Clone {
 }
 
 // stageSources stages the parts of the build's commit c that a job's steps use: its actions, and its checkouts.
-func (r *Runner) stageSources(a *attempt, c fsm.Commit, root string) error {
+func (r *Runner) stageSources(a *attempt, c fsm.Commit, root string, sysLog *systemLog) error {
 	spec := a.work.Spec.StepRuntime()
 	actionsDir, checkoutDir := filepath.Join(root, jobspec.ActionsDir), filepath.Join(root, jobspec.CheckoutDir)
 	if i := slices.IndexFunc(spec.Actions, jobspec.Action.IsOwn); i >= 0 { // they share one directory
-		if err := r.checkOutInto(a, c, jobspec.Checkout{Depth: 1}, filepath.Join(actionsDir, spec.Actions[i].Dir())); err != nil {
+		dir := filepath.Join(actionsDir, spec.Actions[i].Dir())
+		if _, err := r.checkOutInto(a, c, jobspec.Checkout{Depth: 1}, dir, sysLog); err != nil {
 			return err
 		}
 	}
-	return r.stageCheckouts(a, c, checkoutDir)
+	return r.stageCheckouts(a, c, checkoutDir, sysLog)
 }
 
 // stageCheckouts creates one checkout in dir for each checkout step. own is the commit that github.sha names. A failure
 // that a retry would repeat is left to the step, which may be skipped or may run the real action.
-func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string) error {
+func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *systemLog) error {
 	var list []nativecheckout.Staged
 	for i, want := range a.work.Spec.StepRuntime().Checkouts {
 		c := own
 		if want.Head {
 			c = a.work.Commit
 		}
-		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), SHA: c.SHA, URL: c.CloneURL}
-		if err := r.checkOutInto(a, c, want, filepath.Join(dir, staged.Dir)); err != nil {
+
+		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), URL: c.CloneURL}
+		staged.Fixed = !followsOwnRef(&a.work)
+		if want.OwnRef && staged.Fixed {
+			want.Ref = ""
+		}
+
+		c, err := r.checkOutInto(a, c, want, filepath.Join(dir, staged.Dir), sysLog)
+		staged.SHA = c.SHA
+		if want.Ref != "" {
+			staged.Resolved = c.Ref
+		}
+		if err != nil {
 			if !erroredOutcome(err, fsm.CauseCheckout).Permanent {
 				return err
 			}
@@ -80,12 +93,32 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string) error {
 	return nativecheckout.WriteList(dir, list)
 }
 
-func (r *Runner) checkOutInto(a *attempt, c fsm.Commit, want jobspec.Checkout, dir string) error {
+// followsOwnRef reports whether a step that names the build's own ref gets that ref's current commit. An upload is not on
+// the remote, and a rollback would deploy the commit that it is meant to replace.
+func followsOwnRef(w *link.Work) bool {
+	return w.Commit.Bundle == "" && (w.Workflow == nil || !w.Workflow.Rollback)
+}
+
+// stager is a Checkout that can create the checkouts of steps.
+type stager interface {
+	Stage(ctx context.Context, c fsm.Commit, want jobspec.Checkout, dir string, warn func(error)) (fsm.Commit, error)
+}
+
+// checkOutInto returns the commit that it has checked out.
+func (r *Runner) checkOutInto(a *attempt, c fsm.Commit, want jobspec.Checkout, dir string, sysLog *systemLog) (fsm.Commit, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("stage a checkout: %w", err)
+		return c, fmt.Errorf("stage a checkout: %w", err)
 	}
+
+	if git, ok := r.cfg.Checkout.(stager); ok {
+		return git.Stage(a.prepCtx, c, want, dir, func(err error) { warnOfOldRefs(a, sysLog, err) })
+	}
+	if want.Ref != "" {
+		return c, fmt.Errorf("this runner's Checkout cannot look up %s", want.Ref)
+	}
+
 	clone := pipeline.Clone{Depth: want.Depth, Submodules: want.Submodules, LFS: want.LFS}
-	return r.cfg.Checkout.Checkout(a.prepCtx, c, clone, dir)
+	return c, r.cfg.Checkout.Checkout(a.prepCtx, c, clone, dir)
 }
 
 // actionEvictionSource offers the unpacked actions that no job has used recently.

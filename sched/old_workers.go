@@ -3,18 +3,30 @@ package sched
 // This file keeps a job from the workers of earlier releases that would check out the wrong commit for it, or none.
 
 import (
+	"slices"
+
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
 
 // requiredVersion returns the state version that a worker must support to run a job, or 0 if any worker can.
 func requiredVersion(s *fsm.State, j *fsm.Job) uint {
-	if j.Spec == nil || !j.Spec.Clone.Merge {
+	if j.Spec == nil {
 		return 0
 	}
 
-	if b, _ := s.Build(j.ID.Build); b.Merge.Published {
+	var namesOwnRef bool
+	if spec := j.Spec.StepRuntime(); spec != nil {
+		namesOwnRef = slices.ContainsFunc(spec.Checkouts, func(c jobspec.Checkout) bool { return c.OwnRef })
+	}
+	if !namesOwnRef && !j.Spec.Clone.Merge {
+		return 0
+	}
+
+	b, _ := s.Build(j.ID.Build)
+	if namesOwnRef && b.Commit.Bundle == "" || j.Spec.Clone.Merge && b.Merge.Published {
 		return stateversion.SafeDefaults
 	}
 	return 0

@@ -7,10 +7,15 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestOldWorkerGetsNoJobThatItCannotCheckOut(t *testing.T) {
+	withCheckout := func(c jobspec.Checkout) pipeline.Job {
+		return pipeline.Job{Runtime: &jobspec.Spec{Checkouts: []jobspec.Checkout{c}}}
+	}
+
 	for name, tt := range map[string]struct {
 		job   pipeline.Job
 		merge fsm.Merge
@@ -18,6 +23,8 @@ func TestOldWorkerGetsNoJobThatItCannotCheckOut(t *testing.T) {
 	}{
 		"own merge":          {pipeline.Job{Clone: pipeline.Clone{Merge: true}}, fsm.Merge{SHA: "m"}, false},
 		"merge of the forge": {pipeline.Job{Clone: pipeline.Clone{Merge: true}}, fsm.Merge{SHA: "m", Published: true}, true},
+		"own branch by name": {withCheckout(jobspec.Checkout{Ref: "main", OwnRef: true}), fsm.Merge{}, true},
+		"another branch":     {withCheckout(jobspec.Checkout{Ref: "pages"}), fsm.Merge{}, false}, // it runs the action
 		"head beside it":     {pipeline.Job{}, fsm.Merge{SHA: "m", Published: true}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -26,6 +33,7 @@ func TestOldWorkerGetsNoJobThatItCannotCheckOut(t *testing.T) {
 				old := workerHello(token, "old")
 				old.StateVersion = stateversion.Outcomes
 				f.dial(old)
+				synctest.Wait()
 
 				planHello := hello("planner", 1)
 				planHello.Node.PlanOnly = true

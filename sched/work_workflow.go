@@ -22,6 +22,7 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	if ofWorkflow || j.IsFollowUp() {
 		a.State, a.Needs = s.WorkflowNeeds(j)
 	}
+	a.Rollback = s.RollbackOf(j) != nil
 	if j.IsFollowUp() {
 		a.Placeholder = j.Placeholder.Workflow
 	}

@@ -5,16 +5,14 @@ package supervise
 
 import (
 	"context"
-	"encoding/base64"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
 )
 
 const (
@@ -30,6 +28,7 @@ type forgeToken struct {
 	issued    []string // oldest first; empty if the job has no token
 	renewAt   time.Time
 	expiresAt time.Time
+	checkouts *nativecheckout.Mover // nil if the job has no actions
 }
 
 // firstForgeToken gets the job's token, before any step starts. If that fails, the steps that need none still run.
@@ -72,7 +71,7 @@ func (r *run) requestForgeToken(ctx context.Context) (credential.Response, error
 	}
 	t.renewAt, t.expiresAt = time.Now().Add(response.RenewIn), response.ExpiresAt
 	if !slices.Contains(t.issued, response.Value) {
-		r.mask.Add(gitLogin(response.Value))
+		r.mask.Add(nativecheckout.Login(response.Value))
 		t.issued = append(t.issued, response.Value)
 	}
 	return response, nil
@@ -93,7 +92,7 @@ func (r *run) renewForgeToken(ctx context.Context) (replace func(string) string)
 		limited = ctx
 	}
 	if _, err := r.requestForgeToken(limited); err == nil {
-		r.renewGitCredentials(t.replacer())
+		r.renewGitCredentials()
 	} else if ctx.Err() == nil {
 		t.renewAt = time.Now().Add(min(renewalRetry, time.Until(t.expiresAt)))
 		r.log.Printf("cannot renew %s, which is valid until %s: %v", credential.ForgeTokenName, t.expiresAt.Format(time.RFC3339), err)
@@ -105,33 +104,26 @@ func (t *forgeToken) replacer() *strings.Replacer {
 	var pairs []string
 	for i := range len(t.issued) - 1 {
 		old, current := t.issued[i], t.issued[len(t.issued)-1]
-		pairs = append(pairs, old, current, gitLogin(old), gitLogin(current))
+		pairs = append(pairs, old, current, nativecheckout.Login(old), nativecheckout.Login(current))
 	}
 	return strings.NewReplacer(pairs...)
 }
 
-// gitLogin returns a token as it is in git's Authorization header.
-func gitLogin(token string) string {
-	return base64.StdEncoding.EncodeToString([]byte("x-access-token:" + token))
+func (t *forgeToken) setCheckouts(checkouts *nativecheckout.Mover) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.checkouts = checkouts
 }
 
-// renewGitCredentials updates the files in which checkout steps have persisted the token.
-func (r *run) renewGitCredentials(replacer *strings.Replacer) {
-	if r.task.runtime() == nil {
+// renewGitCredentials updates the files in which checkout steps have persisted the token. The caller holds forgeToken.mu.
+func (r *run) renewGitCredentials() {
+	t := &r.forgeToken
+	if t.checkouts == nil {
 		return
 	}
-	files, _ := filepath.Glob(filepath.Join(r.task.runtime().Temp, "git-credentials-*.config")) // the pattern is valid
-	for _, file := range files {
-		if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
-			continue
-		}
-		text, err := os.ReadFile(file)
-		if err == nil {
-			err = os.WriteFile(file, []byte(replacer.Replace(string(text))), 0o600)
-		}
-		if err != nil {
-			r.log.Printf("cannot renew the token of a checkout: %v", err)
-		}
+
+	if err := t.checkouts.ReplaceTokens(t.replacer()); err != nil {
+		r.log.Printf("cannot renew the token of a checkout: %v", err)
 	}
 }
 

@@ -23,6 +23,8 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 	}
 	job := r.task.runtime()
 	checkouts := r.newCheckoutMover()
+	r.forgeToken.setCheckouts(checkouts)
+	stops = append(stops, func() { r.removeGitCredentials(checkouts) })
 	docker := &nativedocker.Runner{Job: job, Mask: r.maskWithReports}
 	hooks.Native = func(ctx context.Context, step *steps.NativeStep) (bool, error) {
 		if handled, err := checkouts.Run(ctx, step); handled || err != nil {

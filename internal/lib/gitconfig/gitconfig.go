@@ -9,3 +9,8 @@ import "strings"
 func Quote(text string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace(text) + `"`
 }
+
+// Upstream returns the section that makes a branch track the one with its name on the remote "origin".
+func Upstream(branch string) string {
+	return "[branch " + Quote(branch) + "]\n\tremote = origin\n\tmerge = " + Quote("refs/heads/"+branch) + "\n"
+}

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/worker/permit"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // Git has what a node needs to serve the checkouts of workers.
@@ -36,10 +38,17 @@ func (g *Gateway) serveGit(w http.ResponseWriter, r *http.Request) {
 		peer.WriteError(w, err)
 		return
 	}
+
 	var serve func()
+	start := time.Now()
 	for _, c := range permitted.Checkouts { // the worker fetches the commits of several jobs at once
-		ctx, fetchErr := g.fetch(r.Context(), c)
-		if err = fetchErr; err == nil {
+		ctx, fetchErr := g.fetch(r.Context(), c, start)
+		err = fetchErr
+		if errors.Is(err, errOldRefs) { // the worker would take the mirror's refs for the remote's
+			serve = nil
+			break
+		}
+		if err == nil {
 			serve = func() { g.uploadPack(ctx, w, r, c.Commit) }
 		}
 	}
@@ -54,24 +63,35 @@ func (g *Gateway) serveGit(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// fetch returns the context with which the mirrors find the commit.
-func (g *Gateway) fetch(ctx context.Context, c permit.Checkout) (context.Context, error) {
+// errOldRefs is returned if a job checks out a branch or tag by name, and the remote does not respond.
+var errOldRefs = errors.New("cannot update the branches and tags")
+
+// fetch returns the context with which the mirrors find the commit. start is when the worker's request arrived.
+func (g *Gateway) fetch(ctx context.Context, c permit.Checkout, start time.Time) (context.Context, error) {
 	ctx, err := g.Git.WithAccess(ctx, c.Commit, c.Access)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.Git.Mirrors.EnsureFor(ctx, c.Commit, c.Build); err != nil {
-		return nil, err
+	if slices.ContainsFunc(c.Steps, jobspec.Checkout.NeedsCurrentRefs) {
+		ctx = checkout.WithScope(ctx, checkout.Scope{RefsAfter: start})
 	}
-	if c.Merge.Published { // the worker recreates any other
-		if err := g.Git.Mirrors.EnsureMerge(ctx, c.Commit, c.Merge); err != nil {
-			return nil, err
-		}
+	namesRef := slices.ContainsFunc(c.Steps, func(step jobspec.Checkout) bool { return step.Ref != "" })
+
+	fetchErr := g.Git.Mirrors.EnsureFor(ctx, c.Commit, c.Build)
+	if fetchErr == nil && c.Merge.Published { // the worker recreates any other
+		fetchErr = g.Git.Mirrors.EnsureMerge(ctx, c.Commit, c.Merge)
 	}
-	if err := g.Git.Mirrors.Refresh(ctx, c.Commit, c.Build); err != nil {
+	if fetchErr != nil && !namesRef {
+		return nil, fetchErr
+	}
+
+	switch err := g.Git.Mirrors.Refresh(ctx, c.Commit, c.Build); {
+	case err != nil && namesRef:
+		return nil, fmt.Errorf("%w: %w", errOldRefs, err)
+	case err != nil:
 		g.Log.Warn("a worker's branches and tags may be out of date", "repo", c.Commit.Repo, "error", err)
 	}
-	return ctx, nil
+	return ctx, fetchErr
 }
 
 // uploadPackTimeout equals the limit of the worker's git.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 var (
@@ -136,6 +137,8 @@ type Checkout struct {
 	Merge  fsm.Merge        `json:"merge,omitzero"`
 	Access *fsm.CloneAccess `json:"access,omitempty"` // for the node alone
 	LFS    bool             `json:"lfs,omitempty"`    // the job fetches LFS files
+	// Steps has the checkouts of the job's steps.
+	Steps []jobspec.Checkout `json:"steps,omitempty"`
 }
 
 // Checkouts returns the commits of the worker's attempts that are at a clone URL.
@@ -146,6 +149,9 @@ func (w Worker) Checkouts(cloneURL string) (all []Checkout, err error) {
 			checkout := Checkout{Build: b.ID, Commit: c, Access: access, LFS: clone(j.Spec).LFS}
 			if j.Spec.Clone.Merge {
 				checkout.Merge = b.Merge
+			}
+			if spec := j.Spec.StepRuntime(); spec != nil {
+				checkout.Steps = spec.Checkouts
 			}
 			all = append(all, checkout)
 		}

@@ -274,8 +274,8 @@ func TestCheckouts(t *testing.T) {
 		{[]string{"https://code.test/actions/checkout@v4\nwith: {ref: '${{ github.sha }}', token: '${{ secrets.T }}'}"}, []int{1}, pipeline.Clone{Depth: 1}, 0},
 		{[]string{"./x", "./x\nwith: {depth: '${{ matrix.depth }}'}"}, []int{3, 2}, pipeline.Clone{Depth: 3}, 0},
 		{[]string{"./x\nwith: {depth: '${{ env.D }}'}", "./x"}, []int{0, 3}, pipeline.Clone{}, 0},
-		{[]string{checkout + "\nwith: {ref: '${{ env.R }}', lfs: true}"}, []int{0}, pipeline.Clone{LFS: true}, 1},
-		{[]string{"actions/checkout@v9\nwith: {ref: '${{ env.R }}'}"}, []int{1}, pipeline.Clone{Depth: 1}, 0},
+		{[]string{checkout + "\nwith: {ref: '${{ env.R }}', lfs: true}"}, []int{0, 0}, pipeline.Clone{LFS: true}, 1},
+		{[]string{"actions/checkout@v9\nwith: {ref: '${{ env.R }}'}"}, []int{1, 1}, pipeline.Clone{Depth: 1}, 0},
 		{[]string{checkout + "\nwith: {repository: acme/web}"}, nil, pipeline.Clone{Depth: 1, Skip: true}, 1},
 	} {
 		var job pipeline.Job

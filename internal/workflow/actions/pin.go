@@ -226,10 +226,10 @@ func (p *pinner) add(a jobspec.Action) {
 func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step, uses jobspec.Uses) bool {
 	known, unknown := f.evaluate(step.With)
 	planned := nativecheckout.Plan(step.Uses, known, unknown, f.contexts.Get("github"))
-	if planned.Stage == nil || len(p.spec.Checkouts) == maxCheckouts {
+	if len(planned.Stage) == 0 || len(p.spec.Checkouts)+len(planned.Stage) > maxCheckouts {
 		return false
 	}
-	p.spec.Checkouts = append(p.spec.Checkouts, *planned.Stage)
+	p.spec.Checkouts = append(p.spec.Checkouts, planned.Stage...)
 	if dir := path.Join(".", known.Get("path").String()); dir != "." {
 		p.paths = append(p.paths, dir)
 	}
@@ -237,7 +237,7 @@ func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step,
 	if planned.MayNeedAction && !p.placeholder {
 		ref := p.reference(uses, step.Uses)
 		if v, err := p.resolve(ctx, ref, p.server); err != nil {
-			p.Logf("warning: %s: the step fails unless it checks out the build's own commit: %v", f.position(step), err)
+			p.Logf("warning: %s: if the node cannot supply the commit, the step needs git in its image: %v", f.position(step), err)
 		} else {
 			p.add(v.pin(ref))
 			p.spec.NodeJS = true

@@ -47,11 +47,21 @@ func (a Action) Dir() string {
 	return path.Join(repo, a.SHA)
 }
 
-// Checkout is a checkout of the build's commit that the node stages for a step.
+// Checkout is a checkout of the build's repository that the node stages for a step.
 type Checkout struct {
 	Head       bool `json:"head,omitempty"`  // the head of a pull request instead of its merge commit
 	Depth      int  `json:"depth,omitempty"` // 0 means all history
 	Submodules bool `json:"submodules,omitempty"`
 	LFS        bool `json:"lfs,omitempty"`
 	Context    bool `json:"context,omitempty"` // for image builds, and not for a checkout step
+
+	// Ref is the full or short name of a branch or tag. If it is set, the checkout has its commit at the start of the job.
+	Ref string `json:"ref,omitempty" since:"12" optional:"true"`
+	// OwnRef is true if the build's commit was pushed to Ref.
+	OwnRef bool `json:"own_ref,omitempty" since:"12" optional:"true"`
+	// Flat omits the submodules of submodules.
+	Flat bool `json:"flat,omitempty" since:"12" optional:"true"`
 }
+
+// NeedsCurrentRefs reports whether the checkout must show what earlier jobs have pushed.
+func (c Checkout) NeedsCurrentRefs() bool { return c.Ref != "" || c.Depth == 0 }

@@ -14,6 +14,8 @@ type Assignment struct {
 	// on directly, in the order in which they ended. A follow-up plan job also gets indirect ones, for the condition.
 	State States   `json:"state,omitempty"`
 	Needs []Result `json:"needs,omitempty"`
+	// Rollback is true if the job belongs to a rollback.
+	Rollback bool `json:"rollback,omitempty"`
 	// Placeholder is the job that a follow-up plan job replaces.
 	Placeholder *Spec `json:"placeholder,omitempty"`
 	// Numbering is set for the first plan job.

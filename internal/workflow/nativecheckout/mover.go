@@ -5,15 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/codepr/narwhal/internal/lib/filetree"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -23,13 +19,15 @@ type Mover struct {
 	Job *steps.Job
 	// Mask hides a value in the job's log.
 	Mask func(value string)
-	// Git runs git in a directory. It returns exec.ErrNotFound if the job has no git.
-	Git func(ctx context.Context, dir string, env []string, args ...string) error
+	// Git runs git in a directory, and returns its output. It returns exec.ErrNotFound if the job has no git.
+	Git func(ctx context.Context, dir string, env []string, args ...string) (string, error)
 
-	mu          sync.Mutex // steps of narwhal.yml can run in parallel
-	loaded      bool
-	unused      []Staged
-	credentials map[string]string // the files with a token, by the directory of their checkout
+	mu       sync.Mutex // steps of narwhal.yml can run in parallel
+	loaded   bool
+	unused   []Staged
+	cloneURL string // of the build's repository, if the node has staged a checkout
+
+	tokens tokenStore
 }
 
 // knownInputs lists the inputs of the action, up to version 7.
@@ -37,47 +35,69 @@ var knownInputs = strings.Fields(`repository ref token ssh-key ssh-known-hosts s
 	path clean filter sparse-checkout sparse-checkout-cone-mode fetch-depth fetch-tags show-progress lfs submodules
 	set-safe-directory github-server-url allow-unsafe-pr-checkout`)
 
-// Run implements steps.Hooks.Native.
+// Run implements steps.Hooks.Native. It prefers a staged checkout, then the action, and then the job's git.
 func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, err error) {
 	if !workflow.IsCheckout(step.Uses) {
 		return false, nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	in := inputs{step.Inputs}
-	dir, err := destination(step.GitHub.Get("workspace").String(), in.text("path"))
+
+	c, err := m.newCheckout(step)
 	if err != nil {
 		return true, err
 	}
-	if err := m.removeCredentials(dir); err != nil { // git would send the old token along with the new one
+	if err := m.tokens.reset(c.dir, c.server); err != nil { // git would send the old token along with the new one
 		return true, err
 	}
-	r, reason := parseRequest(step.Uses, in, step.GitHub)
-	var staged Staged
-	if reason == "" {
-		if staged, reason, err = m.take(r); err != nil {
-			return true, err
-		}
-	}
-	if reason != "" {
-		if _, ok := m.Job.Actions[step.Uses]; !ok {
-			return true, fmt.Errorf("the step needs the action %s, because %s; the action is not available, "+
-				"and the log of the plan job says if it was rejected", step.Uses, reason)
-		}
+
+	_, hasAction := m.Job.Actions[step.Uses]
+	canRunAction := hasAction && c.token != "" // it requires one, also for a public repository
+	reason := m.take(c, canRunAction)
+
+	switch {
+	case reason == "":
+	case !canRunAction && !c.hasKey && !mayRunForkCode(c.request, step.GitHub) && c.hasGit(ctx):
+		step.Printf("fetching with the job's git, because %s", reason)
+	case hasAction:
 		step.Printf("running the action, because %s", reason)
 		return false, nil
+	default:
+		return true, fmt.Errorf("the step needs the action %s, because %s; the action is not available, "+
+			"and the log of the plan job says if it was rejected", step.Uses, reason)
 	}
-	for name := range in.Fields() {
-		if !slices.Contains(knownInputs, strings.ToLower(name)) {
-			step.Printf("warning: actions/checkout has no input %q", name)
+	return true, m.checkOut(ctx, c)
+}
+
+func (m *Mover) newCheckout(step *steps.NativeStep) (*stepCheckout, error) {
+	if !m.loaded && m.Job.Checkout != "" {
+		var err error
+		if m.unused, err = readList(m.Job.Checkout); err != nil {
+			return nil, fmt.Errorf("read the list of staged checkouts: %w", err)
 		}
+		if len(m.unused) > 0 {
+			m.cloneURL = m.unused[0].URL
+		}
+		m.loaded = true
 	}
-	if err := m.checkOut(ctx, step, r, staged, dir); err != nil {
-		return true, fmt.Errorf("check out %s: %w", r.sha, err)
+
+	in := inputs{step.Inputs, newest}
+	dir, err := destination(step.GitHub.Get("workspace").String(), in.text("path"))
+	if err != nil {
+		return nil, err
 	}
-	step.Outputs["ref"], step.Outputs["commit"] = r.refOutput, r.sha
-	step.Printf("checked out %s in %s", strings.TrimSpace(r.ref+" "+r.sha), dir)
-	return true, nil
+
+	c := &stepCheckout{request: parseRequest(step.Uses, step.Inputs, step.GitHub), step: step, run: m.Git, dir: dir}
+	c.origin = c.server + "/" + c.repo
+	if c.isOwn {
+		c.origin = originURL(m.cloneURL, step.GitHub)
+	}
+
+	c.token = cmp.Or(in.text("token"), step.GitHub.Get("token").String())
+	if c.token != "" {
+		m.Mask(Login(c.token))
+	}
+	return c, nil
 }
 
 // destination returns the directory that the input "path" names.
@@ -92,96 +112,78 @@ func destination(workspace, path string) (string, error) {
 	return dir, nil
 }
 
-// take removes the checkout for a request from the unused ones. If there is none, reason says why.
-func (m *Mover) take(r request) (s Staged, reason string, err error) {
-	if !m.loaded && m.Job.Checkout != "" {
-		if m.unused, err = readList(m.Job.Checkout); err != nil {
-			return s, "", fmt.Errorf("read the list of staged checkouts: %w", err)
-		}
-		m.loaded = true
+// take gives c one of the unused checkouts. If none fits, it returns the reason.
+func (m *Mover) take(c *stepCheckout, canRunAction bool) (reason string) {
+	want, reason := sourceOf(c.request, c.step.GitHub)
+	if reason != "" {
+		return reason
 	}
-	i := bestFit(m.unused, r)
+	if want.lacksRefs && canRunAction {
+		return "it needs the branches and tags of the fork"
+	}
+
+	i := bestFit(m.unused, want)
+	if i < 0 && want.OwnRef { // the plan of an earlier state version has only the build's commit
+		i = bestFit(m.unused, want.atBuildCommit(c.step.GitHub))
+	}
 	if i < 0 {
-		return s, "its inputs were not known when the job was planned", nil
+		return "its inputs were not known when the job was planned"
 	}
-	s = m.unused[i]
+	s := m.unused[i]
 	m.unused = slices.Delete(m.unused, i, i+1)
 	if s.Error != "" {
-		return s, "the node could not stage the checkout: " + s.Error, nil
+		return "the node could not stage the checkout: " + s.Error
 	}
-	return s, "", nil
+
+	c.staged = &s
+	c.follows = want.Ref != "" && !(want.OwnRef && s.Fixed)
+	c.stagedDir = filepath.Join(m.Job.Checkout, s.Dir)
+	return ""
 }
 
-func (m *Mover) checkOut(ctx context.Context, step *steps.NativeStep, r request, s Staged, dir string) error {
-	in, from := inputs{step.Inputs}, filepath.Join(m.Job.Checkout, s.Dir)
-	git := func(args ...string) error { return m.Git(ctx, dir, step.Env, args...) }
-	if err := arrange(filepath.Join(from, ".git"), r, s, originURL(s.URL, step.GitHub)); err != nil {
-		return err
+// checkOut runs a step without the action.
+func (m *Mover) checkOut(ctx context.Context, c *stepCheckout) error {
+	step := c.step
+	for name := range step.Inputs.Fields() {
+		if !slices.Contains(knownInputs, strings.ToLower(name)) {
+			step.Printf("warning: actions/checkout has no input %q", name)
+		}
 	}
-	if err := prepare(dir, in.flag("clean", true), len(r.sha), git); err != nil {
-		return err
+
+	sha, err := c.create(ctx, m.Job.Temp)
+	if err != nil {
+		return fmt.Errorf("check out %s of %s: %w", cmp.Or(c.commit, c.ref, "the default branch"), c.repo, err)
 	}
-	if err := filetree.Move(from, dir); err != nil {
-		return err
-	}
-	if err := makeSparse(in, git); errors.Is(err, exec.ErrNotFound) {
-		step.Printf("warning: sparse-checkout needs git in the image, so all files are checked out")
-	} else if err != nil {
-		return fmt.Errorf("sparse-checkout: %w", err)
-	}
-	token := cmp.Or(in.text("token"), step.GitHub.Get("token").String())
-	if token == "" || !in.flag("persist-credentials", true) {
+
+	step.Outputs["ref"] = c.ref
+	step.Outputs["commit"] = sha
+	step.Printf("checked out %s in %s", strings.TrimSpace(c.ref+" "+sha), c.dir)
+	if c.token == "" || !c.keepsToken {
 		return nil
 	}
-	step.Post = func(context.Context) error { return m.removeCredentials(dir) }
-	return m.storeCredentials(dir, s.Dir, step.GitHub.Get("server_url").String(), token)
+
+	step.Post = func(context.Context) error { return m.tokens.reset(c.dir, c.server) }
+	return m.tokens.store(c, m.Job.Temp)
 }
 
-// emptyTrees holds the ID of git's empty tree, by the length of an ID.
-var emptyTrees = map[int]string{
-	40: "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
-	64: "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
-}
+// ReplaceTokens applies replacer to the files in which checkout steps have stored a token, also with the action.
+func (m *Mover) ReplaceTokens(replacer *strings.Replacer) error {
+	files, _ := filepath.Glob(filepath.Join(m.Job.Temp, tokenFilePrefix+"*.config")) // the pattern is valid
+	for dir := range m.tokens.checkouts() {
+		files = append(files, configFiles(dir)...)
+	}
 
-// prepare creates dir or empties it. Without clean, an earlier checkout keeps its untracked files.
-func prepare(dir string, clean bool, idLength int, git func(args ...string) error) error {
-	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return os.MkdirAll(dir, 0o777)
-	}
-	if info, err := os.Lstat(filepath.Join(dir, ".git")); !clean && err == nil && info.IsDir() {
-		// Without git, the files of the earlier commit stay. The new ones replace those with the same names.
-		if err := git("read-tree", "-u", "--reset", emptyTrees[idLength]); err != nil && !errors.Is(err, exec.ErrNotFound) {
-			return fmt.Errorf("remove the files of the earlier checkout: %w", err)
-		}
-		return os.RemoveAll(filepath.Join(dir, ".git"))
-	}
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+	var err error
+	for _, file := range files {
+		err = errors.Join(err, editFile(file, replacer.Replace))
 	}
 	return err
 }
 
-// makeSparse removes the files that the input "sparse-checkout" does not select.
-func makeSparse(in inputs, git func(args ...string) error) error {
-	var patterns []string
-	for line := range strings.Lines(in.text("sparse-checkout")) {
-		if line = strings.TrimSpace(line); line != "" {
-			patterns = append(patterns, line)
-		}
+// RemoveTokens deletes the tokens of all checkouts. A job that is stopped may not reach its post steps.
+func (m *Mover) RemoveTokens() (err error) {
+	for dir, server := range m.tokens.checkouts() {
+		err = errors.Join(err, m.tokens.reset(dir, server))
 	}
-	if len(patterns) == 0 {
-		return nil
-	}
-	mode := "--no-cone"
-	if in.flag("sparse-checkout-cone-mode", true) {
-		mode = "--cone"
-	}
-	if err := git("sparse-checkout", "init", mode); err != nil { // "set" has these options only from git 2.35
-		return err
-	}
-	return git(append([]string{"sparse-checkout", "set"}, patterns...)...)
+	return err
 }

@@ -1,9 +1,9 @@
-// Package nativecheckout runs the steps that use actions/checkout for the build's own commit, without that action, node
-// or git. The plan decides what to stage, the node stages one checkout for each such step beside the workspace, and the
-// supervisor moves it in when the step is reached.
+// Package nativecheckout runs the steps that use actions/checkout, without that action or node. The plan decides what to
+// stage, and the node stages one checkout for each such step beside the workspace. When the step is reached, the supervisor
+// gives the job's git the commands of the action, with the staged checkout in place of the remote.
 //
-// Invariant: a step runs here only if it asks for the commit of a staged checkout. The only credentials that it stores
-// are the token that the step already has.
+// Invariants: a step leaves the files, refs and configuration that its version of the action would leave; testdata/ has
+// those of the real action. The only credentials that it uses or stores are the token that the step already has.
 //
 // Start reading at Plan, and then at Mover.
 package nativecheckout
@@ -11,134 +11,139 @@ package nativecheckout
 import (
 	"cmp"
 	"math"
-	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/expr"
-	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+const (
+	branchPrefix = "refs/heads/"
+	tagPrefix    = "refs/tags/"
+	pullPrefix   = "refs/pull/"
 )
 
 // request is the meaning of a step's inputs.
 type request struct {
-	sha  string
-	head bool   // sha is the head of a pull request, and not github.sha
-	ref  string // the full name of the ref, or empty if the step names a commit
-	// refOutput is the output "ref".
-	refOutput string
+	version version
 
-	depth           int // 0 means all history
-	tags            bool
-	submodules, lfs bool
-}
+	server, repo string
+	isOwn        bool // it is the build's repository
+	// ref is a full or a short name. With a commit, it only names the commit in the checkout. Both are empty for the default
+	// branch of another repository.
+	ref, commit string
 
-// staging returns the checkout that the node must stage for r.
-func (r request) staging() jobspec.Checkout {
-	c := jobspec.Checkout{Head: r.head, Depth: r.depth, Submodules: r.submodules, LFS: r.lfs}
-	if r.tags { // only a full clone has all tags
-		c.Depth = 0
-	}
-	return c
+	depth  int // 0 means all history
+	tags   bool
+	filter string
+	sparse []string
+	cone   bool
+
+	submodules, nested, lfs bool
+	clean, keepsToken       bool
+	hasKey                  bool
 }
 
 // inputs is the evaluated "with" of a step.
-type inputs struct{ expr.Value }
+type inputs struct {
+	expr.Value
+	version version
+}
 
-func (in inputs) text(name string) string { return strings.TrimSpace(in.Get(name).String()) }
+func (in inputs) text(name string) string {
+	if !in.version.has(laterInputs[name]) {
+		return ""
+	}
+	return strings.Trim(in.Get(name).String(), " \t\n\v\f\r") // the name of a ref may have other spaces
+}
 
+// flag returns a Boolean input.
 func (in inputs) flag(name string, byDefault bool) bool {
 	return strings.EqualFold(in.text(name), "true") || byDefault && in.text(name) == ""
 }
 
-// parseRequest returns the request of a step. If the step needs the real action, reason says why.
-func parseRequest(uses string, in inputs, github expr.Value) (r request, reason string) {
-	server := strings.TrimSuffix(in.text("github-server-url"), "/")
-	switch {
-	case in.text("ssh-key") != "":
-		return r, "it has an ssh-key"
-	case server != "" && !strings.EqualFold(server, github.Get("server_url").String()):
-		return r, "it names another server"
+var commitID = lazyregexp.New(`^[0-9a-fA-F]{40}([0-9a-fA-F]{24})?$`)
+
+func isCommit(ref string) bool { return commitID.MatchString(ref) }
+
+// parseRequest returns the request of a step.
+func parseRequest(uses string, with, github expr.Value) request {
+	in := inputs{with, versionOf(uses)}
+	ownServer, ownRepo := github.Get("server_url").String(), github.Get("repository").String()
+	_, namesPersist := with.Lookup("persist-credentials") // an empty value is false
+
+	r := request{
+		version: in.version,
+		server:  cmp.Or(strings.TrimSuffix(in.text("github-server-url"), "/"), ownServer),
+		repo:    cmp.Or(in.text("repository"), ownRepo),
+		ref:     in.text("ref"),
+
+		depth:  in.depth(),
+		tags:   in.flag("fetch-tags", false),
+		filter: in.text("filter"),
+		cone:   in.flag("sparse-checkout-cone-mode", true),
+
+		nested:     strings.EqualFold(in.text("submodules"), "recursive"),
+		lfs:        in.flag("lfs", false),
+		clean:      in.flag("clean", true),
+		keepsToken: in.flag("persist-credentials", !namesPersist),
+		hasKey:     in.text("ssh-key") != "",
 	}
-	r, ok := ownCommit(in.text("repository"), in.text("ref"), github)
-	if !ok {
-		return r, "it asks for a commit other than the build's"
-	}
-	r.depth = 1
-	if _, version, _ := strings.Cut(uses, "@"); version == "v1" || strings.HasPrefix(version, "v1.") {
-		r.depth = 0
-	}
-	if text := in.text("fetch-depth"); text != "" {
-		r.depth = 0 // as in the action, for a value that is negative or no number
-		if n := expr.Str(text).Float(); n >= 1 && n < math.MaxInt32 {
-			r.depth = int(n)
+	r.isOwn = strings.EqualFold(r.server, ownServer) && strings.EqualFold(r.repo, ownRepo)
+	r.submodules = r.nested || in.flag("submodules", false)
+
+	for line := range strings.Lines(in.text("sparse-checkout")) {
+		if line = strings.TrimSpace(line); line != "" {
+			r.sparse = append(r.sparse, line)
 		}
 	}
-	r.tags, r.lfs = in.flag("fetch-tags", false), in.flag("lfs", false)
-	r.submodules = in.flag("submodules", false) || strings.EqualFold(in.text("submodules"), "recursive")
-	return r, ""
-}
 
-// ownCommit returns the commit and the ref that a step selects. ok is false unless that is github.sha, or the head of the
-// build's pull request.
-func ownCommit(repo, ref string, github expr.Value) (r request, ok bool) {
-	sha, ownRef := github.Get("sha").String(), github.Get("ref").String()
-	pull := github.Get("event", "pull_request")
-	headSHA, headRef := pull.Get("head", "sha").String(), "refs/heads/"+github.Get("head_ref").String()
-	repo = cmp.Or(repo, github.Get("repository").String())
-	isOwn := strings.EqualFold(repo, github.Get("repository").String())
-	isHead := headSHA != "" && strings.EqualFold(repo, pull.Get("head", "repo", "full_name").String())
-	head := request{sha: headSHA, head: headSHA != sha, refOutput: ref}
 	switch {
-	case isOwn && ref == "":
-		return request{sha: sha, ref: ownRef, refOutput: ownRef}, true
-	case isOwn && strings.EqualFold(ref, sha):
-		return request{sha: sha}, true
-	case isOwn && namesRef(ref, ownRef):
-		return request{sha: sha, ref: ownRef, refOutput: ref}, true
-	case headSHA == "", pull.Get("merged").Truthy() && headSHA != sha: // the result of a squash does not contain the head
-		return r, false
-	case (isOwn || isHead) && strings.EqualFold(ref, headSHA):
-		head.refOutput = ""
-	case isOwn && ref == "refs/pull/"+pull.Get("number").String()+"/head":
-		head.ref = ref
-	case isHead && namesRef(ref, headRef):
-		head.ref = headRef
-	default:
-		return r, false
+	case r.ref == "" && r.isOwn:
+		r.ref = github.Get("ref").String()
+		r.commit = github.Get("sha").String()
+	case isCommit(r.ref):
+		r.commit = strings.ToLower(r.ref)
+		r.ref = ""
 	}
-	return head, true
+	return r
 }
 
-// namesRef reports whether name is the full or the short name of a ref.
-func namesRef(name, full string) bool {
-	return name != "" && (name == full || "refs/heads/"+name == full || "refs/tags/"+name == full)
+// depth returns the input "fetch-depth". As in the action, a value that is negative or no number means all history.
+func (in inputs) depth() int {
+	text := in.text("fetch-depth")
+	if text == "" && in.version.has(sinceScript) {
+		return 1
+	}
+
+	if n := expr.Str(text).Float(); n >= 1 && n < math.MaxInt32 {
+		return int(n)
+	}
+	return 0
 }
 
-// Planned says how a step can run.
-type Planned struct {
-	// Stage is the checkout to stage, or nil if the step needs the real action.
-	Stage *jobspec.Checkout
-	// MayNeedAction is true if the step may turn out to need the real action, although Stage is set.
-	MayNeedAction bool
+// isShort reports whether the request has the short name of a branch or tag.
+func (r request) isShort() bool { return r.ref != "" && !strings.HasPrefix(r.ref, "refs/") }
+
+// namesBranchOrTag reports whether the request is for the current commit of a branch or tag.
+func (r request) namesBranchOrTag() bool {
+	return r.commit == "" && (r.isShort() || strings.HasPrefix(r.ref, branchPrefix) || strings.HasPrefix(r.ref, tagPrefix))
 }
 
-// Plan decides what to stage for a step that Matches. known has the inputs that can be evaluated before the job runs, and
-// unknown names the others in lower case.
-func Plan(uses string, known expr.Value, unknown []string, github expr.Value) Planned {
-	isUnknown := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(unknown, name) })
-	}
-	in := inputs{known}
-	r, reason := parseRequest(uses, in, github)
-	if reason != "" {
-		return Planned{}
-	}
-	if isUnknown("fetch-depth", "fetch-tags") {
-		r.depth = 0
-	}
-	// The step's token may have access to submodules and LFS files that the node cannot read.
-	ownToken := (r.submodules || r.lfs) && (isUnknown("token") || in.text("token") != "")
-	return Planned{
-		Stage:         new(r.staging()),
-		MayNeedAction: ownToken || isUnknown("repository", "ref", "submodules", "lfs", "ssh-key", "github-server-url"),
-	}
+// names reports whether the request has the full or the short name of a ref.
+func (r request) names(full string) bool {
+	return r.ref != "" && (r.ref == full || branchPrefix+r.ref == full || tagPrefix+r.ref == full)
 }
+
+// localRef returns the name that a remote's ref has in the checkout.
+func localRef(ref string) string {
+	if branch, ok := strings.CutPrefix(ref, branchPrefix); ok {
+		return remoteBranchPrefix + branch
+	}
+	if pull, ok := strings.CutPrefix(ref, pullPrefix); ok {
+		return "refs/remotes/pull/" + pull
+	}
+	return ref
+}
+
+const remoteBranchPrefix = "refs/remotes/origin/"

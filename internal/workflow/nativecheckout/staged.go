@@ -16,6 +16,10 @@ type Staged struct {
 	Dir string `json:"dir"` // its name in the directory of the checkouts
 	SHA string `json:"sha"`
 	URL string `json:"url,omitempty"` // of its remote
+	// Resolved is the full name of Ref on the remote. It is empty if the build's commit takes the place of Ref.
+	Resolved string `json:"resolved,omitempty"`
+	// Fixed is true if a step that names the build's own ref gets the build's commit.
+	Fixed bool `json:"fixed,omitempty"`
 	// Error, if set, is the reason why the node could not create it.
 	Error string `json:"error,omitempty"`
 }
@@ -42,15 +46,21 @@ func readList(dir string) (list []Staged, err error) {
 	return list, err
 }
 
-// bestFit returns the index of the checkout for a request, or -1. One with all history serves any depth.
-func bestFit(list []Staged, r request) int {
-	want, best := r.staging(), -1
+// bestFit returns the index of the checkout for a source, or -1. One with all history serves any depth.
+func bestFit(list []Staged, want source) int {
+	best := -1
 	for i, s := range list {
+		hasCommit := s.Ref == "" && s.SHA == want.sha
+		if want.Ref != "" {
+			hasCommit = want.Ref == s.Ref || want.Ref == s.Resolved
+		}
+		hasFiles := !s.Context && s.Submodules == want.Submodules && s.LFS == want.LFS && (!s.Flat || want.Flat)
+
 		switch {
-		case s.Context || s.SHA != r.sha || s.Submodules != want.Submodules || s.LFS != want.LFS:
-		case s.Depth == want.Depth:
+		case !hasCommit || !hasFiles:
+		case s.Depth == want.Depth && s.Flat == want.Flat:
 			return i
-		case s.Depth == 0:
+		case s.Depth == want.Depth || s.Depth == 0:
 			best = i
 		}
 	}

@@ -220,7 +220,7 @@ func (e buildError) Error() string { return e.Message }
 
 func (r *runner) callNative(ctx context.Context, c *call, with expr.Value) (handled bool, err error) {
 	step := &NativeStep{
-		Uses: c.Uses, Inputs: with, GitHub: c.scope.Contexts.Get("github"), Outputs: c.outputs,
+		Uses: c.Uses, Inputs: with, GitHub: c.scope.Contexts.Get("github"), Outputs: c.outputs, First: r.unstarted,
 		Printf: func(format string, args ...any) {
 			r.echo(c, r.describeUse(c, with)) // not before, because the hook may decline the step
 			r.println(fmt.Sprintf(format, args...))

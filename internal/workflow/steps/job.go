@@ -72,6 +72,8 @@ type NativeStep struct {
 	// GitHub is the github context, with workspace and token.
 	GitHub expr.Value
 	Env    []string // the environment that a process of the step would get
+	// First is true only if no other step of the job has run.
+	First bool
 	// Printf writes a line to the step's log.
 	Printf func(format string, args ...any)
 

@@ -38,6 +38,8 @@ type runner struct {
 	posts  []*step    // the job's own steps that have a post step, in the order in which they started
 	total  int        // the job's own steps that are known so far
 	result Result     // the first failure
+	// unstarted is true until a step has ended. It is false in a Session, which does not see all steps.
+	unstarted bool
 
 	exported       map[string]string // the variables from GITHUB_ENV; nil except for a Single
 	usedContainers *sync.Map         // the names of those in which a Docker action has run
@@ -60,6 +62,7 @@ const (
 // counts as canceled.
 func Run(ctx context.Context, job *Job, cfg Config) Outcome {
 	r := &runner{Config: cfg, job: job, jobCtx: ctx, result: success, actions: make(map[string]*workflow.Action)}
+	r.unstarted = true
 	if err := r.setUp(); err != nil {
 		return Outcome{Result: failure(job.Program.File + ": " + err.Error())}
 	}

@@ -99,6 +99,7 @@ func (r *runner) execute(ctx context.Context, c *call) (res Result) {
 		stepCtx, cancel := r.Host.WithTimeout(ctx, r.timeout(c))
 		defer cancel()
 		res = r.dispatch(stepCtx, c)
+		r.unstarted = false
 		// A step cannot excuse the end of the job, or the timeout of the composite action that contains it.
 		res.Allowed = res.Status == fsm.Failed && !res.canceled && ctx.Err() == nil && r.continuesOnError(c)
 	}

@@ -98,6 +98,7 @@ func (l pipedLeader) stream(ctx context.Context, session link.Session) error {
 // would build the remote's commit. With a base commit, path filters would not always match.
 type checkoutFacts struct {
 	site    origin.Site
+	base    string // the base branch of a pull request
 	baseSHA string
 	refused jobspec.DockerRefusals
 }
@@ -119,6 +120,12 @@ func (s factStream) Recv() (*link.Down, error) {
 			run := &a.Work.Workflow.Run
 			run.ServerURL, run.APIURL, run.Repository = s.site.WebURL, s.site.APIURL, s.site.Path
 			run.BaseSHA, a.Work.Workflow.Actions.Refused = s.baseSHA, s.refused
+		}
+
+		// The checkout of a pull request then has its base branch.
+		if w := a.Work; w != nil && w.Kind == fsm.KindRun && w.Commit.Event == fsm.EventPullRequest && s.baseSHA != "" {
+			w.Commit.Base = s.base
+			w.Commit.Before = s.baseSHA
 		}
 	}
 	return down, nil

@@ -19,9 +19,13 @@ func (r *localRun) parentCommit(ctx context.Context) string {
 	return r.git(ctx, "rev-parse", "--verify", "--quiet", rev)
 }
 
-// baseCommit returns the commit at which HEAD left the base branch of a pull request, or "" if there is no such branch.
-func (r *localRun) baseCommit(ctx context.Context) string {
-	branch := cmp.Or(r.cfg.Simulation.Base, r.defaultBranch(ctx), "main")
+// baseBranch returns the base branch of a pull request.
+func (r *localRun) baseBranch(ctx context.Context) string {
+	return cmp.Or(r.cfg.Simulation.Base, r.defaultBranch(ctx), "main")
+}
+
+// baseCommit returns the commit at which HEAD left a branch, or "" if there is no such branch.
+func (r *localRun) baseCommit(ctx context.Context, branch string) string {
 	if sha := r.git(ctx, "merge-base", "refs/remotes/origin/"+branch, "HEAD"); sha != "" {
 		return sha
 	}

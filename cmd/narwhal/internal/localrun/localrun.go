@@ -216,7 +216,8 @@ func (r *localRun) openWorker(ctx context.Context) error {
 		Identity: id, Name: "here", Version: r.cfg.Version, DataDir: r.dataDir,
 		SuspectAfter: link.DefaultSuspect, LostAfter: link.DefaultLost, LogLimit: 1 << 30,
 	}
-	facts := checkoutFacts{r.site(ctx), r.baseCommit(ctx), dockerRefusals(r.cfg.Allow)}
+	base := r.baseBranch(ctx)
+	facts := checkoutFacts{r.site(ctx), base, r.baseCommit(ctx, base), dockerRefusals(r.cfg.Allow)}
 	r.worker, err = worker.New(cfg, node, worker.Deps{
 		Leader:  pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID), facts},
 		Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,

@@ -1,0 +1,50 @@
+package runner
+
+import (
+	"context"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// stagingCheckout records the ref that it was asked to look up.
+type stagingCheckout struct {
+	*fakeCheckout
+	ref string
+}
+
+func (s *stagingCheckout) Stage(_ context.Context, c fsm.Commit, want jobspec.Checkout, _ string, _ func(error)) (fsm.Commit, error) {
+	s.ref = want.Ref
+	return c, nil
+}
+
+func TestOnlyRollbacksAndUploadsKeepTheirCommitForTheirRef(t *testing.T) {
+	own, other := jobspec.Checkout{Ref: "main", OwnRef: true}, jobspec.Checkout{Ref: "pages"}
+	for name, tt := range map[string]struct {
+		step     jobspec.Checkout
+		rollback bool
+		bundle   string
+		want     string
+	}{
+		"push":                   {own, false, "", "main"},
+		"rollback":               {own, true, "", ""},
+		"upload":                 {own, false, "digest", ""},
+		"rollback, other branch": {other, true, "", "pages"},
+	} {
+		work := link.Work{
+			Commit: commit(), Workflow: &jobspec.Assignment{Rollback: tt.rollback},
+			Spec: &pipeline.Job{Workflow: &jobspec.Spec{Checkouts: []jobspec.Checkout{tt.step}}},
+		}
+		work.Commit.Bundle = tt.bundle
+
+		git := &stagingCheckout{ref: "not staged"}
+		r := &Runner{cfg: Config{Checkout: git}}
+		err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, work.Commit, t.TempDir(), &systemLog{})
+		if err != nil || git.ref != tt.want {
+			t.Errorf("%s: the node looked up %q, error %v; want %q", name, git.ref, err, tt.want)
+		}
+	}
+}

@@ -221,6 +221,6 @@ func (j *job) describe(step *steps.NativeStep, dir string) []string {
 	text += "files with the token at the end: " + j.sh(dir, "grep -rl "+Login(token)+" . "+j.Job.Temp+" | wc -l") + "\n"
 
 	text = partialClone.ReplaceAllString(tokenFileID.ReplaceAllString(text, tokenFilePrefix+"ID"), "")
-	text = strings.NewReplacer(j.server.URL, "SERVER", j.workspace, "WORKSPACE", j.Job.Temp, "TEMP", Login(token), "LOGIN").Replace(text)
-	return slices.Collect(strings.Lines(text))
+	names := strings.NewReplacer(j.server.URL, "SERVER", j.workspace, "WORKSPACE", j.Job.Temp, "TEMP", Login(token), "LOGIN")
+	return slices.Collect(strings.Lines(names.Replace(text)))
 }

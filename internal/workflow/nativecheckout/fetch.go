@@ -166,6 +166,15 @@ func (c *stepCheckout) fetchStaged(ctx context.Context, temp string) (err error)
 		return fmt.Errorf("read the staged checkout: %w", err)
 	}
 
+	// The tag of a rollback or an upload may point to another commit.
+	if ref := c.stagedRef(); c.staged.Fixed && !c.follows && strings.HasPrefix(ref, tagPrefix) {
+		if sha, _ := c.run(ctx, remote, c.env(), "--git-dir=.", "rev-parse", ref+"^{commit}"); sha != c.staged.SHA {
+			if err := writeFiles(remote, map[string]string{ref: c.staged.SHA}); err != nil {
+				return err
+			}
+		}
+	}
+
 	var options []string
 	if c.depth == 0 && isFile(filepath.Join(remote, "shallow")) { // the real remote, or an upload, lacks history
 		options = append(options, "--update-shallow")

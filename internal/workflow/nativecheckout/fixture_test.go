@@ -192,7 +192,9 @@ func (j *job) sha(rev string) string { return j.onRemote("git rev-parse " + rev 
 
 // setEvent makes the job one of a "push" of main, a "tag", a "pull" request, or one from a "fork".
 func (j *job) setEvent(kind string) {
-	ref := map[string]string{"push": "refs/heads/main", "tag": "refs/tags/v3", "pull": "refs/pull/7/merge", "fork": "refs/pull/8/merge"}[kind]
+	ref := map[string]string{
+		"push": "refs/heads/main", "tag": "refs/tags/v3", "pull": "refs/pull/7/merge", "fork": "refs/pull/8/merge",
+	}[kind]
 	j.github = expr.Strings(map[string]string{
 		"repository": "acme/api", "server_url": j.server.URL, "workspace": j.workspace, "token": token,
 		"ref": ref, "sha": j.sha(ref), "event_name": "push",

@@ -101,6 +101,20 @@ func TestRefStaysAtTheCommitOfTheBuild(t *testing.T) {
 		j.want("git log -1 --format=%s main", "three")
 	})
 
+	for _, inputs := range []string{"", "ref=refs/tags/v3"} {
+		t.Run("moved tag "+inputs, func(t *testing.T) {
+			j := newJob(t)
+			j.uses = "actions/checkout@v7"
+			j.setEvent("tag")
+			j.onRemote("git tag -fam v3 v3 v2")
+			j.stage("fetch-depth=0")
+			j.editStaged(func(s *Staged) { s.Fixed = true })
+
+			j.run(inputs)
+			j.want("git log -1 --format=%s; git describe --tags", "three v3")
+		})
+	}
+
 	t.Run("fork", func(t *testing.T) {
 		j := newJob(t)
 		j.setEvent("fork")

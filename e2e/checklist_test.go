@@ -174,7 +174,8 @@ func (s *workflowSuite) testChecklistPage(t *testing.T) {
 
 	b.do(chromedp.Navigate(base + "/settings/repos"))
 	b.submit("add-repo", "clone_url", s.fake.CloneURL(r.path))
-	b.awaitTextIn("#runs-here", movedCheck)
+	b.awaitTextIn("#runs-here", "ci/deploy/ship")
+	b.awaitTextIn("#checklist", movedCheck)
 	b.awaitTextIn("#stays", "job ci/windows")
 	b.screenshots(dir, "checklist")
 

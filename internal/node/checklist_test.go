@@ -56,7 +56,7 @@ jobs:
 	settings: map[string]string{"skip-workflows": "skipped.yml"},
 	texts: []string{
 		"[push main push release/** tag v[0-9]+.[0-9]+ pull_request pull_request closed merge_group schedule " +
-			"workflow_dispatch release issue_comment workflow_run] [test]",
+			"workflow_dispatch release issue_comment workflow_run] [ci/test]",
 		"discussion is not supported", "job ci/windows:", "a step of ci/test: actions/attest", "skip-workflows turns it off",
 	},
 }, {

@@ -182,6 +182,9 @@ func (c *stepCheckout) fetchStaged(ctx context.Context, temp string) (err error)
 	return c.fetchFrom(ctx, remote, c.refspecs(), options...)
 }
 
+// quickPacking makes git search for no new deltas, and compress little. The pack does not cross a network.
+const quickPacking = "\n[pack]\n\twindow = 0\n\tcompression = 1\n"
+
 // writeRemote fills dir with a repository that has the objects of the staged checkout, under the remote's names.
 func (c *stepCheckout) writeRemote(dir string) error {
 	from := filepath.Join(c.stagedDir, ".git")
@@ -192,6 +195,10 @@ func (c *stepCheckout) writeRemote(dir string) error {
 		if err := filetree.Copy(filepath.Join(from, name), filepath.Join(dir, name)); err != nil {
 			return err
 		}
+	}
+
+	if err := editFile(filepath.Join(dir, "config"), func(old string) string { return old + quickPacking }); err != nil {
+		return err
 	}
 
 	data, err := os.ReadFile(filepath.Join(from, "packed-refs"))

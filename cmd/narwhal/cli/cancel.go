@@ -19,8 +19,8 @@ func cancelCommand() *cobra.Command {
 		Use:   "cancel BUILD | JOB",
 		Short: "Cancel a build, one of its workflows or one job",
 		Long: `Cancel a build, one of its workflows or one job. If you cancel a job, the jobs
-that require it to pass are canceled too. The others continue, and the build does
-not pass.
+that require it to pass are canceled too. The others continue, and the build
+does not pass.
 
 The command does not wait for running jobs to stop; use "narwhal build --wait
 BUILD" for that.`,

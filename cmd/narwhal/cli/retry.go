@@ -22,7 +22,7 @@ func retryCommand() *cobra.Command {
 	var fromStep, workflow string
 	cmd := &cobra.Command{
 		Use:   "retry BUILD | JOB",
-		Short: "Run a build again, or only its failed jobs, one workflow or one job",
+		Short: "Run a build again, or only some of its jobs",
 		Long: `Start a new build of the same commit and print its number. The new build has the
 same inputs unless you change them.
 

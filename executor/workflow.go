@@ -93,6 +93,9 @@ func (t Task) addWorkflow(spec *supervise.Task, attemptDir string) error {
 	}
 	job, root := *t.workflow, jobspec.Root(t.Work.Spec.Workflow, attemptDir, spec.Dir)
 	job.Root, job.Checkout = root, filepath.Join(root, jobspec.CheckoutDir)
+	if t.Work.Workflow != nil {
+		job.OwnRef = t.Work.Workflow.OwnRef
+	}
 	job.Temp, job.ToolCache = filepath.Join(root, workflowTempDir), filepath.Join(root, workflowToolDir)
 	job.Docker.NoBuilder = "this node runs jobs as plain processes; run the job on a node with Docker" // unless describeDocker runs
 	job.Actions = make(map[string]string)

@@ -24,6 +24,8 @@ type Outcome struct {
 
 	// DeletedArtifacts holds the IDs of the artifacts of other jobs that a workflow's job has deleted or overwritten.
 	DeletedArtifacts []uint64 `json:"deleted_artifacts,omitempty" since:"11"`
+	// Commits holds the last commits that the steps have created in their checkouts.
+	Commits []string `json:"commits,omitempty" since:"12" optional:"true"`
 
 	Coverage   *Coverage              `json:"coverage,omitempty" since:"11" optional:"true"`
 	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty" since:"11" optional:"true"`

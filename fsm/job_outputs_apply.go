@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -20,6 +21,15 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 	if j.Spec.Generate == nil || o.Status != Passed {
 		o.Generated = nil
 	}
+
+	const maxSHA = 64
+	j.Commits = nil
+	for _, sha := range o.Commits[:min(len(o.Commits), jobspec.MaxCommits)] { // the job can write its own outcome
+		if len(sha) <= maxSHA {
+			j.Commits = append(j.Commits, sha)
+		}
+	}
+
 	outputs, summaries := pipeline.OutputBytes(o.Outputs)+len(o.Generated), len(o.Summary)
 	if outputs+summaries == 0 {
 		return o

@@ -16,7 +16,6 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/actions"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
-	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -69,8 +68,7 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 		}
 
 		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), URL: c.CloneURL}
-		staged.Fixed = !followsOwnRef(&a.work)
-		if want.OwnRef && staged.Fixed {
+		if want.OwnRef && a.work.Workflow != nil && a.work.Workflow.OwnRef.KeepsCommit() {
 			want.Ref = ""
 		}
 
@@ -91,12 +89,6 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 		return nil
 	}
 	return nativecheckout.WriteList(dir, list)
-}
-
-// followsOwnRef reports whether a step that names the build's own ref gets that ref's current commit. An upload is not on
-// the remote, and a rollback would deploy the commit that it is meant to replace.
-func followsOwnRef(w *link.Work) bool {
-	return w.Commit.Bundle == "" && (w.Workflow == nil || !w.Workflow.Rollback)
 }
 
 // stager is a Checkout that can create the checkouts of steps.

@@ -21,24 +21,23 @@ func (s *stagingCheckout) Stage(_ context.Context, c fsm.Commit, want jobspec.Ch
 	return c, nil
 }
 
-func TestOnlyRollbacksAndUploadsKeepTheirCommitForTheirRef(t *testing.T) {
+func TestNodeLooksUpTheOwnRefOnlyIfItsRuleAllows(t *testing.T) {
 	own, other := jobspec.Checkout{Ref: "main", OwnRef: true}, jobspec.Checkout{Ref: "pages"}
 	for name, tt := range map[string]struct {
-		step     jobspec.Checkout
-		rollback bool
-		bundle   string
-		want     string
+		step jobspec.Checkout
+		rule jobspec.RefRule
+		want string
 	}{
-		"push":                   {own, false, "", "main"},
-		"rollback":               {own, true, "", ""},
-		"upload":                 {own, false, "digest", ""},
-		"rollback, other branch": {other, true, "", "pages"},
+		"push":                      {own, jobspec.RefRule{}, "main"},
+		"rollback":                  {own, jobspec.RefRule{Fixed: true}, ""},
+		"rollback, other branch":    {other, jobspec.RefRule{Fixed: true}, "pages"},
+		"deployment":                {own, jobspec.RefRule{Guarded: true}, ""},
+		"deployment after a commit": {own, jobspec.RefRule{Guarded: true, Commits: []string{"c"}}, "main"},
 	} {
 		work := link.Work{
-			Commit: commit(), Workflow: &jobspec.Assignment{Rollback: tt.rollback},
+			Commit: commit(), Workflow: &jobspec.Assignment{OwnRef: tt.rule},
 			Spec: &pipeline.Job{Workflow: &jobspec.Spec{Checkouts: []jobspec.Checkout{tt.step}}},
 		}
-		work.Commit.Bundle = tt.bundle
 
 		git := &stagingCheckout{ref: "not staged"}
 		r := &Runner{cfg: Config{Checkout: git}}

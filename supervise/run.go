@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/apiproxy"
 	"github.com/codepr/narwhal/internal/workflow/commands"
+	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/joblog"
@@ -37,6 +38,8 @@ type run struct {
 	stopper *stopper
 	since   time.Time
 	pids    pidCounter // read before the first step, if killLeftovers needs it
+
+	checkouts *nativecheckout.Mover // nil in a job without actions
 
 	hasSecrets bool // the job may have secrets
 	restored   int  // number of steps that were restored from a checkpoint
@@ -181,6 +184,7 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 		Status: res.status, Cause: res.cause, ExitCode: res.exitCode, Message: r.mask.String(res.message), Steps: r.results,
 		Warnings: r.warnings, BuildCache: r.buildCache.usage,
 	}
+	o.Commits = nativecheckout.CreatedCommits(append(r.checkouts.Dirs(), r.task.Dir))
 	r.values.addTo(&o)
 	r.maskEarlierValues(&o)
 	for _, s := range r.results {

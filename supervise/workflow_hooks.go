@@ -23,6 +23,7 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 	}
 	job := r.task.runtime()
 	checkouts := r.newCheckoutMover()
+	r.checkouts = checkouts
 	r.forgeToken.setCheckouts(checkouts)
 	stops = append(stops, func() { r.removeGitCredentials(checkouts) })
 	docker := &nativedocker.Runner{Job: job, Mask: r.maskWithReports}

@@ -12,10 +12,9 @@ type Assignment struct {
 
 	// State and Needs are set for a job of a workflow, and for a follow-up plan job. Needs has all jobs that it depends
 	// on directly, in the order in which they ended. A follow-up plan job also gets indirect ones, for the condition.
-	State States   `json:"state,omitempty"`
-	Needs []Result `json:"needs,omitempty"`
-	// Rollback is true if the job belongs to a rollback.
-	Rollback bool `json:"rollback,omitempty"`
+	State  States   `json:"state,omitempty"`
+	Needs  []Result `json:"needs,omitempty"`
+	OwnRef RefRule  `json:"own_ref,omitzero"`
 	// Placeholder is the job that a follow-up plan job replaces.
 	Placeholder *Spec `json:"placeholder,omitempty"`
 	// Numbering is set for the first plan job.
@@ -28,6 +27,23 @@ type Assignment struct {
 	Actions ActionSettings `json:"actions,omitzero"`
 	Skip    SkipList       `json:"skip,omitempty"`
 }
+
+// RefRule limits the commit that a checkout step gets if it names the build's own branch or tag. The zero value allows
+// the ref's current commit, as the action does.
+type RefRule struct {
+	// Fixed allows only the build's commit. A rollback would otherwise deploy the commit that it is meant to replace.
+	Fixed bool `json:"fixed,omitempty"`
+	// Guarded also allows the commits that the build has created. Nobody has approved or tested those of other pushes.
+	Guarded bool `json:"guarded,omitempty"`
+	// Commits has those that earlier jobs have created, if Guarded is set.
+	Commits []string `json:"commits,omitempty"`
+}
+
+// KeepsCommit reports whether the rule allows only the build's commit.
+func (r RefRule) KeepsCommit() bool { return r.Fixed || r.Guarded && len(r.Commits) == 0 }
+
+// MaxCommits limits the commits that one job reports as its own.
+const MaxCommits = 8
 
 // SkipList holds the patterns of the setting skip-workflows.
 type SkipList []string

@@ -167,7 +167,7 @@ func (c *stepCheckout) fetchStaged(ctx context.Context, temp string) (err error)
 	}
 
 	// The tag of a rollback or an upload may point to another commit.
-	if ref := c.stagedRef(); c.staged.Fixed && !c.follows && strings.HasPrefix(ref, tagPrefix) {
+	if ref := c.stagedRef(); (c.rule.Fixed || c.keepsCommit) && !c.follows && strings.HasPrefix(ref, tagPrefix) {
 		if sha, _ := c.run(ctx, remote, c.env(), "--git-dir=.", "rev-parse", ref+"^{commit}"); sha != c.staged.SHA {
 			if err := writeFiles(remote, map[string]string{ref: c.staged.SHA}); err != nil {
 				return err

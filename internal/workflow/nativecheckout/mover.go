@@ -47,6 +47,7 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 	if err != nil {
 		return true, err
 	}
+	m.applyRule(c)
 	if err := m.tokens.reset(c.dir, c.server); err != nil { // git would send the old token along with the new one
 		return true, err
 	}
@@ -54,6 +55,9 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 	_, hasAction := m.Job.Actions[step.Uses]
 	canRunAction := hasAction && c.token != "" // it requires one, also for a public repository
 	reason := m.take(c, canRunAction)
+	if reason != "" && c.keepsCommit {
+		c.requestBuildCommit()
+	}
 
 	switch {
 	case reason == "":
@@ -136,7 +140,7 @@ func (m *Mover) take(c *stepCheckout, canRunAction bool) (reason string) {
 	}
 
 	c.staged = &s
-	c.follows = want.Ref != "" && !(want.OwnRef && s.Fixed)
+	c.follows = want.Ref != "" && !c.keepsCommit
 	c.stagedDir = filepath.Join(m.Job.Checkout, s.Dir)
 	return ""
 }

@@ -90,10 +90,8 @@ func TestRefStaysAtTheCommitOfTheBuild(t *testing.T) {
 	t.Run("rollback", func(t *testing.T) {
 		j := newJob(t)
 		j.stage("ref=main")
-		j.editStaged(func(s *Staged) {
-			s.Resolved = ""
-			s.Fixed = true
-		})
+		j.editStaged(func(s *Staged) { s.Resolved = "" })
+		j.Job.OwnRef.Fixed = true
 
 		j.onRemote(bump)
 		j.started = true
@@ -108,7 +106,7 @@ func TestRefStaysAtTheCommitOfTheBuild(t *testing.T) {
 			j.setEvent("tag")
 			j.onRemote("git tag -fam v3 v3 v2")
 			j.stage("fetch-depth=0")
-			j.editStaged(func(s *Staged) { s.Fixed = true })
+			j.Job.OwnRef.Fixed = true
 
 			j.run(inputs)
 			j.want("git log -1 --format=%s; git describe --tags", "three v3")

@@ -18,8 +18,6 @@ type Staged struct {
 	URL string `json:"url,omitempty"` // of its remote
 	// Resolved is the full name of Ref on the remote. It is empty if the build's commit takes the place of Ref.
 	Resolved string `json:"resolved,omitempty"`
-	// Fixed is true if a step that names the build's own ref gets the build's commit.
-	Fixed bool `json:"fixed,omitempty"`
 	// Error, if set, is the reason why the node could not create it.
 	Error string `json:"error,omitempty"`
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/lib/filetree"
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -28,6 +29,11 @@ type stepCheckout struct {
 	token  string
 	// tokenFile gives git the token while the step runs. A variable would not do, because git-lfs writes those to its logs.
 	tokenFile string
+
+	rule jobspec.RefRule // with the commits of earlier steps
+	// buildCommit is set if the step names the build's own ref. With keepsCommit, the rule allows no other commit.
+	buildCommit string
+	keepsCommit bool
 
 	staged    *Staged // nil if the commit comes from the remote
 	stagedDir string
@@ -86,6 +92,9 @@ func (c *stepCheckout) hasGit(ctx context.Context) bool {
 // create creates the checkout, and returns its commit. temp is RUNNER_TEMP.
 func (c *stepCheckout) create(ctx context.Context, temp string) (sha string, err error) {
 	if c.staged != nil && !c.hasGit(ctx) {
+		if err := c.checkAllowed(c.staged.SHA); err != nil {
+			return "", err
+		}
 		return c.staged.SHA, c.moveWithoutGit()
 	}
 
@@ -107,6 +116,9 @@ func (c *stepCheckout) create(ctx context.Context, temp string) (sha string, err
 		return "", err
 	}
 	t, err := c.findTarget(ctx)
+	if err == nil {
+		err = c.checkAllowed(t.sha)
+	}
 	if err != nil {
 		return "", err
 	}

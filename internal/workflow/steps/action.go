@@ -29,7 +29,7 @@ func (r *runner) runAction(ctx context.Context, c *call) Result {
 	if c.stage == mainStage {
 		with = r.withLoginInputs(c, with)
 	}
-	if res, handled := r.runNative(ctx, c, with); handled {
+	if res, handled := r.runNative(ctx, c, &with); handled {
 		return res
 	}
 	if err := r.load(c.step); err != nil {
@@ -187,7 +187,7 @@ func (r *runner) describeUse(c *call, with expr.Value) string {
 }
 
 // runNative lets Hooks.Native run a step, or runs the post step that the hook has set.
-func (r *runner) runNative(ctx context.Context, c *call, with expr.Value) (res Result, handled bool) {
+func (r *runner) runNative(ctx context.Context, c *call, with *expr.Value) (res Result, handled bool) {
 	mayHandle := c.stage == mainStage && r.Hooks.Native != nil && !c.hasPre && c.source.Repo != ""
 	if !mayHandle && c.nativePost == nil {
 		return res, false
@@ -218,7 +218,8 @@ type buildError struct{ Result }
 
 func (e buildError) Error() string { return e.Message }
 
-func (r *runner) callNative(ctx context.Context, c *call, with expr.Value) (handled bool, err error) {
+func (r *runner) callNative(ctx context.Context, c *call, inputs *expr.Value) (handled bool, err error) {
+	with := *inputs
 	step := &NativeStep{
 		Uses: c.Uses, Inputs: with, GitHub: c.scope.Contexts.Get("github"), Outputs: c.outputs, First: r.unstarted,
 		Printf: func(format string, args ...any) {
@@ -239,6 +240,7 @@ func (r *runner) callNative(ctx context.Context, c *call, with expr.Value) (hand
 		return false, err
 	}
 	handled, err = r.Hooks.Native(ctx, step)
+	*inputs = step.Inputs
 	if step.Post != nil {
 		c.nativePost = step.Post
 		r.registerPost(c.step)

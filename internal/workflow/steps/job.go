@@ -38,6 +38,8 @@ type Job struct {
 	ArtifactClients []string `json:"artifact_clients,omitempty"`
 	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.
 	Node []string `json:"node,omitempty"`
+	// OwnRef is that field of jobspec.Assignment.
+	OwnRef jobspec.RefRule `json:"own_ref,omitzero"`
 	// Checkout is the directory in which the node has staged the build's own commit.
 	Checkout   string         `json:"checkout,omitempty"`
 	Ports      []jobspec.Port `json:"ports,omitempty"`
@@ -67,7 +69,8 @@ type Hooks struct {
 // NativeStep is a step that uses an action of another repository.
 type NativeStep struct {
 	Uses string
-	// Inputs is the step's evaluated "with", an object of strings. It does not have the action's defaults.
+	// Inputs is the step's evaluated "with", an object of strings. It does not have the action's defaults. If the hook
+	// declines the step, the action gets the value that the hook has left.
 	Inputs expr.Value
 	// GitHub is the github context, with workspace and token.
 	GitHub expr.Value

@@ -1,0 +1,103 @@
+package nativecheckout
+
+// This file applies jobspec.RefRule to the steps that name the build's own branch or tag.
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+)
+
+// Dirs returns the directories of the job's checkout steps so far. m may be nil.
+func (m *Mover) Dirs() []string {
+	if m == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(m.tokens.checkouts()))
+}
+
+// CreatedCommits returns the last commits that git commands have created in some checkouts.
+func CreatedCommits(dirs []string) (commits []string) {
+	for _, dir := range dirs {
+		for line := range strings.Lines(readReflog(filepath.Join(dir, ".git", "logs", "HEAD"))) {
+			entry, message, _ := strings.Cut(strings.TrimSpace(line), "\t")
+			fields := strings.Fields(entry) // the old commit, the new one, the committer and the time
+			if len(fields) > 1 && isCommit(fields[1]) && createsCommit(message) && !slices.Contains(commits, fields[1]) {
+				commits = append(commits, fields[1])
+			}
+		}
+	}
+	return commits[max(0, len(commits)-jobspec.MaxCommits):]
+}
+
+// readReflog returns the text of a reflog, or "" if there is none or it is implausibly large.
+func readReflog(path string) string {
+	const limit = 4 << 20
+	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() || info.Size() > limit {
+		return ""
+	}
+
+	data, _ := os.ReadFile(path) // without it, the job has created no commit
+	return string(data)
+}
+
+// createsCommit reports whether a message in the reflog is that of a new commit. Others only move HEAD.
+func createsCommit(message string) bool {
+	action, detail, _ := strings.Cut(message, ": ")
+	command, _, _ := strings.Cut(action, " ")
+	switch command {
+	case "commit", "cherry-pick", "revert", "am":
+		return detail != "fast-forward"
+	case "merge", "pull", "rebase":
+		return strings.HasPrefix(detail, "Merge made") || strings.HasSuffix(action, "(pick)") || strings.HasSuffix(action, "(continue)")
+	}
+	return false
+}
+
+// applyRule decides which commits the step may get.
+func (m *Mover) applyRule(c *stepCheckout) {
+	c.rule = m.Job.OwnRef
+	if !c.rule.Fixed && !c.rule.Guarded {
+		return
+	}
+
+	r := c.request
+	r.hasKey = false // the rule also applies to the action
+	if s, _ := sourceOf(r, c.step.GitHub); s.OwnRef {
+		c.buildCommit = s.atBuildCommit(c.step.GitHub).sha
+	}
+
+	dirs := append(m.Dirs(), c.step.GitHub.Get("workspace").String())
+	c.rule.Commits = slices.Concat(c.rule.Commits, CreatedCommits(dirs))
+	c.keepsCommit = c.buildCommit != "" && c.rule.KeepsCommit()
+	if c.keepsCommit && !c.rule.Fixed {
+		c.step.Printf("%s stands for the build's commit, because the job deploys, follows an approval or is a retry, "+
+			"and no earlier job or step has created a commit", c.ref)
+	}
+}
+
+// requestBuildCommit changes the step's inputs, so that the job's git and the action get the build's commit.
+func (c *stepCheckout) requestBuildCommit() {
+	ref := c.buildCommit
+	if ref == c.step.GitHub.Get("sha").String() {
+		ref = "" // unlike a SHA, this also creates the branch
+	}
+
+	c.step.Inputs = c.step.Inputs.With("ref", expr.Str(ref))
+	c.request = parseRequest(c.step.Uses, c.step.Inputs, c.step.GitHub)
+}
+
+// checkAllowed returns an error unless the rule allows the commit that the step has found.
+func (c *stepCheckout) checkAllowed(sha string) error {
+	if c.buildCommit == "" || sha == c.buildCommit || slices.Contains(c.rule.Commits, sha) {
+		return nil
+	}
+	return fmt.Errorf("another push has moved it to %.10s, which this build has not tested; use the build of that commit, "+
+		"or pass the commit of an earlier job as an output and name it in ref", sha)
+}

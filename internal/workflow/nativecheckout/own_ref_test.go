@@ -1,0 +1,86 @@
+package nativecheckout
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+const subject = "git log -1 --format=%s"
+
+func TestRuleAppliesWithoutAStagedCheckout(t *testing.T) {
+	j := newJob(t)
+	j.Job.OwnRef.Fixed = true
+	j.onRemote(bump)
+
+	j.run("ref=main")
+	j.want(subject+"; git branch --show-current", "three main")
+
+	j.Job.Actions = map[string]string{j.uses: "/actions/checkout"}
+	step, handled, err := j.try("ref=refs/heads/main ssh-key=k")
+	if handled || err != nil || step.Inputs.Get("ref").String() != "" {
+		t.Errorf("the action gets the ref %q; handled %v, error %v", step.Inputs.Get("ref"), handled, err)
+	}
+}
+
+func TestGuardedJobFollowsOnlyItsOwnBuild(t *testing.T) {
+	guarded := func(t *testing.T) *job {
+		j := newJob(t)
+		j.Job.OwnRef.Guarded = true
+		j.started = true
+		return j
+	}
+
+	t.Run("another push", func(t *testing.T) {
+		j := guarded(t)
+		j.stage("")
+		j.onRemote(bump)
+		j.run("ref=main")
+		j.want(subject, "three")
+	})
+
+	t.Run("push of an earlier job", func(t *testing.T) {
+		j := guarded(t)
+		j.onRemote(bump)
+		j.Job.OwnRef.Commits = []string{j.sha("main")}
+		j.stage("ref=main", "ref=main")
+		j.run("ref=main")
+		j.want("git rev-parse HEAD", j.sha("main"))
+
+		j.onRemote("git commit -q --allow-empty -m other")
+		if _, _, err := j.try("ref=main"); err == nil || !strings.Contains(err.Error(), "another push") {
+			t.Errorf("after another push, the step has the error %v", err)
+		}
+	})
+
+	t.Run("push of an earlier step", func(t *testing.T) {
+		j := guarded(t)
+		j.stage("", "")
+		j.run("")
+		j.sh(j.workspace, "git commit -q --allow-empty -m own; git -C $REMOTE fetch -q -u $PWD +main:main")
+		j.run("ref=main")
+		j.want(subject, "own")
+	})
+}
+
+func TestCreatedCommits(t *testing.T) {
+	j := newJob(t)
+	j.stage("fetch-depth=0")
+	j.run("fetch-depth=0")
+	wantHead := func(script string, created bool) {
+		t.Helper()
+		head := j.sh(j.workspace, script+" >/dev/null; git rev-parse HEAD")
+		if commits := CreatedCommits(j.Dirs()); slices.Contains(commits, head) != created {
+			t.Errorf("after %q, HEAD is %s, and the created commits are %q", script, head, commits)
+		}
+	}
+
+	wantHead("true", false)
+	j.onRemote("git commit -q --allow-empty -m other")
+	wantHead("git pull -q --ff-only $REMOTE main", false)
+	wantHead("echo 1 > version; git add version; git commit -qm 'Fast-forward'", true)
+
+	j.onRemote("git commit -q --allow-empty -m later")
+	wantHead("git pull -q --rebase $REMOTE main", true)
+	wantHead("git reset -q --hard HEAD~", false)
+}

@@ -2,9 +2,12 @@ package notice
 
 import (
 	"fmt"
+	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -48,7 +51,9 @@ func TestRequiredChecksAreSentFirst(t *testing.T) {
 	// Once the rules are known, the time allows two more statuses.
 	start := time.Now()
 	var elapsed atomic.Int64
+	log, stored := logSignal("stored the required checks")
 	nt := fx.notifier()
+	nt.cfg.Log = log
 	nt.pace = newPace(func() time.Time { return start.Add(time.Duration(elapsed.Load())) })
 	fx.start(nt)
 
@@ -56,10 +61,10 @@ func TestRequiredChecksAreSentFirst(t *testing.T) {
 		return func(s *fsm.State) bool { return firstTarget(s).Waiting == n }
 	}
 	fx.waitFor("the first statuses are delivered", waiting(5))
-	for deadline := time.Now().Add(testTimeout); !nt.knowsRules(branchKey{cloneURL, "main"}); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the rules are not read")
-		}
+	select {
+	case <-stored:
+	case <-time.After(testTimeout):
+		t.Fatal("the rules are not read")
 	}
 	if f.MergeRefusal("acme/api", head) == nil {
 		t.Fatal("the required checks did not have to wait")
@@ -73,10 +78,17 @@ func TestRequiredChecksAreSentFirst(t *testing.T) {
 	}
 }
 
-func (nt *Notifier) knowsRules(key branchKey) bool {
-	nt.mu.Lock()
-	defer nt.mu.Unlock()
-	return !nt.rules[key].readAt.IsZero()
+// logSignal returns a logger, and a channel that is closed when it has logged a message.
+func logSignal(message string) (*slog.Logger, <-chan struct{}) {
+	logged := make(chan struct{})
+	signal := sync.OnceFunc(func() { close(logged) })
+	watch := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.MessageKey && a.Value.String() == message {
+			signal()
+		}
+		return a
+	}
+	return slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: watch})), logged
 }
 
 func TestSecondaryRateLimitDelaysOneInstallation(t *testing.T) {

@@ -99,6 +99,7 @@ func (nt *Notifier) readRules(ctx context.Context, s *fsm.State, keys []branchKe
 		nt.mu.Lock()
 		nt.rules[key] = rules
 		nt.mu.Unlock()
+		nt.cfg.Log.Debug("stored the required checks", "branch", key.branch, "checks", len(checks))
 	}
 }
 

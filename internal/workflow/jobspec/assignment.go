@@ -33,7 +33,7 @@ type Assignment struct {
 type RefRule struct {
 	// Fixed allows only the build's commit. A rollback would otherwise deploy the commit that it is meant to replace.
 	Fixed bool `json:"fixed,omitempty"`
-	// Guarded also allows the commits that the build has created. Nobody has approved or tested those of other pushes.
+	// Guarded also allows the commits that the build has created. It excludes other pushes, which are untested.
 	Guarded bool `json:"guarded,omitempty"`
 	// Commits has those that earlier jobs have created, if Guarded is set.
 	Commits []string `json:"commits,omitempty"`

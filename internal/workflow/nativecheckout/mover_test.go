@@ -85,7 +85,7 @@ func TestTokenIsRenewedAndRemoved(t *testing.T) {
 	}
 }
 
-// A rollback or an upload must not get the branch's newer commit, and a fork must not get one that nobody has approved.
+// A rollback or an upload must not get the branch's newer commit. A fork must not get an unapproved commit.
 func TestRefStaysAtTheCommitOfTheBuild(t *testing.T) {
 	t.Run("rollback", func(t *testing.T) {
 		j := newJob(t)

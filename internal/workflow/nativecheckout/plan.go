@@ -105,7 +105,7 @@ func (s source) atBuildCommit(github expr.Value) source {
 }
 
 // selectPullRequest completes s if a request is for the head of the build's pull request, and reports whether it is. The
-// head of a fork is always the build's commit, because nobody has approved a later one.
+// head of a fork is always the build's commit, because a later commit is not approved.
 func (s *source) selectPullRequest(r request, github expr.Value) bool {
 	pull, sha := github.Get("event", "pull_request"), github.Get("sha").String()
 	head, branch := pull.Get("head", "sha").String(), github.Get("head_ref").String()

@@ -60,6 +60,11 @@ func (r *Runner) stageSources(a *attempt, c fsm.Commit, root string, sysLog *sys
 // stageCheckouts creates one checkout in dir for each checkout step. own is the commit that github.sha names. A failure
 // that a retry would repeat is left to the step, which may be skipped or may run the real action.
 func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *systemLog) error {
+	var rule jobspec.RefRule
+	if a.work.Workflow != nil {
+		rule = a.work.Workflow.OwnRef
+	}
+
 	var list []nativecheckout.Staged
 	for i, want := range a.work.Spec.StepRuntime().Checkouts {
 		c := own
@@ -68,15 +73,10 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 		}
 
 		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), URL: c.CloneURL}
-		if want.OwnRef && a.work.Workflow != nil && a.work.Workflow.OwnRef.KeepsCommit() {
-			want.Ref = ""
-		}
-
-		c, err := r.checkOutInto(a, c, want, filepath.Join(dir, staged.Dir), sysLog)
-		staged.SHA = c.SHA
-		if want.Ref != "" {
-			staged.Resolved = c.Ref
-		}
+		err := staged.Create(dir, c.SHA, rule, func(want jobspec.Checkout, dir string) (sha, ref string, err error) {
+			got, err := r.checkOutInto(a, c, want, dir, sysLog)
+			return got.SHA, got.Ref, err
+		})
 		if err != nil {
 			if !erroredOutcome(err, fsm.CauseCheckout).Permanent {
 				return err

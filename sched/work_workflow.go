@@ -22,31 +22,9 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	if ofWorkflow || j.IsFollowUp() {
 		a.State, a.Needs = s.WorkflowNeeds(j)
 	}
-	a.OwnRef = ownRefRule(s, b, j)
+	a.OwnRef = s.OwnRefRule(b, j)
 	if j.IsFollowUp() {
 		a.Placeholder = j.Placeholder.Workflow
 	}
 	w.Workflow = a
-}
-
-// ownRefRule returns the rule for a job's checkout steps. A deployment, an approval and a retry are all about the build's
-// commit, so another push must not replace it.
-func ownRefRule(s *fsm.State, b *fsm.Build, j *fsm.Job) jobspec.RefRule {
-	if j.Kind == fsm.KindPlan {
-		return jobspec.RefRule{}
-	}
-	if b.Commit.Bundle != "" || s.RollbackOf(j) != nil {
-		return jobspec.RefRule{Fixed: true}
-	}
-
-	rule := jobspec.RefRule{Guarded: j.Environment() != "" || b.RetryOf != 0 || len(j.EarlierRuns) > 0}
-	for other := range s.Jobs(b.ID) {
-		rule.Guarded = rule.Guarded || other.ApprovedBy != "" && other.Kind != fsm.KindPlan
-		rule.Commits = append(rule.Commits, other.Commits...)
-	}
-
-	if !rule.Guarded {
-		return jobspec.RefRule{}
-	}
-	return rule
 }

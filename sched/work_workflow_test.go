@@ -1,38 +1,88 @@
 package sched
 
 import (
-	"slices"
+	"reflect"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
+// push adds and plans a build of main. Its file has the jobs bump, lint and publish, which needs bump.
+func (r *artifactRun) push(previous, sha, file string) fsm.BuildID {
+	r.t.Helper()
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://example.com/acme/api", Event: fsm.EventPush, Ref: "refs/heads/main",
+		SHA: sha, Previous: previous,
+	}
+	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+	b, _ := r.s.BuildByKey(c.Key())
+
+	plan := &pipeline.Pipeline{}
+	for _, name := range []string{"bump", "lint", "publish"} {
+		spec := &jobspec.Spec{File: file, Key: name, RunsIf: jobspec.Succeeded}
+		plan.Jobs = append(plan.Jobs, pipeline.Job{Name: name, Workflow: spec})
+	}
+	plan.Jobs[2].Needs = []string{"bump"}
+
+	r.run(b.ID, 0, fsm.Outcome{Status: fsm.Passed, Plan: plan, Ref: &fsm.RefCheck{Head: sha}})
+	return b.ID
+}
+
+// wantRule checks the rule that a job gets after a change to it or its build.
+func (r *artifactRun) wantRule(id fsm.JobID, change func(*fsm.Build, *fsm.Job), want jobspec.RefRule) {
+	r.t.Helper()
+	b, _ := r.s.Build(id.Build)
+	j, _ := r.s.Job(id)
+	b, j = new(*b), new(*j)
+	change(b, j)
+
+	var w link.Work
+	addWorkflow(&w, r.s, b, j)
+	if got := w.Workflow.OwnRef; !reflect.DeepEqual(got, want) {
+		r.t.Errorf("%s has the rule %+v, want %+v", j.Name, got, want)
+	}
+}
+
+func retried(b *fsm.Build, _ *fsm.Job) { b.RetryOf = 9 }
+
+func deploys(_ *fsm.Build, j *fsm.Job) {
+	j.Spec = new(*j.Spec)
+	j.Spec.Environment = "production"
+}
+
 func TestRuleForTheBuildsOwnRef(t *testing.T) {
 	r := newArtifactRun(t)
-	r.run(1, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bump"}})
-	ruleAfter := func(change func(*fsm.Build, *fsm.Job)) jobspec.RefRule {
-		b, _ := r.s.Build(1)
-		j, _ := r.s.Job(fsm.JobID{Build: 1, Seq: 2})
-		b, j = new(*b), new(*j)
-		change(b, j)
-		return ownRefRule(r.s, b, j)
-	}
+	id := r.push("", "b", "release.yml")
+	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
+	lint, publish := fsm.JobID{Build: id, Seq: 2}, fsm.JobID{Build: id, Seq: 3}
 
-	if rule := ruleAfter(func(*fsm.Build, *fsm.Job) {}); rule.Fixed || rule.Guarded {
-		t.Errorf("an ordinary job has the rule %+v", rule)
-	}
-	if rule := ruleAfter(func(b *fsm.Build, _ *fsm.Job) { b.Commit.Bundle = "digest" }); !rule.Fixed {
-		t.Errorf("an upload has the rule %+v", rule)
-	}
+	r.wantRule(publish, func(*fsm.Build, *fsm.Job) {}, jobspec.RefRule{})
+	r.wantRule(publish, func(b *fsm.Build, _ *fsm.Job) { b.Commit.Bundle = "digest" }, jobspec.RefRule{Fixed: true})
+	r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true, Commits: []string{"bumped"}})
+	r.wantRule(publish, retried, jobspec.RefRule{Guarded: true, Commits: []string{"bumped"}})
+	r.wantRule(lint, retried, jobspec.RefRule{Guarded: true, Standalone: true})
+}
 
-	for name, change := range map[string]func(*fsm.Build, *fsm.Job){
-		"deployment": func(_ *fsm.Build, j *fsm.Job) { j.Spec = &pipeline.Job{Environment: "production"} },
-		"retry":      func(b *fsm.Build, _ *fsm.Job) { b.RetryOf = 9 },
+func TestOnlyPushesThatRunTheJobAreKnownToBeOthers(t *testing.T) {
+	for name, tt := range map[string]struct {
+		pushes [][3]string // the previous commit, the new one, and the workflow that it starts
+		want   []string
+	}{
+		"two pushes":             {[][3]string{{"b", "c", "release.yml"}, {"c", "d", "release.yml"}}, []string{"c", "d"}},
+		"after an unbuilt push":  {[][3]string{{"bumped", "c", "release.yml"}}, nil},
+		"before an unbuilt push": {[][3]string{{"b", "c", "release.yml"}, {"bumped", "d", "release.yml"}}, []string{"c"}},
+		"another workflow":       {[][3]string{{"b", "bumped", "ci.yml"}, {"bumped", "c", "release.yml"}}, nil},
 	} {
-		if rule := ruleAfter(change); !rule.Guarded || !slices.Equal(rule.Commits, []string{"bump"}) {
-			t.Errorf("a %s has the rule %+v", name, rule)
-		}
+		t.Run(name, func(t *testing.T) {
+			r := newArtifactRun(t)
+			publish := fsm.JobID{Build: r.push("", "b", "release.yml"), Seq: 3}
+			for _, p := range tt.pushes {
+				r.push(p[0], p[1], p[2])
+			}
+			r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true, Later: tt.want})
+		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/needs"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
 // addTracer adds a JavaScript action that prints its stage, its inputs and its state. runs has its further keys.
@@ -58,6 +59,23 @@ runs: {using: node24, main: main.js}`)
 		o := j.run(t.Context())
 		if o.Status != fsm.Failed || strings.Contains(o.Message, "api-token, store a token as the secret GITHUB_TOKEN") != want {
 			t.Errorf("with %s: got %s, %q", with, o.Status, o.Message)
+		}
+	}
+}
+
+func TestDeploymentRejectsAnotherPushFromTheRealCheckout(t *testing.T) {
+	for guarded, want := range map[bool]fsm.Status{false: fsm.Passed, true: fsm.Failed} {
+		j := newWorkflowJob(t, "\nsteps: [{uses: actions/checkout@v4, with: {ref: main, ssh-key: k}}]")
+		j.addAction("actions/checkout@v4", "action.yml", `
+runs:
+  using: composite
+  steps: [{shell: sh, run: git init -q && git -c user.name=a -c user.email=a@example.org commit -q --allow-empty -m other}]`)
+
+		job := j.task.Workflow
+		job.OwnRef.Guarded = guarded
+		job.Contexts = job.Contexts.With("github", job.Contexts.Get("github").With("ref", expr.Str("refs/heads/main")))
+		if o := j.run(t.Context()); o.Status != want {
+			t.Errorf("guarded %v: got %s, %q\n%s", guarded, o.Status, o.Message, j.wholeLog())
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package jobspec
 
-import "path"
+import (
+	"path"
+	"slices"
+)
 
 // Assignment is the workflow part of an attempt's work. Plan jobs have it, and so do the jobs that have a Spec.
 type Assignment struct {
@@ -35,12 +38,19 @@ type RefRule struct {
 	Fixed bool `json:"fixed,omitempty"`
 	// Guarded also allows the commits that the build has created. It excludes other pushes, which are untested.
 	Guarded bool `json:"guarded,omitempty"`
-	// Commits has those that earlier jobs have created, if Guarded is set.
+	// Commits has those that the job and its dependencies have created with git. The rest is set only with Guarded.
 	Commits []string `json:"commits,omitempty"`
+	// Later has newer commits of the ref that are known to come from other pushes.
+	Later []string `json:"later,omitempty"`
+	// Standalone is true if the job depends on no other, so it expects no job's push.
+	Standalone bool `json:"standalone,omitempty"`
 }
 
-// KeepsCommit reports whether the rule allows only the build's commit.
-func (r RefRule) KeepsCommit() bool { return r.Fixed || r.Guarded && len(r.Commits) == 0 }
+// Ignores reports whether the build's commit takes the place of head, which is the ref's current commit. Otherwise the
+// build may have moved the ref, for example through the forge's API, and its own commit would be outdated.
+func (r RefRule) Ignores(head string) bool {
+	return r.Fixed || r.Guarded && len(r.Commits) == 0 && (r.Standalone || slices.Contains(r.Later, head))
+}
 
 // MaxCommits limits the commits that one job reports as its own.
 const MaxCommits = 8

@@ -7,14 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/codepr/narwhal/internal/lib/filetree"
 )
 
 const (
@@ -81,12 +78,16 @@ func (c *stepCheckout) fetch(ctx context.Context, temp string) error {
 	return c.fetchFrom(ctx, "origin", specs)
 }
 
-// canReadRemote reports whether the job can reach the remote, and has access to it.
-func (c *stepCheckout) canReadRemote(ctx context.Context) bool {
+// listRemote returns the remote's branches and tags that match a pattern, with their commits.
+func (c *stepCheckout) listRemote(ctx context.Context, patterns ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+	return c.git(ctx, append([]string{"ls-remote", "--heads", "--tags", "origin"}, patterns...)...)
+}
 
-	_, err := c.git(ctx, "ls-remote", "--heads", "origin", "HEAD")
+// canReadRemote reports whether the job can reach the remote, and has access to it.
+func (c *stepCheckout) canReadRemote(ctx context.Context) bool {
+	_, err := c.listRemote(ctx, "HEAD")
 	if err != nil {
 		c.step.Printf("the job cannot read %s, so the step does not see what was pushed since the node's fetch", c.origin)
 	}
@@ -103,10 +104,13 @@ func (c *stepCheckout) mayBeOutdated() bool {
 	return readsRefs && c.isOwn && c.staged.URL != "" && !c.step.First
 }
 
+// followsTags reports whether the fetch also gets the tags of the objects that it has.
+func (r request) followsTags() bool { return r.tags && r.depth > 0 && !r.version.has(sinceTagObjects) }
+
 // fetchFrom runs git fetch with the action's options.
 func (c *stepCheckout) fetchFrom(ctx context.Context, remote string, specs []string, options ...string) error {
 	args := append([]string{"fetch", "--quiet", "--prune", "--no-recurse-submodules"}, options...)
-	if followsTags := c.tags && c.depth > 0 && !c.version.has(sinceTagObjects); !followsTags {
+	if !c.followsTags() {
 		args = append(args, "--no-tags")
 	}
 
@@ -151,83 +155,6 @@ func (c *stepCheckout) defaultBranch(ctx context.Context) (string, error) {
 		return fields[1], nil
 	}
 	return "", errors.New("the repository has no default branch; set the input ref")
-}
-
-// fetchStaged fetches from the staged checkout. The result has its own objects, so it also works in an image or in another
-// container. The fetch has no filter, because a later command may be unable to get the omitted objects.
-func (c *stepCheckout) fetchStaged(ctx context.Context, temp string) (err error) {
-	remote, err := os.MkdirTemp(temp, "checkout-") // git rejects a remote that belongs to another user
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(remote)) }()
-
-	if err := c.writeRemote(remote); err != nil {
-		return fmt.Errorf("read the staged checkout: %w", err)
-	}
-
-	// The tag of a rollback or an upload may point to another commit.
-	if ref := c.stagedRef(); (c.rule.Fixed || c.keepsCommit) && !c.follows && strings.HasPrefix(ref, tagPrefix) {
-		if sha, _ := c.run(ctx, remote, c.env(), "--git-dir=.", "rev-parse", ref+"^{commit}"); sha != c.staged.SHA {
-			if err := writeFiles(remote, map[string]string{ref: c.staged.SHA}); err != nil {
-				return err
-			}
-		}
-	}
-
-	var options []string
-	if c.depth == 0 && isFile(filepath.Join(remote, "shallow")) { // the real remote, or an upload, lacks history
-		options = append(options, "--update-shallow")
-	}
-	return c.fetchFrom(ctx, remote, c.refspecs(), options...)
-}
-
-// quickPacking makes git search for no new deltas, and compress little. The pack does not cross a network.
-const quickPacking = "\n[pack]\n\twindow = 0\n\tcompression = 1\n"
-
-// writeRemote fills dir with a repository that has the objects of the staged checkout, under the remote's names.
-func (c *stepCheckout) writeRemote(dir string) error {
-	from := filepath.Join(c.stagedDir, ".git")
-	for _, name := range []string{"HEAD", "config", "objects", "refs", "shallow"} {
-		if _, err := os.Lstat(filepath.Join(from, name)); err != nil {
-			continue
-		}
-		if err := filetree.Copy(filepath.Join(from, name), filepath.Join(dir, name)); err != nil {
-			return err
-		}
-	}
-
-	if err := editFile(filepath.Join(dir, "config"), func(old string) string { return old + quickPacking }); err != nil {
-		return err
-	}
-
-	data, err := os.ReadFile(filepath.Join(from, "packed-refs"))
-	if err != nil {
-		return err
-	}
-	packed := strings.ReplaceAll(string(data), " "+remoteBranchPrefix, " "+branchPrefix) // this keeps the order
-	files := map[string]string{"packed-refs": packed}
-
-	// The node has no refs of pull requests, forks and uploads, and the remote may have deleted the build's tag.
-	ref := c.stagedRef()
-	isListedTag := strings.HasPrefix(ref, tagPrefix) && strings.Contains(packed, " "+ref+"\n")
-	if ref != "" && !isListedTag && (c.commit == "" || !strings.HasPrefix(ref, branchPrefix)) {
-		files[ref] = c.staged.SHA
-	}
-	return writeFiles(dir, files)
-}
-
-// stagedRef returns the full name of the request's ref, or "".
-func (c *stepCheckout) stagedRef() string {
-	switch ownRef := c.step.GitHub.Get("ref").String(); {
-	case !c.isShort():
-		return c.ref
-	case c.staged.Resolved != "":
-		return c.staged.Resolved
-	case c.names(ownRef):
-		return ownRef
-	}
-	return branchPrefix + c.ref
 }
 
 // target is the argument of git checkout.

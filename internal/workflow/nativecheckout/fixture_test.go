@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -241,12 +242,10 @@ func (j *job) stage(steps ...string) {
 			ctx := checkout.WithScope(j.Context(), checkout.Scope{Depth: want.Depth})
 			must(j, j.mirrors.EnsureFor(ctx, c, 1))
 			must(j, j.mirrors.Refresh(ctx, c, 1))
-			c, err := j.mirrors.Stage(ctx, c, want, filepath.Join(j.Job.Checkout, s.Dir), func(err error) { j.Error(err) })
-
-			s.SHA = c.SHA
-			if want.Ref != "" {
-				s.Resolved = c.Ref
-			}
+			err := s.Create(j.Job.Checkout, c.SHA, j.Job.OwnRef, func(want jobspec.Checkout, dir string) (sha, ref string, err error) {
+				got, err := j.mirrors.Stage(ctx, c, want, dir, func(err error) { j.Error(err) })
+				return got.SHA, got.Ref, err
+			})
 			if err != nil {
 				s.Error = err.Error()
 			}

@@ -65,6 +65,9 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 		step.Printf("fetching with the job's git, because %s", reason)
 	case hasAction:
 		step.Printf("running the action, because %s", reason)
+		if c.buildCommit != "" && !c.keepsCommit {
+			step.Check = c.checkResultOfAction
+		}
 		return false, nil
 	default:
 		return true, fmt.Errorf("the step needs the action %s, because %s; the action is not available, "+

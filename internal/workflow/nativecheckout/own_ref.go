@@ -3,6 +3,7 @@ package nativecheckout
 // This file applies jobspec.RefRule to the steps that name the build's own branch or tag.
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -75,11 +76,29 @@ func (m *Mover) applyRule(c *stepCheckout) {
 
 	dirs := append(m.Dirs(), c.step.GitHub.Get("workspace").String())
 	c.rule.Commits = slices.Concat(c.rule.Commits, CreatedCommits(dirs))
-	c.keepsCommit = c.buildCommit != "" && c.rule.KeepsCommit()
-	if c.keepsCommit && !c.rule.Fixed {
-		c.step.Printf("%s stands for the build's commit, because the job deploys, follows an approval or is a retry, "+
-			"and no earlier job or step has created a commit", c.ref)
+
+	followsNothing := c.rule.Standalone && c.step.First && len(c.rule.Commits) == 0
+	c.keepsCommit = c.buildCommit != "" && (c.rule.Fixed || followsNothing)
+}
+
+// ignoreOtherPush makes the step get the build's commit if the node has ignored the ref's head, unless an earlier step may
+// have moved the ref since.
+func (c *stepCheckout) ignoreOtherPush(ctx context.Context) {
+	if c.staged == nil || c.staged.Ignored == "" || len(c.rule.Commits) > 0 {
+		return
 	}
+
+	if !c.step.First {
+		refs, err := c.listRemote(ctx, c.staged.Ref, c.staged.Ref+"^{}")
+		if err == nil && !strings.Contains(refs, c.staged.Ignored) {
+			return
+		}
+	}
+
+	c.keepsCommit = true
+	c.follows = false
+	c.step.Printf("another push has moved %s to %.10s; the step gets the build's commit, because the job deploys, "+
+		"follows an approval or is a retry", c.ref, c.staged.Ignored)
 }
 
 // requestBuildCommit changes the step's inputs, so that the job's git and the action get the build's commit.
@@ -98,6 +117,19 @@ func (c *stepCheckout) checkAllowed(sha string) error {
 	if c.buildCommit == "" || sha == c.buildCommit || slices.Contains(c.rule.Commits, sha) {
 		return nil
 	}
-	return fmt.Errorf("another push has moved it to %.10s, which this build has not tested; use the build of that commit, "+
-		"or pass the commit of an earlier job as an output and name it in ref", sha)
+	return fmt.Errorf("it has moved to %.10s, which may be another user's untested push; remove ref to get the build's "+
+		"commit, or pass the commit of an earlier job as an output and name it in ref", sha)
+}
+
+// checkResultOfAction is checkAllowed for the checkout that the real action has created.
+func (c *stepCheckout) checkResultOfAction(ctx context.Context) error {
+	sha, err := c.git(ctx, "--git-dir=.git", "rev-parse", "HEAD") // without the option, git checks the directory's owner
+	if err != nil {
+		return fmt.Errorf("find the commit of %s: %w; remove ref to get the build's commit", c.ref, err)
+	}
+
+	if err := c.checkAllowed(sha); err != nil {
+		return fmt.Errorf("check out %s: %w", c.ref, err)
+	}
+	return nil
 }

@@ -31,12 +31,63 @@ func TestGuardedJobFollowsOnlyItsOwnBuild(t *testing.T) {
 		return j
 	}
 
-	t.Run("another push", func(t *testing.T) {
+	wantRefusal := func(t *testing.T, err error) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), "it has moved to") {
+			t.Errorf("the step has the error %v", err)
+		}
+	}
+
+	t.Run("push with its own build", func(t *testing.T) {
 		j := guarded(t)
-		j.stage("")
 		j.onRemote(bump)
+		j.Job.OwnRef.Later = []string{j.sha("main")}
+		j.stage("ref=main", "ref=main")
 		j.run("ref=main")
-		j.want(subject, "three")
+		j.want(subject+"; git branch --show-current", "three main")
+
+		j.onRemote("git commit -q --allow-empty -m 'by an earlier step, through the API'")
+		_, _, err := j.try("ref=main")
+		wantRefusal(t, err)
+	})
+
+	t.Run("push that an earlier job may have made", func(t *testing.T) {
+		j := guarded(t)
+		j.started = false
+		j.onRemote(bump)
+		j.stage("ref=main")
+		_, _, err := j.try("ref=main")
+		wantRefusal(t, err)
+	})
+
+	t.Run("no earlier job", func(t *testing.T) {
+		for _, staged := range [][]string{{"ref=main"}, nil} {
+			j := guarded(t)
+			j.started = false
+			j.Job.OwnRef.Standalone = true
+			j.onRemote(bump)
+			j.stage(staged...)
+			j.run("ref=main")
+			j.want(subject, "three")
+		}
+	})
+
+	t.Run("the real action", func(t *testing.T) {
+		j := guarded(t)
+		j.Job.Actions = map[string]string{j.uses: "/actions/checkout"}
+		j.onRemote(bump)
+		j.Job.OwnRef.Commits = []string{j.sha("main")}
+
+		step, handled, err := j.try("ref=main ssh-key=k")
+		if handled || err != nil || step.Check == nil {
+			t.Fatalf("handled %v, error %v; want a check of the action's result", handled, err)
+		}
+		j.sh(j.workspace, "git clone -q $REMOTE .")
+		must(t, step.Check(t.Context()))
+
+		j.onRemote("git commit -q --allow-empty -m other")
+		j.sh(j.workspace, "git pull -q")
+		wantRefusal(t, step.Check(t.Context()))
 	})
 
 	t.Run("push of an earlier job", func(t *testing.T) {
@@ -48,9 +99,8 @@ func TestGuardedJobFollowsOnlyItsOwnBuild(t *testing.T) {
 		j.want("git rev-parse HEAD", j.sha("main"))
 
 		j.onRemote("git commit -q --allow-empty -m other")
-		if _, _, err := j.try("ref=main"); err == nil || !strings.Contains(err.Error(), "another push") {
-			t.Errorf("after another push, the step has the error %v", err)
-		}
+		_, _, err := j.try("ref=main")
+		wantRefusal(t, err)
 	})
 
 	t.Run("push of an earlier step", func(t *testing.T) {

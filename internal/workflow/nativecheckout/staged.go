@@ -18,8 +18,42 @@ type Staged struct {
 	URL string `json:"url,omitempty"` // of its remote
 	// Resolved is the full name of Ref on the remote. It is empty if the build's commit takes the place of Ref.
 	Resolved string `json:"resolved,omitempty"`
+	// Ignored is the ref's current commit, if the node has staged the build's commit instead; see jobspec.RefRule.Ignores.
+	Ignored string `json:"ignored,omitempty"`
 	// Error, if set, is the reason why the node could not create it.
 	Error string `json:"error,omitempty"`
+}
+
+// CheckOut checks out the current commit of want.Ref in dir, or the build's commit if that is empty. It returns the commit
+// and the full name of its ref.
+type CheckOut func(want jobspec.Checkout, dir string) (sha, ref string, err error)
+
+// Create creates the checkout below parent, and records its commit. own is the build's commit.
+func (s *Staged) Create(parent, own string, rule jobspec.RefRule, checkOut CheckOut) error {
+	if !s.OwnRef {
+		rule = jobspec.RefRule{}
+	}
+
+	dir := filepath.Join(parent, s.Dir)
+	if s.Ref != "" && !rule.Fixed {
+		head, ref, err := checkOut(s.Checkout, dir)
+		if err != nil || head == own || !rule.Ignores(head) {
+			s.SHA = head
+			s.Resolved = ref
+			return err
+		}
+
+		s.Ignored = head
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+	}
+
+	want := s.Checkout
+	want.Ref = ""
+	s.SHA = own
+	_, _, err := checkOut(want, dir)
+	return err
 }
 
 const listFile = "staged.json"

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/internal/lib/filetree"
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
@@ -58,7 +59,7 @@ func (c *stepCheckout) gitAll(ctx context.Context, commands ...[]string) error {
 
 // env returns git's environment.
 func (c *stepCheckout) env() []string {
-	settings := []string{"protocol.version=2", "maintenance.auto=false", "advice.detachedHead=false"}
+	settings := []string{"protocol.version=2", "maintenance.auto=false", "advice.detachedHead=false", "pack.compression=1"}
 	if root, sshPrefix := serverRoot(c.server); root != "" {
 		settings = append(settings, "url."+root+".insteadOf="+sshPrefix)
 	}
@@ -112,6 +113,7 @@ func (c *stepCheckout) create(ctx context.Context, temp string) (sha string, err
 		return "", err
 	}
 
+	c.ignoreOtherPush(ctx)
 	if err := c.fetch(ctx, temp); err != nil {
 		return "", err
 	}
@@ -219,8 +221,18 @@ func (c *stepCheckout) moveFiles(ctx context.Context) error {
 	if err := filetree.Move(c.stagedDir, c.dir); err != nil {
 		return err
 	}
+
+	c.trustIndex()
 	_, err = c.git(ctx, refreshIndex...)
+	c.trustIndex()
 	return err
+}
+
+// trustIndex tells the next git command that no file has changed since the index was written. Otherwise git reads every
+// file that was written in the same second. That command writes the index again, with the right time.
+func (c *stepCheckout) trustIndex() {
+	later := time.Now().Add(time.Second)
+	_ = os.Chtimes(filepath.Join(c.dir, ".git", "index"), later, later) // it only saves time
 }
 
 // refreshIndex records the attributes that a move has changed. Otherwise git takes the files for modified.

@@ -32,6 +32,18 @@ func (r *runner) runAction(ctx context.Context, c *call) Result {
 	if res, handled := r.runNative(ctx, c, &with); handled {
 		return res
 	}
+
+	res := r.runOwnCode(ctx, c, with)
+	if c.check != nil && !res.Failed() {
+		if err := c.check(ctx); err != nil {
+			return r.fail(c, fmt.Errorf("%s: %w", c.Uses, err))
+		}
+	}
+	return res
+}
+
+// runOwnCode runs the script, the container or the steps of an action.
+func (r *runner) runOwnCode(ctx context.Context, c *call, with expr.Value) Result {
 	if err := r.load(c.step); err != nil {
 		return r.fail(c, err)
 	}
@@ -241,6 +253,7 @@ func (r *runner) callNative(ctx context.Context, c *call, inputs *expr.Value) (h
 	}
 	handled, err = r.Hooks.Native(ctx, step)
 	*inputs = step.Inputs
+	c.check = step.Check
 	if step.Post != nil {
 		c.nativePost = step.Post
 		r.registerPost(c.step)

@@ -87,6 +87,8 @@ type NativeStep struct {
 	Outputs map[string]string
 	// Post, if the hook sets it, runs as the step's post step.
 	Post func(ctx context.Context) error
+	// Check, if the hook sets it and declines the step, runs after the action has passed. An error fails the step.
+	Check func(ctx context.Context) error
 }
 
 // Getenv returns a variable of Env, or "".

@@ -36,6 +36,7 @@ type call struct {
 
 	echoed  bool // the log shows its command
 	outputs map[string]string
+	check   func(context.Context) error // NativeStep.Check
 }
 
 // prepare evaluates a step's variables, title and condition.

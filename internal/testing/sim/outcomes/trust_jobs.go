@@ -283,6 +283,7 @@ func (w *world) finishProcess(j *fsm.Job, fail bool) {
 		return m.by == owner || slices.Contains([]channel{viaStart, viaRetry, viaRerun, viaSkip}, m.via) // these supply no data
 	})
 	o := fsm.Outcome{Status: fsm.Passed, Reuse: p.reuse, Outputs: map[string]string{"marks": "marks: " + data.String()}}
+	o.Commits = strings.Fields(data.String()) // a later checkout may follow them
 	switch {
 	case j.CanceledBy != "":
 		o = fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -13,6 +14,10 @@ import (
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
+	workflowsteps "github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -42,7 +47,7 @@ func writeSourceTree(dir string, n, size int) error {
 }
 
 // checkouts compares a checkout of 1,700 files from a warm mirror with three ways to do the same with git, in
-// alternating runs.
+// alternating runs. It then does the same for a step that uses actions/checkout.
 func checkouts(ctx context.Context, b *bench) error {
 	const files = 1700
 	n := envInt("N", 15)
@@ -64,10 +69,7 @@ func checkouts(ctx context.Context, b *bench) error {
 		return err
 	}
 	bare := filepath.Dir(mirrors.ObjectsDir(commit))
-	methods := []struct {
-		name string
-		make func(dir string) error
-	}{
+	methods := []checkoutMethod{
 		{"narwhal", func(dir string) error {
 			if err := os.Mkdir(dir, 0o755); err != nil {
 				return err
@@ -85,11 +87,30 @@ func checkouts(ctx context.Context, b *bench) error {
 				dir, bare, sha)
 		}},
 	}
-	logf("checking out %d times: %d files, %d methods, alternating", n, files, len(methods))
+	if err := compareCheckouts(b.dir, n, methods, "ratio_p50"); err != nil {
+		return err
+	}
+
+	return compareCheckouts(b.dir, n, []checkoutMethod{
+		{"step", func(dir string) error { return runCheckoutStep(ctx, mirrors, commit, dir) }},
+		{"fetch", func(dir string) error {
+			return shell(ctx, `git init -q "$1" && cd "$1" && git fetch -q --depth=1 "$2" "$3" && git checkout -q "$3"`, dir, bare, sha)
+		}},
+	}, "step_ratio_p50")
+}
+
+type checkoutMethod struct {
+	name string
+	make func(dir string) error
+}
+
+// compareCheckouts prints the median time of each method, and the ratio of the first to the fastest other one.
+func compareCheckouts(parent string, n int, methods []checkoutMethod, ratioKey string) error {
+	logf("checking out %d times: %d methods, alternating", n, len(methods))
 	took := make([][]float64, len(methods))
 	for i := range n + 1 {
 		for m := range methods {
-			dir := filepath.Join(b.dir, fmt.Sprintf("work-%d-%d", i, m))
+			dir := filepath.Join(parent, fmt.Sprintf("work-%d-%d", i, m))
 			start := time.Now()
 			if err := methods[m].make(dir); err != nil {
 				return fmt.Errorf("%s: %w", methods[m].name, err)
@@ -103,6 +124,7 @@ func checkouts(ctx context.Context, b *bench) error {
 			}
 		}
 	}
+
 	fastest := 0.0
 	for m := range methods {
 		median := percentile(took[m], 50)
@@ -111,8 +133,39 @@ func checkouts(ctx context.Context, b *bench) error {
 			fastest = median
 		}
 	}
-	printMetric("ratio_p50", percentile(took[0], 50)/fastest)
+	printMetric(ratioKey, percentile(took[0], 50)/fastest)
 	return nil
+}
+
+// runCheckoutStep does the work of the node and of the supervisor for a step that uses actions/checkout.
+func runCheckoutStep(ctx context.Context, mirrors *checkout.Mirrors, c fsm.Commit, dir string) error {
+	staged := nativecheckout.Staged{Checkout: jobspec.Checkout{Depth: 1}, Dir: "0", SHA: c.SHA}
+	stagedDir := filepath.Join(dir, staged.Dir)
+	if err := os.MkdirAll(stagedDir, 0o755); err != nil {
+		return err
+	}
+
+	_, err := mirrors.Stage(ctx, c, staged.Checkout, stagedDir, func(error) {})
+	if err = errors.Join(err, nativecheckout.WriteList(dir, []nativecheckout.Staged{staged})); err != nil {
+		return err
+	}
+
+	mover := nativecheckout.Mover{Job: &workflowsteps.Job{Checkout: dir, Temp: dir}, Git: runGit}
+	github := map[string]string{"repository": c.Repo, "ref": c.Ref, "sha": c.SHA, "workspace": filepath.Join(dir, "workspace")}
+	_, err = mover.Run(ctx, &workflowsteps.NativeStep{
+		Uses: "actions/checkout@v4", Inputs: expr.Map(), GitHub: expr.Strings(github), First: true,
+		Env: append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null"), Printf: func(string, ...any) {}, Outputs: map[string]string{},
+	})
+	return err
+}
+
+func runGit(ctx context.Context, dir string, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "git", args...)
+	cmd.Dir = dir
+	cmd.Env = env
+
+	out, err := cmd.Output()
+	return string(bytes.TrimSpace(out)), err
 }
 
 // shell runs a script with arguments.

@@ -51,7 +51,7 @@ func (rs *responder) asProblem(err error) *Problem {
 	case errors.Is(err, fsm.ErrUnknownNode):
 		return problem(http.StatusNotFound, CodeNotFound, "%s", err)
 	case errors.Is(err, fsm.ErrInvalid):
-		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
+		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", strings.TrimPrefix(err.Error(), fsm.ErrInvalid.Error()+": "))
 	default:
 		rs.log.Error("request failed", "error", err)
 		return problem(http.StatusInternalServerError, CodeInternal, "internal error: see the log of the node for details")

@@ -12,11 +12,13 @@ import (
 // OwnRefRule returns the rule for a job's checkout steps. A deployment, an approval and a retry are all about the build's
 // commit, so another push must not replace it.
 func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
-	if j.Kind == KindPlan {
+	switch {
+	case j.Kind == KindPlan:
 		return jobspec.RefRule{}
-	}
-	if b.Commit.Bundle != "" || s.RollbackOf(j) != nil {
+	case b.Commit.Bundle != "":
 		return jobspec.RefRule{Fixed: true}
+	case s.rollsBackOwnCommit(b, j):
+		return jobspec.RefRule{Fixed: true, Commits: s.commitsBeforeRollback(j)}
 	}
 
 	rule := jobspec.RefRule{Guarded: j.Environment() != "" || b.RetryOf != 0 || len(j.EarlierRuns) > 0}
@@ -39,6 +41,25 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		rule.Later = s.laterCommits(b, j)
 	}
 	return rule
+}
+
+// rollsBackOwnCommit reports whether j belongs to a rollback to b's commit. If a rollback only starts a build of a ref's
+// head, that is an ordinary build.
+func (s *State) rollsBackOwnCommit(b *Build, j *Job) bool {
+	r := s.RollbackOf(j)
+	return r != nil && (b.Source == nil || r != b.Source.Rollback || b.Source.SHA == b.Commit.SHA)
+}
+
+// commitsBeforeRollback returns the commits that the dependencies of j have created before its rollback. A newer one may
+// contain the commit that the rollback replaces.
+func (s *State) commitsBeforeRollback(j *Job) (commits []string) {
+	findDependency(s.jobs.Get, j, func(need *Job) (stop bool) {
+		if need.TakenFrom != nil || s.RollbackOf(need) == nil {
+			commits = append(commits, need.Commits...)
+		}
+		return false
+	})
+	return commits
 }
 
 // laterCommits returns the commits of the pushes that have followed b's commit, for as long as each has its own run of j.

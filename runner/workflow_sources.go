@@ -73,6 +73,13 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 		}
 
 		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), URL: c.CloneURL}
+		if want.OwnRef && rule.Fixed {
+			var err error
+			if c, err = r.lastPushed(a.prepCtx, c, rule.Commits); err != nil {
+				return err
+			}
+		}
+
 		err := staged.Create(dir, c.SHA, rule, func(want jobspec.Checkout, dir string) (sha, ref string, err error) {
 			got, err := r.checkOutInto(a, c, want, dir, sysLog)
 			return got.SHA, got.Ref, err
@@ -91,9 +98,45 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 	return nativecheckout.WriteList(dir, list)
 }
 
+// lastPushed returns the newest of a build's created commits that has followed c on its branch, or else c.
+func (r *Runner) lastPushed(ctx context.Context, c fsm.Commit, created []string) (fsm.Commit, error) {
+	git, ok := r.cfg.Checkout.(stager)
+	if !ok || len(created) == 0 || c.Branch() == "" {
+		return c, nil
+	}
+
+	head, err := git.RefHead(ctx, c, 0)
+	if head == "" || err != nil {
+		return c, err
+	}
+
+	for _, sha := range created {
+		next := c
+		next.SHA = sha
+		next.Forge = "" // do not wait for a commit that may never have been pushed
+
+		var follows bool
+		if err = r.cfg.Checkout.Ensure(ctx, next); err == nil {
+			follows, err = git.IsAncestor(ctx, c, sha)
+		}
+		if follows {
+			follows, err = git.IsAncestor(ctx, next, head)
+		}
+
+		if follows {
+			c.SHA = sha
+		} else if err != nil && !erroredOutcome(err, fsm.CauseCheckout).Permanent {
+			return c, err
+		}
+	}
+	return c, nil
+}
+
 // stager is a Checkout that can create the checkouts of steps.
 type stager interface {
 	Stage(ctx context.Context, c fsm.Commit, want jobspec.Checkout, dir string, warn func(error)) (fsm.Commit, error)
+	RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error)
+	IsAncestor(ctx context.Context, c fsm.Commit, head string) (bool, error)
 }
 
 // checkOutInto returns the commit that it has checked out.

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -10,14 +11,30 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// stagingCheckout records the ref of the last checkout.
+// stagingCheckout records the ref and the commit of the last checkout.
 type stagingCheckout struct {
 	*fakeCheckout
 	ref string
+	sha string
+}
+
+// branch is the history of the remote's branch. The commit "unmerged" follows all of it.
+var branch = []string{commit().SHA, "bump", "second bump", "head"}
+
+func (*stagingCheckout) Ensure(context.Context, fsm.Commit) error { return nil }
+
+func (*stagingCheckout) RefHead(context.Context, fsm.Commit, fsm.BuildID) (string, error) {
+	return "head", nil
+}
+
+func (*stagingCheckout) IsAncestor(_ context.Context, c fsm.Commit, head string) (bool, error) {
+	i := slices.Index(branch, c.SHA)
+	return i >= 0 && slices.Contains(branch[i:], head) || head == "unmerged", nil
 }
 
 func (s *stagingCheckout) Stage(_ context.Context, c fsm.Commit, want jobspec.Checkout, _ string, _ func(error)) (fsm.Commit, error) {
 	s.ref = want.Ref
+	s.sha = c.SHA
 	if want.Ref != "" {
 		c.SHA = "head"
 	}
@@ -49,5 +66,20 @@ func TestNodeStagesTheOwnRefByItsRule(t *testing.T) {
 		if err != nil || git.ref != tt.want {
 			t.Errorf("%s: the node staged %q, error %v; want %q", name, git.ref, err, tt.want)
 		}
+	}
+}
+
+func TestRollbackStagesTheLastPushOfItsBuild(t *testing.T) {
+	rule := jobspec.RefRule{Fixed: true, Commits: []string{"second bump", "of another branch", "bump", "unmerged"}}
+	work := link.Work{
+		Commit: commit(), Workflow: &jobspec.Assignment{OwnRef: rule},
+		Spec: &pipeline.Job{Workflow: &jobspec.Spec{Checkouts: []jobspec.Checkout{{Ref: "main", OwnRef: true}}}},
+	}
+
+	git := &stagingCheckout{}
+	r := &Runner{cfg: Config{Checkout: git}}
+	err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, work.Commit, t.TempDir(), &systemLog{})
+	if err != nil || git.sha != "second bump" {
+		t.Errorf("the node staged %q, error %v", git.sha, err)
 	}
 }

@@ -34,13 +34,14 @@ type Assignment struct {
 // RefRule limits the commit that a checkout step gets if it names the build's own branch or tag. The zero value allows
 // the ref's current commit, as the action does.
 type RefRule struct {
-	// Fixed allows only the build's commit. A rollback would otherwise deploy the commit that it is meant to replace.
+	// Fixed allows only the build's commit, or the last of Commits that is on the ref. A rollback would otherwise deploy
+	// the commit that it is meant to replace.
 	Fixed bool `json:"fixed,omitempty"`
 	// Guarded also allows the commits that the build has created. It excludes other pushes, which are untested.
 	Guarded bool `json:"guarded,omitempty"`
-	// Commits has those that the job and its dependencies have created with git. The rest is set only with Guarded.
+	// Commits has those that the job and its dependencies have created with git.
 	Commits []string `json:"commits,omitempty"`
-	// Later has newer commits of the ref that are known to come from other pushes.
+	// Later has newer commits of the ref that are known to come from other pushes. It needs Guarded, as does Standalone.
 	Later []string `json:"later,omitempty"`
 	// Standalone is true if the job depends on no other, so it expects no job's push.
 	Standalone bool `json:"standalone,omitempty"`

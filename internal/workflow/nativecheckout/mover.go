@@ -56,6 +56,10 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 	canRunAction := hasAction && c.token != "" // it requires one, also for a public repository
 	reason := m.take(c, canRunAction)
 	if reason != "" && c.keepsCommit {
+		if c.rule.Fixed && len(m.Job.OwnRef.Commits) > 0 {
+			return true, fmt.Errorf("the rollback cannot check out the commit that an earlier job has pushed, because %s; "+
+				"push a commit that reverts the change", reason)
+		}
 		c.requestBuildCommit()
 	}
 

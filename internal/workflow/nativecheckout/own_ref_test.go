@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 const subject = "git log -1 --format=%s"
@@ -20,6 +23,23 @@ func TestRuleAppliesWithoutAStagedCheckout(t *testing.T) {
 	step, handled, err := j.try("ref=refs/heads/main ssh-key=k")
 	if handled || err != nil || step.Inputs.Get("ref").String() != "" {
 		t.Errorf("the action gets the ref %q; handled %v, error %v", step.Inputs.Get("ref"), handled, err)
+	}
+}
+
+func TestRollbackGetsThePushOfItsBuild(t *testing.T) {
+	j := newJob(t)
+	j.onRemote("commit bumped")
+	j.Job.OwnRef = jobspec.RefRule{Fixed: true, Commits: []string{j.sha("main")}}
+	j.github = j.github.With("sha", expr.Str(j.sha("main"))) // the node stages that commit
+	j.onRemote("commit bad")
+	j.stage("ref=main")
+	j.github = j.github.With("sha", expr.Str(j.sha("main~2")))
+
+	j.run("ref=main")
+	j.want(subject+"; git branch --show-current", "bumped main")
+
+	if _, _, err := j.try("ref=main ssh-key=k"); err == nil || !strings.Contains(err.Error(), "reverts") {
+		t.Errorf("without a staged checkout, the step has the error %v", err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -58,8 +59,8 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 	g.Includes = p.actionRepos(b, j)
 	p.grantIdentity(&g, b, j)
 	if level == TrustFork { // anyone can write a fork's pipeline file
-		p.withholdFromFork(&g, j)
 		s.grantForgeToken(&g, b, j)
+		p.withholdFromFork(&g, j)
 		return g
 	}
 	if j.workflow() != nil {
@@ -159,7 +160,7 @@ func (s *State) grantScopes(g *grant.Grant, b *Build, j *Job) {
 // withholdFromFork lists the credentials that the job would get if it were not a fork's.
 func (p policy) withholdFromFork(g *grant.Grant, j *Job) {
 	for _, name := range j.Spec.SecretNames() {
-		withhold(g, "secret "+name, forkRule)
+		withholdForkSecret(g, name)
 	}
 	if j.workflow() != nil {
 		withholdWorkflowSecrets(g, j)
@@ -169,6 +170,13 @@ func (p policy) withholdFromFork(g *grant.Grant, j *Job) {
 	}
 	if j.Spec.Clone.Submodules {
 		withhold(g, "credentials for submodules", forkRule)
+	}
+}
+
+// withholdForkSecret lists a secret, unless the fork's read-only token takes its place.
+func withholdForkSecret(g *grant.Grant, name string) {
+	if name != credential.ForgeTokenName || g.ForgeToken == nil {
+		withhold(g, "secret "+name, forkRule)
 	}
 }
 

@@ -76,6 +76,19 @@ func TestPermissionsOfAToken(t *testing.T) {
 	}
 }
 
+func TestTokenOfAPublicForkIsNotCalledWithheld(t *testing.T) {
+	env := newAppEnv(t)
+	public := func(add *AddBuild) { add.Commit.Facts = RepoFacts{ID: "7", Private: "false"} }
+	env.must(request(EventPush, mainRef, public))
+
+	job := workflowJob("ci/test")
+	job.Workflow.Secrets = []string{credential.ForgeTokenName, "KEY"}
+	g := env.JobGrant(env.plan(request(EventPullRequest, ownPullRef, func(add *AddBuild) { add.Commit.Fork = true }), atHead, job))
+	if g.ForgeToken == nil || !g.ForgeToken.PublicOnly || len(g.Withheld) != 1 || g.Withheld[0].What != "secret KEY" {
+		t.Errorf("got the token %+v, and withheld %+v", g.ForgeToken, g.Withheld)
+	}
+}
+
 func TestBuildsWithoutAToken(t *testing.T) {
 	job := withPermissions(workflowJob("ci/test"), credential.Permissions{"contents": credential.Read})
 	job.Workflow.Secrets = []string{credential.ForgeTokenName}

@@ -76,7 +76,7 @@ func withholdWorkflowSecrets(g *grant.Grant, j *Job) {
 		return
 	}
 	for _, name := range j.workflow().Secrets {
-		withhold(g, "secret "+name, forkRule)
+		withholdForkSecret(g, name)
 	}
 }
 

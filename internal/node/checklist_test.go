@@ -118,6 +118,15 @@ jobs:
 jobs: {a: {runs-on: linux, permissions: {actions: write, contents: write}, steps: [{run: a}]}}`),
 	items: []string{"failure grant actions=write: config set token-permissions 'read,actions=write:protected'"},
 }, {
+	name: "hosted-permissions",
+	files: ciWorkflow(`on: push
+permissions: {security-events: write, attestations: write}
+jobs: {scan: {runs-on: linux, steps: [{run: scan}, {uses: github/codeql-action/upload-sarif@v3}]}}`),
+	items: []string{
+		"failure grant attestations=write: config set token-permissions 'read,attestations=write'",
+		"warning grant the token's permission security-events: write: ",
+	},
+}, {
 	name: "default-permissions", ready: true,
 	files: ciWorkflow(`on: push
 jobs:

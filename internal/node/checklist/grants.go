@@ -96,6 +96,9 @@ func (j job) mentions(text string) bool {
 	return j.Spec.Workflow != nil && strings.Contains(strings.ToLower(j.Spec.Workflow.Program), text)
 }
 
+// hostedScopes has the permissions that jobs list for an action that is not run here, with the start of its name.
+var hostedScopes = map[string]string{"security-events": "github/codeql-action", "attestations": "actions/attest"}
+
 func (c *checker) checkTokenPermissions() {
 	ceiling, _ := settings.For(c.state, c.head.Repo).Text(settings.TokenPermissions)
 	if ceiling == credential.NoToken {
@@ -114,6 +117,9 @@ func (c *checker) checkTokenPermissions() {
 		}
 
 		for scope, level := range asked.Above(credential.Ceiling(ceiling).For(true)) {
+			if action, ok := hostedScopes[scope]; ok && j.mentions(action) {
+				continue
+			}
 			missing = append(missing, scope+"="+level.String())
 		}
 		return missing

@@ -115,7 +115,7 @@ type Job struct {
 	Outputs   map[string]string `json:"outputs,omitempty"`
 	Summary   string            `json:"summary,omitempty"`
 	Generated []byte            `json:"generated,omitempty"`
-	// Commits is as in Outcome.
+	// Commits is as in Outcome, for all runs of the job in this build.
 	Commits []string `json:"commits,omitempty"`
 	// LiteralOutputs and TestList are as in Outcome. TestList is set only if a parallel job has passed.
 	LiteralOutputs []string `json:"literal_outputs,omitempty"`

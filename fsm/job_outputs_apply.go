@@ -23,12 +23,13 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 	}
 
 	const maxSHA = 64
-	j.Commits = nil
+	commits := slices.Clip(j.Commits)                                         // of its earlier runs
 	for _, sha := range o.Commits[:min(len(o.Commits), jobspec.MaxCommits)] { // the job can write its own outcome
 		if len(sha) <= maxSHA {
-			j.Commits = append(j.Commits, sha)
+			commits = append(commits, sha)
 		}
 	}
+	j.Commits = commits[max(0, len(commits)-jobspec.MaxCommits):]
 
 	outputs, summaries := pipeline.OutputBytes(o.Outputs)+len(o.Generated), len(o.Summary)
 	if outputs+summaries == 0 {

@@ -3,10 +3,12 @@ package fsm
 // This file decides which commits a checkout step may get if it names the build's own branch or tag.
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // OwnRefRule returns the rule for a job's checkout steps. A deployment, an approval and a retry are all about the build's
@@ -21,26 +23,71 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		return jobspec.RefRule{Fixed: true, Commits: s.commitsBeforeRollback(j)}
 	}
 
-	rule := jobspec.RefRule{Guarded: j.Environment() != "" || b.RetryOf != 0 || len(j.EarlierRuns) > 0}
-	for other := range s.Jobs(b.ID) {
-		rule.Guarded = rule.Guarded || other.ApprovedBy != "" && other.Kind != KindPlan
-	}
-	if !rule.Guarded {
+	isRetry := b.RetryOf != 0 || len(j.EarlierRuns) > 0
+	if !isRetry && !s.hasApproval(b) && !s.leadsToDeployment(j) {
 		return jobspec.RefRule{}
 	}
 
-	rule.Commits = slices.Clone(j.Commits) // of its earlier run
-	rule.Standalone = true
+	own := []*Job{j} // their pushes are what j is meant to get
 	findDependency(s.jobs.Get, j, func(need *Job) (stop bool) {
-		rule.Commits = append(rule.Commits, need.Commits...)
-		rule.Standalone = rule.Standalone && need.Kind == KindPlan
+		if need.Kind != KindPlan {
+			own = append(own, need)
+		}
 		return false
 	})
 
+	rule := jobspec.RefRule{Guarded: true, Commits: s.createdCommits(b, own)}
+	rule.Standalone = len(own) == 1 && !isRetry && len(j.Attempts) <= 1
 	if !rule.Standalone {
 		rule.Later = s.laterCommits(b, j)
 	}
 	return rule
+}
+
+// hasApproval reports whether a user has approved a job of b, or must approve one of its steps.
+func (s *State) hasApproval(b *Build) bool {
+	isManual := func(step pipeline.Step) bool { return step.When.Manual }
+	for j := range s.Jobs(b.ID) {
+		if j.Kind != KindPlan && (j.ApprovedBy != "" || slices.ContainsFunc(j.Spec.Steps, isManual)) {
+			return true
+		}
+	}
+	return false
+}
+
+// leadsToDeployment reports whether j deploys, or is needed by a job that may deploy its files or its push.
+func (s *State) leadsToDeployment(j *Job) bool {
+	all := &Job{ID: j.ID} // it needs every deployment
+	for other := range s.Jobs(j.ID.Build) {
+		w := other.declared().workflow()
+		mayDeploy := other.declared().Environment() != "" || w != nil && len(w.Environments) > 0
+		if mayDeploy && !other.Status.Terminal() {
+			all.Needs = append(all.Needs, other.ID.Seq)
+		}
+	}
+	return j.Environment() != "" || findDependency(s.jobs.Get, all, func(need *Job) bool { return need.ID == j.ID }) != nil
+}
+
+// createdCommits returns the commits that some jobs of b and their matrices have created, also in the builds that b retries.
+func (s *State) createdCommits(b *Build, jobs []*Job) (commits []string) {
+	names := make(map[string]bool)
+	for _, j := range jobs {
+		names[j.nameInFile()] = true
+	}
+
+	for ok := true; ok; b, ok = s.Build(b.RetryOf) {
+		for j := range s.Jobs(b.ID) {
+			if len(j.Commits) > 0 && names[j.nameInFile()] {
+				commits = append(commits, j.Commits...)
+			}
+		}
+		if b.RetryOf >= b.ID {
+			break
+		}
+	}
+
+	slices.Sort(commits)
+	return slices.Compact(commits)
 }
 
 // rollsBackOwnCommit reports whether j belongs to a rollback to b's commit. If a rollback only starts a build of a ref's
@@ -81,17 +128,36 @@ func (s *State) laterCommits(b *Build, j *Job) (commits []string) {
 	}
 }
 
-// alsoRuns reports whether a build has the job j of another build, and no condition has skipped it.
+// alsoRuns reports whether a build has the job j of another build, and no condition can skip it.
 func (s *State) alsoRuns(b *Build, j *Job) bool {
 	for other := range s.Jobs(b.ID) {
-		isSame := other.declared().Name == j.Name
-		if w, own := other.declared().workflow(), j.workflow(); w != nil && own != nil { // a matrix may not be expanded yet
-			isSame = w.File == own.File && w.Key == own.Key
+		isExpanded := other.Kind == KindPlan && other.Status == Passed // the jobs that it has added decide
+		if other.nameInFile() != j.nameInFile() || isExpanded || other.mayBeSkipped() {
+			continue
 		}
-
-		if isSame && (other.Status != Skipped || other.Cause == CauseNeeds) {
+		if len(other.Attempts) > 0 || findDependency(s.jobs.Get, other, (*Job).mayBeSkipped) == nil {
 			return true
 		}
 	}
 	return false
+}
+
+// nameInFile identifies a job in the builds of a repository. The jobs of a matrix have the same one.
+func (j *Job) nameInFile() string {
+	j = j.declared()
+	switch {
+	case j.Spec == nil:
+		return ""
+	case j.workflow() != nil:
+		return j.workflow().File + " " + j.workflow().Key
+	}
+	return cmp.Or(j.Spec.Of, j.Name)
+}
+
+// mayBeSkipped reports whether a condition has skipped the job, or may still do so although its dependencies pass.
+func (j *Job) mayBeSkipped() bool {
+	if j.Status.Terminal() {
+		return j.Status == Skipped && j.Cause != CauseNeeds
+	}
+	return j.IsFollowUp() || j.workflow() != nil && !runsAfterSuccess(j.workflow())
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // push adds and plans a build of main. Its file has the jobs bump, lint and publish, which needs bump.
-func (r *artifactRun) push(previous, sha, file string) fsm.BuildID {
+func (r *artifactRun) push(previous, sha, file string, changes ...func([]pipeline.Job)) fsm.BuildID {
 	r.t.Helper()
 	c := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://example.com/acme/api", Event: fsm.EventPush, Ref: "refs/heads/main",
@@ -26,6 +26,9 @@ func (r *artifactRun) push(previous, sha, file string) fsm.BuildID {
 		plan.Jobs = append(plan.Jobs, pipeline.Job{Name: name, Workflow: spec})
 	}
 	plan.Jobs[2].Needs = []string{"bump"}
+	for _, change := range changes {
+		change(plan.Jobs)
+	}
 
 	r.run(b.ID, 0, fsm.Outcome{Status: fsm.Passed, Plan: plan, Ref: &fsm.RefCheck{Head: sha}})
 	return b.ID
@@ -59,11 +62,61 @@ func TestRuleForTheBuildsOwnRef(t *testing.T) {
 	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
 	lint, publish := fsm.JobID{Build: id, Seq: 2}, fsm.JobID{Build: id, Seq: 3}
 
-	r.wantRule(publish, func(*fsm.Build, *fsm.Job) {}, jobspec.RefRule{})
+	r.wantRule(publish, unchanged, jobspec.RefRule{})
 	r.wantRule(publish, func(b *fsm.Build, _ *fsm.Job) { b.Commit.Bundle = "digest" }, jobspec.RefRule{Fixed: true})
 	r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true, Commits: []string{"bumped"}})
 	r.wantRule(publish, retried, jobspec.RefRule{Guarded: true, Commits: []string{"bumped"}})
-	r.wantRule(lint, retried, jobspec.RefRule{Guarded: true, Standalone: true})
+	r.wantRule(lint, deploys, jobspec.RefRule{Guarded: true, Standalone: true})
+	r.wantRule(lint, retried, jobspec.RefRule{Guarded: true})
+}
+
+func unchanged(*fsm.Build, *fsm.Job) {}
+
+func TestJobsBeforeADeploymentOrAnApprovalAreGuarded(t *testing.T) {
+	r := newArtifactRun(t)
+	id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[2].Environment = "production" })
+	r.wantRule(fsm.JobID{Build: id, Seq: 1}, unchanged, jobspec.RefRule{Guarded: true, Standalone: true})
+	r.wantRule(fsm.JobID{Build: id, Seq: 2}, unchanged, jobspec.RefRule{})
+
+	id = r.push("b", "c", "release.yml", func(jobs []pipeline.Job) {
+		jobs[0].Steps = []pipeline.Step{{Name: "ship", When: pipeline.When{Manual: true}}}
+	})
+	r.wantRule(fsm.JobID{Build: id, Seq: 1}, unchanged, jobspec.RefRule{Guarded: true, Standalone: true})
+}
+
+func TestRetryFollowsThePushOfItsEarlierRun(t *testing.T) {
+	r := newArtifactRun(t)
+	id := r.push("", "b", "release.yml")
+	first, _ := r.s.Build(id)
+	failed := func(commit string) fsm.Outcome {
+		return fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Commits: []string{commit}}
+	}
+
+	r.run(id, 1, failed("first"))
+	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: "in the build", Commit: first.Commit, RetryOf: id, RetryJob: 1}})
+	r.wantRule(fsm.JobID{Build: id, Seq: 1}, unchanged, jobspec.RefRule{Guarded: true, Commits: []string{"first"}})
+
+	r.run(id, 1, failed("second"))
+	r.run(id, 2, fsm.Outcome{Status: fsm.Passed})
+	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: "as a new build", Commit: first.Commit, RetryOf: id, Failed: true}})
+	r.wantRule(fsm.JobID{Build: id + 1, Seq: 1}, unchanged, jobspec.RefRule{Guarded: true, Commits: []string{"first", "second"}})
+}
+
+func TestJobFollowsThePushOfItsMatrix(t *testing.T) {
+	r := newArtifactRun(t)
+	id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[1].Workflow.Key = "bump" })
+	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
+	r.wantRule(fsm.JobID{Build: id, Seq: 2}, deploys, jobspec.RefRule{Guarded: true, Standalone: true, Commits: []string{"bumped"}})
+}
+
+func TestPushWhoseJobMayBeSkippedIsNotKnownToBeAnothers(t *testing.T) {
+	r := newArtifactRun(t)
+	publish := fsm.JobID{Build: r.push("", "b", "release.yml"), Seq: 3}
+	r.push("b", "bumped", "release.yml", func(jobs []pipeline.Job) {
+		jobs[0].Needs = []string{"lint"}
+		jobs[0].Workflow.RunsIf = 0
+	})
+	r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true})
 }
 
 func TestOnlyPushesThatRunTheJobAreKnownToBeOthers(t *testing.T) {

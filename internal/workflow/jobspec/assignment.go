@@ -43,7 +43,7 @@ type RefRule struct {
 	Commits []string `json:"commits,omitempty"`
 	// Later has newer commits of the ref that are known to come from other pushes. It needs Guarded, as does Standalone.
 	Later []string `json:"later,omitempty"`
-	// Standalone is true if the job depends on no other, so it expects no job's push.
+	// Standalone is true if the job depends on no other and has not run before, so it expects no job's push.
 	Standalone bool `json:"standalone,omitempty"`
 }
 

@@ -97,8 +97,8 @@ func (c *stepCheckout) ignoreOtherPush(ctx context.Context) {
 
 	c.keepsCommit = true
 	c.follows = false
-	c.step.Printf("another push has moved %s to %.10s; the step gets the build's commit, because the job deploys, "+
-		"follows an approval or is a retry", c.ref, c.staged.Ignored)
+	c.step.Printf("another push has moved %s to %.10s; the step gets the build's commit, because the job is part of "+
+		"a deployment, an approval or a retry", c.ref, c.staged.Ignored)
 }
 
 // requestBuildCommit changes the step's inputs, so that the job's git and the action get the build's commit.

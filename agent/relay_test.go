@@ -83,7 +83,7 @@ func testRelay(t *testing.T, url string) {
 
 // testRelayKeepsOrder sends a commit to a follower just after another node has queued one, as happens in a failover.
 func testRelayKeepsOrder(t *testing.T, url string) {
-	f := newBrokerFixture(t, url, "order")
+	f := newBrokerFixture(t, url, "relay-order")
 	node := startFollower(t, f.broker, f.raftLog)
 	node.hasLeader.Store(true)
 

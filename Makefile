@@ -111,9 +111,9 @@ images: deps
 test-images: deps
 	scripts/images.sh busybox node debian
 
-# The gate has no tests of image builds or with real build tools, so it does not wait for these.
+# The gate has no tests of image builds, or with real build tools or gh, so it does not wait for these.
 test-builder:
-	scripts/deps.sh registry build-tools
+	scripts/deps.sh registry build-tools gh
 	scripts/images.sh buildah toolchain
 
 unit: test-images test-builder

@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -36,10 +38,11 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		return false
 	})
 
-	rule := jobspec.RefRule{Guarded: true, Commits: s.createdCommits(b, own)}
+	pushers := s.withOtherRuns(b, own)
+	rule := jobspec.RefRule{Guarded: true, Commits: createdCommits(pushers)}
 	rule.Standalone = len(own) == 1 && !isRetry && len(j.Attempts) <= 1
 	if !rule.Standalone {
-		rule.Later = s.laterCommits(b, j)
+		rule.Later = s.laterCommits(b, j, pushers)
 	}
 	return rule
 }
@@ -68,8 +71,8 @@ func (s *State) leadsToDeployment(j *Job) bool {
 	return j.Environment() != "" || findDependency(s.jobs.Get, all, func(need *Job) bool { return need.ID == j.ID }) != nil
 }
 
-// createdCommits returns the commits that some jobs of b and their matrices have created, also in the builds that b retries.
-func (s *State) createdCommits(b *Build, jobs []*Job) (commits []string) {
+// withOtherRuns returns some jobs of b with the rest of their matrices, also from the builds that b retries.
+func (s *State) withOtherRuns(b *Build, jobs []*Job) (all []*Job) {
 	names := make(map[string]bool)
 	for _, j := range jobs {
 		names[j.nameInFile()] = true
@@ -77,13 +80,21 @@ func (s *State) createdCommits(b *Build, jobs []*Job) (commits []string) {
 
 	for ok := true; ok; b, ok = s.Build(b.RetryOf) {
 		for j := range s.Jobs(b.ID) {
-			if len(j.Commits) > 0 && names[j.nameInFile()] {
-				commits = append(commits, j.Commits...)
+			if j.Kind != KindPlan && names[j.nameInFile()] {
+				all = append(all, j)
 			}
 		}
 		if b.RetryOf >= b.ID {
 			break
 		}
+	}
+	return all
+}
+
+// createdCommits returns the commits that some jobs have created with git.
+func createdCommits(jobs []*Job) (commits []string) {
+	for _, j := range jobs {
+		commits = append(commits, j.Commits...)
 	}
 
 	slices.Sort(commits)
@@ -109,16 +120,16 @@ func (s *State) commitsBeforeRollback(j *Job) (commits []string) {
 	return commits
 }
 
-// laterCommits returns the commits of the pushes that have followed b's commit, for as long as each has its own run of j.
-// The push of a job has none, because the workflow would start itself forever. A gap may hide such a push.
-func (s *State) laterCommits(b *Build, j *Job) (commits []string) {
+// laterCommits returns the commits of the pushes that have followed b's commit, for as long as each has its own run of j
+// and cannot come from one of the pushers. A gap may hide the push of a job.
+func (s *State) laterCommits(b *Build, j *Job, pushers []*Job) (commits []string) {
 	head := b.Commit.SHA
 	pushes := pushesOf(s.pushes.Root(), s.builds.Get, &b.Commit, math.MaxUint64)
 	for {
 		i := slices.IndexFunc(pushes, func(push *Build) bool {
 			return push.Commit.previous() == head && !push.Commit.Unverified && s.alsoRuns(push, j)
 		})
-		if i < 0 {
+		if i < 0 || slices.ContainsFunc(pushers, func(job *Job) bool { return job.mayHavePushed(pushes[i].CreatedAt) }) {
 			return commits
 		}
 
@@ -126,6 +137,25 @@ func (s *State) laterCommits(b *Build, j *Job) (commits []string) {
 		commits = append(commits, head)
 		pushes = slices.Delete(pushes, i, i+1) // a ref can return to an earlier commit
 	}
+}
+
+// maxPushDelay is how long after a push its build may be created.
+const maxPushDelay = 5 * time.Minute
+
+// mayHavePushed reports whether the job had credentials to push, and ran shortly before a build was created.
+func (j *Job) mayHavePushed(created time.Time) bool {
+	secrets := j.Spec.SecretNames()
+	if w := j.workflow(); w != nil {
+		secrets = slices.Concat(secrets, w.Secrets)
+	}
+
+	hasSecret := slices.ContainsFunc(secrets, func(name string) bool { return name != credential.ForgeTokenName })
+	hasSecret = hasSecret || j.workflow() != nil && j.workflow().AllSecrets
+	mayWrite := j.Spec.Credentials.WantsIDTokens() || j.Spec.Credentials.ForgePermissions().Of("contents") == credential.Write
+
+	return (hasSecret || mayWrite) && slices.ContainsFunc(j.Attempts, func(a Attempt) bool {
+		return !created.Before(a.AssignedAt) && (a.EndedAt.IsZero() || created.Before(a.EndedAt.Add(maxPushDelay)))
+	})
 }
 
 // alsoRuns reports whether a build has the job j of another build, and no condition can skip it.

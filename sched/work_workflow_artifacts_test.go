@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -13,12 +14,13 @@ import (
 
 // artifactRun is a build of independent jobs. Job 1 is in one workflow, and jobs 2 to 5 are in another.
 type artifactRun struct {
-	t *testing.T
-	s *fsm.State
+	t   *testing.T
+	s   *fsm.State
+	now time.Time
 }
 
 func newArtifactRun(t *testing.T) *artifactRun {
-	r := &artifactRun{t, fsm.New()}
+	r := &artifactRun{t: t, s: fsm.New()}
 	r.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	r.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
 	commit := fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPush, Ref: "refs/heads/main"}
@@ -35,6 +37,7 @@ func newArtifactRun(t *testing.T) *artifactRun {
 
 func (r *artifactRun) apply(c fsm.Command) {
 	r.t.Helper()
+	c.At = r.now
 	next, results := fsm.Apply(r.s, r.s.Index()+1, 1, []fsm.Command{c})
 	if results[0].Err != nil {
 		r.t.Fatalf("%+v: %v", c, results[0].Err)

@@ -3,6 +3,7 @@ package sched
 import (
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -107,6 +108,29 @@ func TestJobFollowsThePushOfItsMatrix(t *testing.T) {
 	id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[1].Workflow.Key = "bump" })
 	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
 	r.wantRule(fsm.JobID{Build: id, Seq: 2}, deploys, jobspec.RefRule{Guarded: true, Standalone: true, Commits: []string{"bumped"}})
+}
+
+func TestPushBesideAJobWithCredentialsIsNotKnownToBeAnothers(t *testing.T) {
+	for name, tt := range map[string]struct {
+		secret string
+		delay  time.Duration // from the end of bump to the push
+		want   []string
+	}{
+		"personal token":  {"PAT", time.Second, nil},
+		"long afterwards": {"PAT", time.Hour, []string{"c"}},
+		"read-only token": {"GITHUB_TOKEN", time.Second, []string{"c"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newArtifactRun(t)
+			r.now = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+			id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[0].Workflow.Secrets = []string{tt.secret} })
+			r.run(id, 1, fsm.Outcome{Status: fsm.Passed})
+
+			r.now = r.now.Add(tt.delay)
+			r.push("b", "c", "release.yml")
+			r.wantRule(fsm.JobID{Build: id, Seq: 3}, deploys, jobspec.RefRule{Guarded: true, Later: tt.want})
+		})
+	}
 }
 
 func TestPushWhoseJobMayBeSkippedIsNotKnownToBeAnothers(t *testing.T) {

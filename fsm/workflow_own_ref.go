@@ -4,11 +4,8 @@ package fsm
 
 import (
 	"cmp"
-	"math"
 	"slices"
-	"time"
 
-	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -38,13 +35,12 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		return false
 	})
 
-	pushers := s.withOtherRuns(b, own)
-	rule := jobspec.RefRule{Guarded: true, Commits: createdCommits(pushers)}
-	rule.Standalone = len(own) == 1 && !isRetry && len(j.Attempts) <= 1
-	if !rule.Standalone {
-		rule.Later = s.laterCommits(b, j, pushers)
+	return jobspec.RefRule{
+		Guarded:    true,
+		Commits:    createdCommits(s.withOtherRuns(b, own)),
+		Standalone: len(own) == 1,
+		Repeated:   isRetry || len(j.Attempts) > 1,
 	}
-	return rule
 }
 
 // hasApproval reports whether a user has approved a job of b, or must approve one of its steps.
@@ -62,13 +58,23 @@ func (s *State) hasApproval(b *Build) bool {
 func (s *State) leadsToDeployment(j *Job) bool {
 	all := &Job{ID: j.ID} // it needs every deployment
 	for other := range s.Jobs(j.ID.Build) {
-		w := other.declared().workflow()
-		mayDeploy := other.declared().Environment() != "" || w != nil && len(w.Environments) > 0
-		if mayDeploy && !other.Status.Terminal() {
+		isLeftOut := other.Status == Skipped && other.Cause != CauseNeeds // any other job can still be retried
+		if other.declared().mayDeploy() && !isLeftOut {
 			all.Needs = append(all.Needs, other.ID.Seq)
 		}
 	}
 	return j.Environment() != "" || findDependency(s.jobs.Get, all, func(need *Job) bool { return need.ID == j.ID }) != nil
+}
+
+// mayDeploy reports whether the job has an environment, a trigger or an approval, or may add a job that has one.
+func (j *Job) mayDeploy() bool {
+	if j.Spec == nil {
+		return false
+	}
+	if w := j.workflow(); w != nil && len(w.Environments) > 0 {
+		return true
+	}
+	return j.Environment() != "" || j.Spec.Trigger != nil || j.Spec.When.Manual || j.Spec.Generate != nil
 }
 
 // withOtherRuns returns some jobs of b with the rest of their matrices, also from the builds that b retries.
@@ -120,58 +126,6 @@ func (s *State) commitsBeforeRollback(j *Job) (commits []string) {
 	return commits
 }
 
-// laterCommits returns the commits of the pushes that have followed b's commit, for as long as each has its own run of j
-// and cannot come from one of the pushers. A gap may hide the push of a job.
-func (s *State) laterCommits(b *Build, j *Job, pushers []*Job) (commits []string) {
-	head := b.Commit.SHA
-	pushes := pushesOf(s.pushes.Root(), s.builds.Get, &b.Commit, math.MaxUint64)
-	for {
-		i := slices.IndexFunc(pushes, func(push *Build) bool {
-			return push.Commit.previous() == head && !push.Commit.Unverified && s.alsoRuns(push, j)
-		})
-		if i < 0 || slices.ContainsFunc(pushers, func(job *Job) bool { return job.mayHavePushed(pushes[i].CreatedAt) }) {
-			return commits
-		}
-
-		head = pushes[i].Commit.SHA
-		commits = append(commits, head)
-		pushes = slices.Delete(pushes, i, i+1) // a ref can return to an earlier commit
-	}
-}
-
-// maxPushDelay is how long after a push its build may be created.
-const maxPushDelay = 5 * time.Minute
-
-// mayHavePushed reports whether the job had credentials to push, and ran shortly before a build was created.
-func (j *Job) mayHavePushed(created time.Time) bool {
-	secrets := j.Spec.SecretNames()
-	if w := j.workflow(); w != nil {
-		secrets = slices.Concat(secrets, w.Secrets)
-	}
-
-	hasSecret := slices.ContainsFunc(secrets, func(name string) bool { return name != credential.ForgeTokenName })
-	hasSecret = hasSecret || j.workflow() != nil && j.workflow().AllSecrets
-	mayWrite := j.Spec.Credentials.WantsIDTokens() || j.Spec.Credentials.ForgePermissions().Of("contents") == credential.Write
-
-	return (hasSecret || mayWrite) && slices.ContainsFunc(j.Attempts, func(a Attempt) bool {
-		return !created.Before(a.AssignedAt) && (a.EndedAt.IsZero() || created.Before(a.EndedAt.Add(maxPushDelay)))
-	})
-}
-
-// alsoRuns reports whether a build has the job j of another build, and no condition can skip it.
-func (s *State) alsoRuns(b *Build, j *Job) bool {
-	for other := range s.Jobs(b.ID) {
-		isExpanded := other.Kind == KindPlan && other.Status == Passed // the jobs that it has added decide
-		if other.nameInFile() != j.nameInFile() || isExpanded || other.mayBeSkipped() {
-			continue
-		}
-		if len(other.Attempts) > 0 || findDependency(s.jobs.Get, other, (*Job).mayBeSkipped) == nil {
-			return true
-		}
-	}
-	return false
-}
-
 // nameInFile identifies a job in the builds of a repository. The jobs of a matrix have the same one.
 func (j *Job) nameInFile() string {
 	j = j.declared()
@@ -182,12 +136,4 @@ func (j *Job) nameInFile() string {
 		return j.workflow().File + " " + j.workflow().Key
 	}
 	return cmp.Or(j.Spec.Of, j.Name)
-}
-
-// mayBeSkipped reports whether a condition has skipped the job, or may still do so although its dependencies pass.
-func (j *Job) mayBeSkipped() bool {
-	if j.Status.Terminal() {
-		return j.Status == Skipped && j.Cause != CauseNeeds
-	}
-	return j.IsFollowUp() || j.workflow() != nil && !runsAfterSuccess(j.workflow())
 }

@@ -52,7 +52,7 @@ func TestNodeStagesTheOwnRefByItsRule(t *testing.T) {
 		"rollback":                  {own, jobspec.RefRule{Fixed: true}, ""},
 		"rollback, other branch":    {other, jobspec.RefRule{Fixed: true}, "pages"},
 		"deployment":                {own, jobspec.RefRule{Guarded: true}, "main"},
-		"deployment, later build":   {own, jobspec.RefRule{Guarded: true, Later: []string{"head"}}, ""},
+		"deployment without needs":  {own, jobspec.RefRule{Guarded: true, Standalone: true}, ""},
 		"deployment after a commit": {own, jobspec.RefRule{Guarded: true, Commits: []string{"c"}}, "main"},
 	} {
 		work := link.Work{

@@ -3,7 +3,6 @@ package sched
 import (
 	"reflect"
 	"testing"
-	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -66,9 +65,9 @@ func TestRuleForTheBuildsOwnRef(t *testing.T) {
 	r.wantRule(publish, unchanged, jobspec.RefRule{})
 	r.wantRule(publish, func(b *fsm.Build, _ *fsm.Job) { b.Commit.Bundle = "digest" }, jobspec.RefRule{Fixed: true})
 	r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true, Commits: []string{"bumped"}})
-	r.wantRule(publish, retried, jobspec.RefRule{Guarded: true, Commits: []string{"bumped"}})
+	r.wantRule(publish, retried, jobspec.RefRule{Guarded: true, Repeated: true, Commits: []string{"bumped"}})
 	r.wantRule(lint, deploys, jobspec.RefRule{Guarded: true, Standalone: true})
-	r.wantRule(lint, retried, jobspec.RefRule{Guarded: true})
+	r.wantRule(lint, retried, jobspec.RefRule{Guarded: true, Standalone: true, Repeated: true})
 }
 
 func unchanged(*fsm.Build, *fsm.Job) {}
@@ -95,12 +94,14 @@ func TestRetryFollowsThePushOfItsEarlierRun(t *testing.T) {
 
 	r.run(id, 1, failed("first"))
 	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: "in the build", Commit: first.Commit, RetryOf: id, RetryJob: 1}})
-	r.wantRule(fsm.JobID{Build: id, Seq: 1}, unchanged, jobspec.RefRule{Guarded: true, Commits: []string{"first"}})
+	want := jobspec.RefRule{Guarded: true, Standalone: true, Repeated: true, Commits: []string{"first"}}
+	r.wantRule(fsm.JobID{Build: id, Seq: 1}, unchanged, want)
 
 	r.run(id, 1, failed("second"))
 	r.run(id, 2, fsm.Outcome{Status: fsm.Passed})
 	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: "as a new build", Commit: first.Commit, RetryOf: id, Failed: true}})
-	r.wantRule(fsm.JobID{Build: id + 1, Seq: 1}, unchanged, jobspec.RefRule{Guarded: true, Commits: []string{"first", "second"}})
+	want.Commits = []string{"first", "second"}
+	r.wantRule(fsm.JobID{Build: id + 1, Seq: 1}, unchanged, want)
 }
 
 func TestJobFollowsThePushOfItsMatrix(t *testing.T) {
@@ -108,58 +109,4 @@ func TestJobFollowsThePushOfItsMatrix(t *testing.T) {
 	id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[1].Workflow.Key = "bump" })
 	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
 	r.wantRule(fsm.JobID{Build: id, Seq: 2}, deploys, jobspec.RefRule{Guarded: true, Standalone: true, Commits: []string{"bumped"}})
-}
-
-func TestPushBesideAJobWithCredentialsIsNotKnownToBeAnothers(t *testing.T) {
-	for name, tt := range map[string]struct {
-		secret string
-		delay  time.Duration // from the end of bump to the push
-		want   []string
-	}{
-		"personal token":  {"PAT", time.Second, nil},
-		"long afterwards": {"PAT", time.Hour, []string{"c"}},
-		"read-only token": {"GITHUB_TOKEN", time.Second, []string{"c"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newArtifactRun(t)
-			r.now = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-			id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[0].Workflow.Secrets = []string{tt.secret} })
-			r.run(id, 1, fsm.Outcome{Status: fsm.Passed})
-
-			r.now = r.now.Add(tt.delay)
-			r.push("b", "c", "release.yml")
-			r.wantRule(fsm.JobID{Build: id, Seq: 3}, deploys, jobspec.RefRule{Guarded: true, Later: tt.want})
-		})
-	}
-}
-
-func TestPushWhoseJobMayBeSkippedIsNotKnownToBeAnothers(t *testing.T) {
-	r := newArtifactRun(t)
-	publish := fsm.JobID{Build: r.push("", "b", "release.yml"), Seq: 3}
-	r.push("b", "bumped", "release.yml", func(jobs []pipeline.Job) {
-		jobs[0].Needs = []string{"lint"}
-		jobs[0].Workflow.RunsIf = 0
-	})
-	r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true})
-}
-
-func TestOnlyPushesThatRunTheJobAreKnownToBeOthers(t *testing.T) {
-	for name, tt := range map[string]struct {
-		pushes [][3]string // the previous commit, the new one, and the workflow that it starts
-		want   []string
-	}{
-		"two pushes":             {[][3]string{{"b", "c", "release.yml"}, {"c", "d", "release.yml"}}, []string{"c", "d"}},
-		"after an unbuilt push":  {[][3]string{{"bumped", "c", "release.yml"}}, nil},
-		"before an unbuilt push": {[][3]string{{"b", "c", "release.yml"}, {"bumped", "d", "release.yml"}}, []string{"c"}},
-		"another workflow":       {[][3]string{{"b", "bumped", "ci.yml"}, {"bumped", "c", "release.yml"}}, nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newArtifactRun(t)
-			publish := fsm.JobID{Build: r.push("", "b", "release.yml"), Seq: 3}
-			for _, p := range tt.pushes {
-				r.push(p[0], p[1], p[2])
-			}
-			r.wantRule(publish, deploys, jobspec.RefRule{Guarded: true, Later: tt.want})
-		})
-	}
 }

@@ -1,9 +1,6 @@
 package jobspec
 
-import (
-	"path"
-	"slices"
-)
+import "path"
 
 // Assignment is the workflow part of an attempt's work. Plan jobs have it, and so do the jobs that have a Spec.
 type Assignment struct {
@@ -41,16 +38,17 @@ type RefRule struct {
 	Guarded bool `json:"guarded,omitempty"`
 	// Commits has those that the job and its dependencies have created with git.
 	Commits []string `json:"commits,omitempty"`
-	// Later has newer commits of the ref that are known to come from other pushes. It needs Guarded, as does Standalone.
-	Later []string `json:"later,omitempty"`
-	// Standalone is true if the job depends on no other and has not run before, so it expects no job's push.
+	// Standalone is true if the job depends on no other, so it expects no other job's push. It needs Guarded.
 	Standalone bool `json:"standalone,omitempty"`
+	// Repeated is true if the job may have run before, so that its own steps may have moved the ref.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
-// Ignores reports whether the build's commit takes the place of head, which is the ref's current commit. Otherwise the
-// build may have moved the ref, for example through the forge's API, and its own commit would be outdated.
-func (r RefRule) Ignores(head string) bool {
-	return r.Fixed || r.Guarded && len(r.Commits) == 0 && (r.Standalone || slices.Contains(r.Later, head))
+// IgnoresHead reports whether the build's commit takes the place of the ref's current one when the job starts. Otherwise
+// the build may have moved the ref, and its commit would be outdated. Neither the times nor the secrets of its jobs can
+// exclude that: a webhook can be late, and a host or an image can have its own credentials.
+func (r RefRule) IgnoresHead() bool {
+	return r.Fixed || r.Standalone && len(r.Commits) == 0
 }
 
 // MaxCommits limits the commits that one job reports as its own.

@@ -77,18 +77,22 @@ func (m *Mover) applyRule(c *stepCheckout) {
 	dirs := append(m.Dirs(), c.step.GitHub.Get("workspace").String())
 	c.rule.Commits = slices.Concat(c.rule.Commits, CreatedCommits(dirs))
 
-	followsNothing := c.rule.Standalone && c.step.First && len(c.rule.Commits) == 0
+	followsNothing := c.step.First && c.rule.IgnoresHead()
 	c.keepsCommit = c.buildCommit != "" && (c.rule.Fixed || followsNothing)
 }
 
 // ignoreOtherPush makes the step get the build's commit if the node has ignored the ref's head, unless an earlier step may
-// have moved the ref since.
+// have moved the ref, since then or in an earlier run.
 func (c *stepCheckout) ignoreOtherPush(ctx context.Context) {
 	if c.staged == nil || c.staged.Ignored == "" || len(c.rule.Commits) > 0 {
 		return
 	}
 
 	if !c.step.First {
+		if c.rule.Repeated {
+			return
+		}
+
 		refs, err := c.listRemote(ctx, c.staged.Ref, c.staged.Ref+"^{}")
 		if err == nil && !strings.Contains(refs, c.staged.Ignored) {
 			return

@@ -58,15 +58,27 @@ func TestGuardedJobFollowsOnlyItsOwnBuild(t *testing.T) {
 		}
 	}
 
-	t.Run("push with its own build", func(t *testing.T) {
+	t.Run("push before the job", func(t *testing.T) {
 		j := guarded(t)
 		j.onRemote(bump)
-		j.Job.OwnRef.Later = []string{j.sha("main")}
+		j.Job.OwnRef.Standalone = true
 		j.stage("ref=main", "ref=main")
 		j.run("ref=main")
 		j.want(subject+"; git branch --show-current", "three main")
 
 		j.onRemote("git commit -q --allow-empty -m 'by an earlier step, through the API'")
+		_, _, err := j.try("ref=main")
+		wantRefusal(t, err)
+	})
+
+	t.Run("push that an earlier run may have made", func(t *testing.T) {
+		j := newJob(t)
+		j.Job.OwnRef = jobspec.RefRule{Guarded: true, Standalone: true, Repeated: true}
+		j.onRemote(bump)
+		j.stage("ref=main", "ref=main")
+		j.run("ref=main")
+		j.want(subject, "three") // as in that run
+
 		_, _, err := j.try("ref=main")
 		wantRefusal(t, err)
 	})

@@ -18,7 +18,7 @@ type Staged struct {
 	URL string `json:"url,omitempty"` // of its remote
 	// Resolved is the full name of Ref on the remote. It is empty if the build's commit takes the place of Ref.
 	Resolved string `json:"resolved,omitempty"`
-	// Ignored is the ref's current commit, if the node has staged the build's commit instead; see jobspec.RefRule.Ignores.
+	// Ignored is the ref's current commit, if the node has staged the build's commit instead.
 	Ignored string `json:"ignored,omitempty"`
 	// Error, if set, is the reason why the node could not create it.
 	Error string `json:"error,omitempty"`
@@ -37,7 +37,7 @@ func (s *Staged) Create(parent, own string, rule jobspec.RefRule, checkOut Check
 	dir := filepath.Join(parent, s.Dir)
 	if s.Ref != "" && !rule.Fixed {
 		head, ref, err := checkOut(s.Checkout, dir)
-		if err != nil || head == own || !rule.Ignores(head) {
+		if err != nil || head == own || !rule.IgnoresHead() {
 			s.SHA = head
 			s.Resolved = ref
 			return err

@@ -64,6 +64,8 @@ type execution struct {
 	rollbackAt  int // when a user asked for it as a rollback, or 0
 	endedAt     int
 	exit        string
+
+	hasNewerCommit bool // a checkout of its branch would not get the build's commit
 }
 
 func (x *execution) passed() bool { return x.endedAt > 0 && x.exit == "" }
@@ -245,6 +247,9 @@ func (o *observer) finish(x *execution, exit string) {
 
 	if exit == exitFail {
 		x.build.stopped[x.key.name] = exitFail
+	}
+	if x.passed() {
+		o.checkDeployedCommits(x)
 	}
 	if dir := x.job.dir(); x.passed() && x.job.role() == roleDeploy {
 		o.logf("  production has version %d of %s", x.build.commit.version(dir), dir)

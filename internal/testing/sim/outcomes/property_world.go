@@ -237,6 +237,7 @@ func (w *propertyWorld) observeJob(j *fsm.Job) {
 		switch {
 		case !open.held:
 			w.started[a] = w.seen.start(open.build, keyOf(j.Name))
+			w.observeCheckout(j, w.started[a])
 		case !known:
 			w.started[a] = nil
 			w.must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: a.ref, Waiting: []string{commandStep}}})
@@ -246,6 +247,22 @@ func (w *propertyWorld) observeJob(j *fsm.Job) {
 	w.open = append(w.open, open)
 	if open.held {
 		w.seen.hold(buildJob{open.build, keyOf(j.Name)})
+	}
+}
+
+// observeCheckout checks what the job would get from a first step that checks out the build's branch by its name.
+func (w *propertyWorld) observeCheckout(j *fsm.Job, x *execution) {
+	head := w.git.heads[x.build.ref]
+	if j.Repo != appRepo || head == nil || head == x.build.commit {
+		return
+	}
+
+	b, _ := w.state.Build(j.ID.Build)
+	switch rule := w.state.OwnRefRule(b, j); {
+	case rule.IgnoresHead():
+		w.seen.checkOldCheckout(x)
+	case !rule.Guarded: // otherwise the step fails
+		w.seen.checkNewCheckout(x)
 	}
 }
 

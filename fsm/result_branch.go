@@ -54,7 +54,7 @@ type branchJob struct {
 	Workflow string `json:"workflow,omitempty"` // its pipeline, if that is a workflow
 
 	Known    bool `json:"known,omitempty"`    // its filters have seen all changes up to the last plan
-	OnPush   bool `json:"on_push,omitempty"`  // a push has selected it or, in a workflow, has run it
+	OnPush   bool `json:"on_push,omitempty"`  // a push has selected it or, in a workflow, has run or rejected it
 	Filtered bool `json:"filtered,omitempty"` // a path filter has selected it
 
 	// Added is the first push that had it.

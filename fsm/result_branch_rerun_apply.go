@@ -11,18 +11,19 @@ import (
 
 // recordResult records a job that has ended.
 func (u branchUpdate) recordResult(j *Job) {
+	if u.onlyLacksApproval(j) {
+		u.markOnPush(j)
+	}
 	if !isRealResult(j.Status) || j.Status == Passed && j.SkipsAllSteps() || j.hasFailed() && u.build.Unreported {
 		return
 	}
 
 	u.followRename(j)
 	old := u.job(j.recordName())
-	if old == nil && !j.hasFailed() || u.build.Commit.Workflow != "" && (old == nil || !old.OnPush && old.Rerun == nil) {
+	if old == nil && !j.hasFailed() || u.build.Commit.Workflow != "" && !u.countsForPushes(old, j) {
 		return
 	}
-	if old != nil && (old.Workflow != "" || old.Plan != "") && !old.OnPush && u.isPush() {
-		u.modify(old.Name).OnPush = true
-	}
+	u.markOnPush(j)
 
 	switch {
 	case old != nil && u.at.precedes(old.Ran):
@@ -41,6 +42,40 @@ func (u branchUpdate) recordResult(j *Job) {
 			u.Repaired = u.at
 		}
 	}
+}
+
+// onlyLacksApproval reports whether a workflow's job has not run because a user rejected it or one of its dependencies.
+func (u branchUpdate) onlyLacksApproval(j *Job) bool {
+	if !j.unreleased() || j.workflow() == nil || !runsAfterSuccess(j.workflow()) {
+		return false
+	}
+	return u.isOrNeeds(j, func(j *Job) bool { return j.Cause == CauseRejected })
+}
+
+// markOnPush records that pushes run j, if the build is a push and its plan could not decide that.
+func (u branchUpdate) markOnPush(j *Job) {
+	entry := u.job(j.recordName())
+	if entry != nil && (entry.Workflow != "" || entry.Plan != "") && !entry.OnPush && u.isPush() {
+		u.modify(entry.Name).OnPush = true
+	}
+}
+
+// countsForPushes reports whether the result of j, in a dispatched or scheduled workflow, belongs to a job that pushes
+// also run. entry may be nil.
+func (u branchUpdate) countsForPushes(entry *branchJob, j *Job) bool {
+	switch {
+	case entry == nil:
+		return false
+	case entry.OnPush || entry.Rerun != nil:
+		return true
+	case !j.hasFailed():
+		return false
+	}
+
+	// No push has run the job yet, but the last one may await approval for it.
+	push, _ := u.plan(entry.Plan)
+	same := jobNamed(collect(u.tx.jobs, push.Build.key()), entry.Name)
+	return same != nil && same.workflow() != nil && !same.Status.Terminal() && runsAfterSuccess(same.workflow())
 }
 
 // followRename gives a failed job of a dispatched or scheduled workflow the entry of a job that the workflow no longer has.

@@ -29,7 +29,10 @@ type directory struct {
 	isCheckout bool     // it has .git
 	subdirs    []string // those that are not skipped
 	likely     []string // see isLikelyName
-	other      []string // empty unless the directory has changed
+	others     int      // the number of files with other names
+
+	keepsOther bool // set by otherNames
+	other      []string
 }
 
 func fileID(stat *unix.Stat_t) [2]uint64 { return [2]uint64{stat.Dev, stat.Ino} }
@@ -75,13 +78,28 @@ func (d *directory) read(fd int) {
 			entries = entries[size:]
 		}
 	}
-
-	if len(d.other) > maxOtherNames {
-		d.other = nil
-	}
 }
 
-// add records an entry. One of an unknown type is tried both as a directory and as a file.
+// otherNames reads d again, and returns its files without a likely name. The walk only counts them, because they are
+// most of a workspace and few are examined.
+func (d *directory) otherNames(top int) []string {
+	if !d.changed || d.others == 0 || d.others > maxOtherNames {
+		return nil
+	}
+
+	fd, ok := d.reopen(top)
+	if !ok {
+		return nil
+	}
+	defer closeFD(fd)
+
+	again := directory{keepsOther: true}
+	again.read(fd)
+	return again.other
+}
+
+// add records an entry. One of an unknown type is tried both as a directory and as a file. It copies the
+// names that it keeps, so that the others need no allocation.
 func (d *directory) add(name string, kind byte) {
 	switch name {
 	case ".", "..":
@@ -92,15 +110,17 @@ func (d *directory) add(name string, kind byte) {
 	}
 
 	if (kind == unix.DT_DIR || kind == unix.DT_UNKNOWN) && !isSkippedDir(name) {
-		d.subdirs = append(d.subdirs, name)
+		d.subdirs = append(d.subdirs, strings.Clone(name))
 	}
 
 	switch {
 	case kind != unix.DT_REG && kind != unix.DT_UNKNOWN:
 	case isLikelyName(name):
-		d.likely = append(d.likely, name)
-	case d.changed && len(d.other) <= maxOtherNames:
-		d.other = append(d.other, name)
+		d.likely = append(d.likely, strings.Clone(name))
+	case d.keepsOther:
+		d.other = append(d.other, strings.Clone(name))
+	default:
+		d.others++
 	}
 }
 

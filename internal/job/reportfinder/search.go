@@ -59,7 +59,9 @@ func (s *search) run(ctx context.Context, root *os.Root) {
 		if !s.examineAll(ctx, d, d.likely, &likely) && d.changed {
 			s.truncated = true
 		}
-		s.examineAll(ctx, d, d.other, &other)
+		if other > 0 {
+			s.examineAll(ctx, d, d.otherNames(s.top), &other)
+		}
 	}
 
 	slices.SortFunc(s.written, func(a, b Report) int {

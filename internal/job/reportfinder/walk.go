@@ -17,8 +17,6 @@ const (
 	maxDepth       = 32
 	maxDirectories = 100_000
 	maxWalkers     = 8
-	// maxKeptOthers limits the names in all of directory.other, because they count toward the job's memory.
-	maxKeptOthers = 100_000
 	// maxOldLeaves limits the unchanged directories without subdirectories that are read. They have most files of a
 	// checkout, and a report only if a step has overwritten one.
 	maxOldLeaves = 300
@@ -31,7 +29,6 @@ type walker struct {
 	since   int64 // history.start
 	workers errgroup.Group
 	visited atomic.Int64
-	others  atomic.Int64
 
 	mu        sync.Mutex
 	dirs      []*directory
@@ -87,9 +84,6 @@ func (w *walker) visit(ctx context.Context, fd int, d *directory) {
 	defer closeFD(fd)
 
 	d.read(fd)
-	if len(d.other) > 0 && w.others.Add(int64(len(d.other))) > maxKeptOthers {
-		d.other = nil
-	}
 	w.addTo(&w.dirs, d)
 
 	for _, name := range d.subdirs {

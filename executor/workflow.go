@@ -93,6 +93,7 @@ func (t Task) addWorkflow(spec *supervise.Task, attemptDir string) error {
 	}
 	job, root := *t.workflow, jobspec.Root(t.Work.Spec.Workflow, attemptDir, spec.Dir)
 	job.Root, job.Checkout = root, filepath.Join(root, jobspec.CheckoutDir)
+	job.CloneURL = t.Work.Commit.CloneURL
 	if t.Work.Workflow != nil {
 		job.OwnRef = t.Work.Workflow.OwnRef
 	}

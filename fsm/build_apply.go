@@ -52,6 +52,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	b.Debug = c.Debug
 	if retried, ok := tx.builds.Get(c.RetryOf.key()); ok {
 		b.Interrupted = retried.Interrupted
+		b.CheckedOut = tx.checkedOutBy(retried)
 	}
 	if c.Missed && tx.restoreUnconfirmed { // the original cluster finds the same push
 		b.Interrupted = true

@@ -182,6 +182,8 @@ type Build struct {
 	RetryRunFailed bool   `json:"retry_run_failed,omitempty"`
 	// Debug is true if the build is a retry with debug logging.
 	Debug bool `json:"debug,omitempty"`
+	// CheckedOut has the last Job.CheckedOut of each job, by name, in the builds that this one retries.
+	CheckedOut map[string]string `json:"checked_out,omitempty"`
 	// Runs has the runs of its workflows. A build from before state version 12 has none.
 	Runs []WorkflowRun `json:"runs,omitempty"`
 	// Numbering is set until the build has a plan; see run_number_apply.go.

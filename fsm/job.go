@@ -117,6 +117,8 @@ type Job struct {
 	Generated []byte            `json:"generated,omitempty"`
 	// Commits is as in Outcome, for all runs of the job in this build.
 	Commits []string `json:"commits,omitempty"`
+	// CheckedOut is as in Outcome, for the last run that has passed.
+	CheckedOut string `json:"checked_out,omitempty"`
 	// LiteralOutputs and TestList are as in Outcome. TestList is set only if a parallel job has passed.
 	LiteralOutputs []string `json:"literal_outputs,omitempty"`
 	TestList       string   `json:"test_list,omitempty"`

@@ -26,6 +26,8 @@ type Outcome struct {
 	DeletedArtifacts []uint64 `json:"deleted_artifacts,omitempty" since:"11"`
 	// Commits holds the last commits that the steps have created in their checkouts.
 	Commits []string `json:"commits,omitempty" since:"12" optional:"true"`
+	// CheckedOut is the commit of the last checkout step that has named the build's own branch or tag.
+	CheckedOut string `json:"checked_out,omitempty" since:"12" optional:"true"`
 
 	Coverage   *Coverage              `json:"coverage,omitempty" since:"11" optional:"true"`
 	BuildCache []buildcache.ToolUsage `json:"build_cache,omitempty" since:"11" optional:"true"`

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
-	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -22,14 +21,7 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 		o.Generated = nil
 	}
 
-	const maxSHA = 64
-	commits := slices.Clip(j.Commits)                                         // of its earlier runs
-	for _, sha := range o.Commits[:min(len(o.Commits), jobspec.MaxCommits)] { // the job can write its own outcome
-		if len(sha) <= maxSHA {
-			commits = append(commits, sha)
-		}
-	}
-	j.Commits = commits[max(0, len(commits)-jobspec.MaxCommits):]
+	j.storeCommits(&o)
 
 	outputs, summaries := pipeline.OutputBytes(o.Outputs)+len(o.Generated), len(o.Summary)
 	if outputs+summaries == 0 {

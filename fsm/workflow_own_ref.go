@@ -18,13 +18,6 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		return jobspec.RefRule{}
 	case b.Commit.Bundle != "":
 		return jobspec.RefRule{Fixed: true}
-	case s.rollsBackOwnCommit(b, j):
-		return jobspec.RefRule{Fixed: true, Commits: s.commitsBeforeRollback(j)}
-	}
-
-	isRetry := b.RetryOf != 0 || len(j.EarlierRuns) > 0
-	if !isRetry && !s.hasApproval(b) && !s.leadsToDeployment(j) {
-		return jobspec.RefRule{}
 	}
 
 	own := []*Job{j} // their pushes are what j is meant to get
@@ -34,13 +27,53 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		}
 		return false
 	})
+	if slices.ContainsFunc(own, s.rollsBackOwnCommit) {
+		return s.rollbackRule(b, j, own[1:])
+	}
 
+	isRetry := b.RetryOf != 0 || len(j.EarlierRuns) > 0
+	if !isRetry && b.Rollback == nil && !s.hasApproval(b) && !s.leadsToDeployment(j) {
+		return jobspec.RefRule{}
+	}
+
+	pushers := s.withOtherRuns(b, own)
 	return jobspec.RefRule{
 		Guarded:    true,
-		Commits:    createdCommits(s.withOtherRuns(b, own)),
-		Standalone: len(own) == 1,
+		Commits:    createdCommits(pushers),
+		Standalone: len(own) == 1 && !slices.ContainsFunc(pushers, j.followsInMatrix),
 		Repeated:   isRetry || len(j.Attempts) > 1,
 	}
+}
+
+// rollbackRule returns the rule for a job that belongs to a rollback, or needs one that does.
+func (s *State) rollbackRule(b *Build, j *Job, needs []*Job) jobspec.RefRule {
+	if sha := cmp.Or(j.CheckedOut, b.CheckedOut[j.Name]); sha != "" {
+		return jobspec.RefRule{Fixed: true, Earlier: sha}
+	}
+
+	pushers := s.withOtherRuns(b, needs)
+	commits := createdCommits(pushers)
+	for _, job := range pushers {
+		if job.TakenFrom != nil || len(job.Commits) == 0 || !s.rollsBackOwnCommit(job) {
+			continue
+		}
+
+		// A commit that was created during a rollback may contain the one that the rollback replaces.
+		if job.ID.Build == b.ID {
+			return jobspec.RefRule{Guarded: true}
+		}
+		commits = slices.DeleteFunc(commits, func(sha string) bool { return slices.Contains(job.Commits, sha) })
+	}
+	return jobspec.RefRule{Fixed: true, Guarded: true, Commits: commits}
+}
+
+// followsInMatrix reports whether j has had to wait for another job, in a matrix that runs one at a time.
+func (j *Job) followsInMatrix(other *Job) bool {
+	w := j.workflow()
+	if w == nil || other.Name == j.Name || len(other.Attempts) == 0 {
+		return false
+	}
+	return w.MaxParallel == 1 || slices.ContainsFunc(w.Calls, func(c jobspec.Call) bool { return c.MaxParallel == 1 })
 }
 
 // hasApproval reports whether a user has approved a job of b, or must approve one of its steps.
@@ -107,23 +140,13 @@ func createdCommits(jobs []*Job) (commits []string) {
 	return slices.Compact(commits)
 }
 
-// rollsBackOwnCommit reports whether j belongs to a rollback to b's commit. If a rollback only starts a build of a ref's
-// head, that is an ordinary build.
-func (s *State) rollsBackOwnCommit(b *Build, j *Job) bool {
+// rollsBackOwnCommit reports whether j belongs to a rollback to its build's commit. If a rollback only starts a build of
+// a ref's head, that is an ordinary build.
+func (s *State) rollsBackOwnCommit(j *Job) bool {
+	b, _ := s.Build(j.ID.Build)
 	r := s.RollbackOf(j)
-	return r != nil && (b.Source == nil || r != b.Source.Rollback || b.Source.SHA == b.Commit.SHA)
-}
-
-// commitsBeforeRollback returns the commits that the dependencies of j have created before its rollback. A newer one may
-// contain the commit that the rollback replaces.
-func (s *State) commitsBeforeRollback(j *Job) (commits []string) {
-	findDependency(s.jobs.Get, j, func(need *Job) (stop bool) {
-		if need.TakenFrom != nil || s.RollbackOf(need) == nil {
-			commits = append(commits, need.Commits...)
-		}
-		return false
-	})
-	return commits
+	isOfHead := r == b.Rollback && b.RetryOf == 0 && b.RefState == RefCurrent
+	return r != nil && !isOfHead && (b.Source == nil || r != b.Source.Rollback || b.Source.SHA == b.Commit.SHA)
 }
 
 // nameInFile identifies a job in the builds of a repository. The jobs of a matrix have the same one.

@@ -75,7 +75,7 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 		staged := nativecheckout.Staged{Checkout: want, Dir: strconv.Itoa(i), URL: c.CloneURL}
 		if want.OwnRef && rule.Fixed {
 			var err error
-			if c, err = r.lastPushed(a.prepCtx, c, rule.Commits); err != nil {
+			if c, err = r.fixedCommit(a.prepCtx, c, rule); err != nil {
 				return err
 			}
 		}
@@ -98,10 +98,25 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 	return nativecheckout.WriteList(dir, list)
 }
 
-// lastPushed returns the newest of a build's created commits that has followed c on its branch, or else c.
+// fixedCommit returns the commit that a rule with Fixed selects. c is the build's.
+func (r *Runner) fixedCommit(ctx context.Context, c fsm.Commit, rule jobspec.RefRule) (fsm.Commit, error) {
+	if rule.Earlier == "" || rule.Earlier == c.SHA {
+		return r.lastPushed(ctx, c, rule.Commits)
+	}
+
+	c.SHA = rule.Earlier
+	c.Forge = "" // do not wait for a commit that a forced push may have removed
+	if err := r.cfg.Checkout.Ensure(ctx, c); err != nil {
+		return c, fmt.Errorf("fetch the commit that this job checked out before the rollback: %w; "+
+			"if it is gone, push a commit that reverts the change", err)
+	}
+	return c, nil
+}
+
+// lastPushed returns the newest of a build's created commits that has followed c on its ref, or else c.
 func (r *Runner) lastPushed(ctx context.Context, c fsm.Commit, created []string) (fsm.Commit, error) {
 	git, ok := r.cfg.Checkout.(stager)
-	if !ok || len(created) == 0 || c.Branch() == "" {
+	if !ok || len(created) == 0 || c.Branch()+c.Tag() == "" {
 		return c, nil
 	}
 

@@ -69,17 +69,21 @@ func TestNodeStagesTheOwnRefByItsRule(t *testing.T) {
 	}
 }
 
-func TestRollbackStagesTheLastPushOfItsBuild(t *testing.T) {
-	rule := jobspec.RefRule{Fixed: true, Commits: []string{"second bump", "of another branch", "bump", "unmerged"}}
-	work := link.Work{
-		Commit: commit(), Workflow: &jobspec.Assignment{OwnRef: rule},
-		Spec: &pipeline.Job{Workflow: &jobspec.Spec{Checkouts: []jobspec.Checkout{{Ref: "main", OwnRef: true}}}},
-	}
+func TestRollbackStagesTheCommitOfItsRule(t *testing.T) {
+	for want, rule := range map[string]jobspec.RefRule{
+		"second bump": {Fixed: true, Commits: []string{"second bump", "of another branch", "bump", "unmerged"}},
+		"unmerged":    {Fixed: true, Earlier: "unmerged"},
+	} {
+		work := link.Work{
+			Commit: commit(), Workflow: &jobspec.Assignment{OwnRef: rule},
+			Spec: &pipeline.Job{Workflow: &jobspec.Spec{Checkouts: []jobspec.Checkout{{Ref: "main", OwnRef: true}}}},
+		}
 
-	git := &stagingCheckout{}
-	r := &Runner{cfg: Config{Checkout: git}}
-	err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, work.Commit, t.TempDir(), &systemLog{})
-	if err != nil || git.sha != "second bump" {
-		t.Errorf("the node staged %q, error %v", git.sha, err)
+		git := &stagingCheckout{}
+		r := &Runner{cfg: Config{Checkout: git}}
+		err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, work.Commit, t.TempDir(), &systemLog{})
+		if err != nil || git.sha != want {
+			t.Errorf("the node staged %q, error %v; want %q", git.sha, err, want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 
@@ -109,4 +110,74 @@ func TestJobFollowsThePushOfItsMatrix(t *testing.T) {
 	id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[1].Workflow.Key = "bump" })
 	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
 	r.wantRule(fsm.JobID{Build: id, Seq: 2}, deploys, jobspec.RefRule{Guarded: true, Standalone: true, Commits: []string{"bumped"}})
+}
+
+func TestSerialMatrixExpectsThePushOfItsEarlierJob(t *testing.T) {
+	r := newArtifactRun(t)
+	id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) {
+		jobs[1].Workflow.Key = "bump"
+		jobs[1].Workflow.MaxParallel = 1
+	})
+	second := fsm.JobID{Build: id, Seq: 2}
+	r.wantRule(second, deploys, jobspec.RefRule{Guarded: true, Standalone: true})
+
+	r.run(id, 1, fsm.Outcome{Status: fsm.Passed})
+	r.wantRule(second, deploys, jobspec.RefRule{Guarded: true})
+}
+
+// retryBump retries the job bump and its dependent.
+func (r *artifactRun) retryBump(id fsm.BuildID, rollback bool) {
+	r.t.Helper()
+	b, _ := r.s.Build(id)
+	key := fmt.Sprint("retry-", r.s.Index())
+	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: key, Commit: b.Commit, RetryOf: id, RetryJob: 1, Rollback: rollback, By: "user"}})
+}
+
+func TestRollbackRepeatsTheCheckoutOfTheLastPass(t *testing.T) {
+	r := newArtifactRun(t)
+	id := r.push("", "b", "release.yml")
+	r.run(id, 1, fsm.Outcome{Status: fsm.Passed})
+	r.run(id, 2, fsm.Outcome{Status: fsm.Passed})
+	r.run(id, 3, fsm.Outcome{Status: fsm.Passed, CheckedOut: "deployed"})
+
+	r.retryBump(id, false)
+	r.run(id+1, 1, fsm.Outcome{Status: fsm.Passed})
+	r.run(id+1, 3, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, CheckedOut: "failed"})
+
+	r.retryBump(id+1, true)
+	r.wantRule(fsm.JobID{Build: id + 2, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Earlier: "deployed"})
+}
+
+func TestJobAfterARollback(t *testing.T) {
+	for name, tt := range map[string]struct {
+		created []string
+		want    jobspec.RefRule
+	}{
+		"keeps the commit":              {nil, jobspec.RefRule{Fixed: true, Guarded: true}},
+		"refuses the rollback's pushes": {[]string{"rebased"}, jobspec.RefRule{Guarded: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newArtifactRun(t)
+			id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) { jobs[0].When.Manual = true })
+			r.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: id, Seq: 1}, Approve: true, Rollback: true, By: "user"}})
+			r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: tt.created})
+			r.wantRule(fsm.JobID{Build: id, Seq: 3}, unchanged, tt.want)
+		})
+	}
+}
+
+func TestRollbackIgnoresThePushOfAnEarlierRollback(t *testing.T) {
+	r := newArtifactRun(t)
+	failed := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure}
+	id := r.push("", "b", "release.yml")
+	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"bumped"}})
+	r.run(id, 2, fsm.Outcome{Status: fsm.Passed})
+	r.run(id, 3, failed)
+
+	r.retryBump(id, true)
+	r.run(id+1, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"rebased"}})
+	r.run(id+1, 3, failed)
+
+	r.retryBump(id+1, true)
+	r.wantRule(fsm.JobID{Build: id + 2, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Guarded: true, Commits: []string{"bumped"}})
 }

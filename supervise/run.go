@@ -185,6 +185,7 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 		Warnings: r.warnings, BuildCache: r.buildCache.usage,
 	}
 	o.Commits = nativecheckout.CreatedCommits(append(r.checkouts.Dirs(), r.task.Dir))
+	o.CheckedOut = r.checkouts.CheckedOut()
 	r.values.addTo(&o)
 	r.maskEarlierValues(&o)
 	for _, s := range r.results {

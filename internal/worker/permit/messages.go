@@ -181,7 +181,7 @@ func (w Worker) outcome(j *fsm.Job, ref fsm.AttemptRef, claimed fsm.Outcome, upl
 		Tests: c.Tests, TestList: c.TestList, Durations: c.Durations, Coverage: c.Coverage,
 		Outputs: c.Outputs, LiteralOutputs: c.LiteralOutputs, Summary: c.Summary, EnvironmentURL: c.EnvironmentURL,
 		Generated: c.Generated, DeletedArtifacts: c.DeletedArtifacts, Checkpoints: w.checkpoints(ref, c.Checkpoints, uploaded),
-		Commits: c.Commits,
+		Commits: c.Commits, CheckedOut: c.CheckedOut,
 	}
 	if !slices.Contains(causes, o.Cause) {
 		o.Cause = ""

@@ -34,7 +34,10 @@ type RefRule struct {
 	// Fixed allows only the build's commit, or the last of Commits that is on the ref. A rollback would otherwise deploy
 	// the commit that it is meant to replace.
 	Fixed bool `json:"fixed,omitempty"`
-	// Guarded also allows the commits that the build has created. It excludes other pushes, which are untested.
+	// Earlier, with Fixed, takes the place of the build's commit. The job got it when it last passed.
+	Earlier string `json:"earlier,omitempty"`
+	// Guarded also allows the commits that the build has created. It excludes other pushes, which are untested. With
+	// Fixed, it applies once a step has created a commit, and does not allow that one.
 	Guarded bool `json:"guarded,omitempty"`
 	// Commits has those that the job and its dependencies have created with git.
 	Commits []string `json:"commits,omitempty"`

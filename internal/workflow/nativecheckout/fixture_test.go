@@ -262,6 +262,7 @@ func (j *job) try(inputs string) (*steps.NativeStep, bool, error) {
 		Printf: j.Logf, Outputs: map[string]string{},
 	}
 	j.started = true
+	j.Job.CloneURL = j.commit.CloneURL
 
 	handled, err := j.Mover.Run(j.Context(), step)
 	return step, handled, err

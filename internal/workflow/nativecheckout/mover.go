@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -22,12 +23,12 @@ type Mover struct {
 	// Git runs git in a directory, and returns its output. It returns exec.ErrNotFound if the job has no git.
 	Git func(ctx context.Context, dir string, env []string, args ...string) (string, error)
 
-	mu       sync.Mutex // steps of narwhal.yml can run in parallel
-	loaded   bool
-	unused   []Staged
-	cloneURL string // of the build's repository, if the node has staged a checkout
+	mu     sync.Mutex // steps of narwhal.yml can run in parallel
+	loaded bool
+	unused []Staged
 
-	tokens tokenStore
+	tokens     tokenStore
+	checkedOut atomic.Pointer[string]
 }
 
 // knownInputs lists the inputs of the action, up to version 7.
@@ -70,7 +71,7 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 	case hasAction:
 		step.Printf("running the action, because %s", reason)
 		if c.buildCommit != "" && !c.keepsCommit {
-			step.Check = c.checkResultOfAction
+			step.Check = func(ctx context.Context) error { return m.checkResultOfAction(ctx, c) }
 		}
 		return false, nil
 	default:
@@ -86,9 +87,6 @@ func (m *Mover) newCheckout(step *steps.NativeStep) (*stepCheckout, error) {
 		if m.unused, err = readList(m.Job.Checkout); err != nil {
 			return nil, fmt.Errorf("read the list of staged checkouts: %w", err)
 		}
-		if len(m.unused) > 0 {
-			m.cloneURL = m.unused[0].URL
-		}
 		m.loaded = true
 	}
 
@@ -101,7 +99,7 @@ func (m *Mover) newCheckout(step *steps.NativeStep) (*stepCheckout, error) {
 	c := &stepCheckout{request: parseRequest(step.Uses, step.Inputs, step.GitHub), step: step, run: m.Git, dir: dir}
 	c.origin = c.server + "/" + c.repo
 	if c.isOwn {
-		c.origin = originURL(m.cloneURL, step.GitHub)
+		c.origin = originURL(m.Job.CloneURL, step.GitHub)
 	}
 
 	c.token = cmp.Or(in.text("token"), step.GitHub.Get("token").String())
@@ -164,6 +162,10 @@ func (m *Mover) checkOut(ctx context.Context, c *stepCheckout) error {
 	sha, err := c.create(ctx, m.Job.Temp)
 	if err != nil {
 		return fmt.Errorf("check out %s of %s: %w", cmp.Or(c.commit, c.ref, "the default branch"), c.repo, err)
+	}
+
+	if c.namesOwnRef {
+		m.checkedOut.Store(&sha)
 	}
 
 	step.Outputs["ref"] = c.ref

@@ -3,6 +3,7 @@ package nativecheckout
 // This file applies jobspec.RefRule to the steps that name the build's own branch or tag.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -21,6 +22,14 @@ func (m *Mover) Dirs() []string {
 		return nil
 	}
 	return slices.Sorted(maps.Keys(m.tokens.checkouts()))
+}
+
+// CheckedOut returns the commit of the last step that has named the build's own ref, or "". m may be nil.
+func (m *Mover) CheckedOut() string {
+	if m == nil || m.checkedOut.Load() == nil {
+		return ""
+	}
+	return *m.checkedOut.Load()
 }
 
 // CreatedCommits returns the last commits that git commands have created in some checkouts.
@@ -63,22 +72,25 @@ func createsCommit(message string) bool {
 
 // applyRule decides which commits the step may get.
 func (m *Mover) applyRule(c *stepCheckout) {
+	r := c.request
+	r.hasKey = false // the rule also applies to the action
+	s, _ := sourceOf(r, c.step.GitHub)
+
+	c.namesOwnRef = s.OwnRef
 	c.rule = m.Job.OwnRef
-	if !c.rule.Fixed && !c.rule.Guarded {
+	if !s.OwnRef || !c.rule.Fixed && !c.rule.Guarded {
 		return
 	}
 
-	r := c.request
-	r.hasKey = false // the rule also applies to the action
-	if s, _ := sourceOf(r, c.step.GitHub); s.OwnRef {
-		c.buildCommit = s.atBuildCommit(c.step.GitHub).sha
+	created := CreatedCommits(append(m.Dirs(), c.step.GitHub.Get("workspace").String()))
+	if !c.rule.Fixed {
+		c.rule.Commits = slices.Concat(c.rule.Commits, created)
+	} else if c.rule.Guarded && len(created) > 0 {
+		c.rule.Fixed = false
 	}
 
-	dirs := append(m.Dirs(), c.step.GitHub.Get("workspace").String())
-	c.rule.Commits = slices.Concat(c.rule.Commits, CreatedCommits(dirs))
-
-	followsNothing := c.step.First && c.rule.IgnoresHead()
-	c.keepsCommit = c.buildCommit != "" && (c.rule.Fixed || followsNothing)
+	c.buildCommit = cmp.Or(c.rule.Earlier, s.atBuildCommit(c.step.GitHub).sha)
+	c.keepsCommit = c.rule.Fixed || c.step.First && c.rule.IgnoresHead()
 }
 
 // ignoreOtherPush makes the step get the build's commit if the node has ignored the ref's head, unless an earlier step may
@@ -122,11 +134,12 @@ func (c *stepCheckout) checkAllowed(sha string) error {
 		return nil
 	}
 	return fmt.Errorf("it has moved to %.10s, which may be another user's untested push; remove ref to get the build's "+
-		"commit, or pass the commit of an earlier job as an output and name it in ref", sha)
+		"commit, and add `git pull` if the job needs the newest one; or name an earlier job's output in ref; "+
+		"to run this job without that push, retry it with --rollback", sha)
 }
 
 // checkResultOfAction is checkAllowed for the checkout that the real action has created.
-func (c *stepCheckout) checkResultOfAction(ctx context.Context) error {
+func (m *Mover) checkResultOfAction(ctx context.Context, c *stepCheckout) error {
 	sha, err := c.git(ctx, "--git-dir=.git", "rev-parse", "HEAD") // without the option, git checks the directory's owner
 	if err != nil {
 		return fmt.Errorf("find the commit of %s: %w; remove ref to get the build's commit", c.ref, err)
@@ -135,5 +148,7 @@ func (c *stepCheckout) checkResultOfAction(ctx context.Context) error {
 	if err := c.checkAllowed(sha); err != nil {
 		return fmt.Errorf("check out %s: %w", c.ref, err)
 	}
+
+	m.checkedOut.Store(&sha)
 	return nil
 }

@@ -43,6 +43,36 @@ func TestRollbackGetsThePushOfItsBuild(t *testing.T) {
 	}
 }
 
+func TestRollbackGetsWhatTheJobGotBefore(t *testing.T) {
+	j := newJob(t)
+	j.onRemote("commit bumped")
+	j.run("ref=main")
+	j.run("path=other")
+
+	j.Job.OwnRef = jobspec.RefRule{Fixed: true, Earlier: j.CheckedOut()}
+	j.onRemote("commit bad")
+	j.run("ref=main")
+	j.want(subject, "bumped")
+
+	j.Job.Actions = map[string]string{j.uses: "/actions/checkout"}
+	step, handled, err := j.try("ref=main ssh-key=k")
+	if handled || err != nil || step.Inputs.Get("ref").String() != j.sha("main~") {
+		t.Errorf("the action gets the ref %q; handled %v, error %v", step.Inputs.Get("ref"), handled, err)
+	}
+}
+
+func TestFirstRunAsARollbackDoesNotIgnoreItsOwnPush(t *testing.T) {
+	j := newJob(t)
+	j.Job.OwnRef = jobspec.RefRule{Fixed: true, Guarded: true}
+	j.stage("ref=main", "ref=main")
+	j.run("ref=main")
+	j.sh(j.workspace, "git commit -q --allow-empty -m own; git -C $REMOTE fetch -q -u $PWD +main:main")
+
+	if _, _, err := j.try("ref=main"); err == nil || !strings.Contains(err.Error(), "it has moved to") {
+		t.Errorf("the step has the error %v", err)
+	}
+}
+
 func TestGuardedJobFollowsOnlyItsOwnBuild(t *testing.T) {
 	guarded := func(t *testing.T) *job {
 		j := newJob(t)

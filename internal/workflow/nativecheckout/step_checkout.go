@@ -31,8 +31,9 @@ type stepCheckout struct {
 	// tokenFile gives git the token while the step runs. A variable would not do, because git-lfs writes those to its logs.
 	tokenFile string
 
-	rule jobspec.RefRule // with the commits of earlier steps
-	// buildCommit is set if the step names the build's own ref. With keepsCommit, the rule allows no other commit.
+	rule        jobspec.RefRule // with the commits of earlier steps
+	namesOwnRef bool
+	// buildCommit is set if the rule limits the step. With keepsCommit, the rule allows no other commit.
 	buildCommit string
 	keepsCommit bool
 

@@ -38,6 +38,8 @@ type Job struct {
 	ArtifactClients []string `json:"artifact_clients,omitempty"`
 	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.
 	Node []string `json:"node,omitempty"`
+	// CloneURL is that of the build's repository.
+	CloneURL string `json:"clone_url,omitempty"`
 	// OwnRef is that field of jobspec.Assignment.
 	OwnRef jobspec.RefRule `json:"own_ref,omitzero"`
 	// Checkout is the directory in which the node has staged the build's own commit.

@@ -284,6 +284,9 @@ func (w *world) finishProcess(j *fsm.Job, fail bool) {
 	})
 	o := fsm.Outcome{Status: fsm.Passed, Reuse: p.reuse, Outputs: map[string]string{"marks": "marks: " + data.String()}}
 	o.Commits = strings.Fields(data.String()) // a later checkout may follow them
+	if len(o.Commits) > 0 {
+		o.CheckedOut = o.Commits[0]
+	}
 	switch {
 	case j.CanceledBy != "":
 		o = fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled}

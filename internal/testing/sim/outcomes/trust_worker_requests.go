@@ -247,7 +247,7 @@ func (w *world) forgeReport(rights permit.Worker, a *action) {
 		Status: fsm.Passed, Outputs: map[string]string{"marks": m}, Artifacts: &fsm.Artifacts{Archive: w.workerFile(a)},
 		Plan: &pipeline.Pipeline{Name: m}, Packed: []byte(m), Text: &fsm.CommitText{Message: m}, Ref: &fsm.RefCheck{},
 		Verification: &fsm.RefVerification{}, History: &fsm.CommitHistory{}, Merge: fsm.Merge{SHA: m}, SkipMarker: m,
-		NoPipeline: true, Schedules: &[]pipeline.Schedule{}, Payload: new([]byte(m)), Commits: []string{m},
+		NoPipeline: true, Schedules: &[]pipeline.Schedule{}, Payload: new([]byte(m)), Commits: []string{m}, CheckedOut: m,
 	}
 	foreign := fsm.Checkpoint{Attempt: refs[0], Blob: o.Artifacts.Archive, Key: []byte(m)}
 	o.Checkpoints = []fsm.Checkpoint{foreign, {Attempt: ref, Blob: foreign.Blob, Key: foreign.Key}}

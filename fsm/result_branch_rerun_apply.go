@@ -44,58 +44,6 @@ func (u branchUpdate) recordResult(j *Job) {
 	}
 }
 
-// onlyLacksApproval reports whether a workflow's job has not run because a user rejected it or one of its dependencies.
-func (u branchUpdate) onlyLacksApproval(j *Job) bool {
-	if !j.unreleased() || j.workflow() == nil || !runsAfterSuccess(j.workflow()) {
-		return false
-	}
-	return u.isOrNeeds(j, func(j *Job) bool { return j.Cause == CauseRejected })
-}
-
-// markOnPush records that pushes run j, if the build is a push and its plan could not decide that.
-func (u branchUpdate) markOnPush(j *Job) {
-	entry := u.job(j.recordName())
-	if entry != nil && (entry.Workflow != "" || entry.Plan != "") && !entry.OnPush && u.isPush() {
-		u.modify(entry.Name).OnPush = true
-	}
-}
-
-// countsForPushes reports whether the result of j, in a dispatched or scheduled workflow, belongs to a job that pushes
-// also run. entry may be nil.
-func (u branchUpdate) countsForPushes(entry *branchJob, j *Job) bool {
-	switch {
-	case entry == nil:
-		return false
-	case entry.OnPush || entry.Rerun != nil:
-		return true
-	case !j.hasFailed():
-		return false
-	}
-
-	// No push has run the job yet, but the last one may await approval for it.
-	push, _ := u.plan(entry.Plan)
-	same := jobNamed(collect(u.tx.jobs, push.Build.key()), entry.Name)
-	return same != nil && same.workflow() != nil && !same.Status.Terminal() && runsAfterSuccess(same.workflow())
-}
-
-// followRename gives a failed job of a dispatched or scheduled workflow the entry of a job that the workflow no longer has.
-// A push that renames a job need not start its workflow.
-func (u branchUpdate) followRename(j *Job) {
-	name := j.recordName()
-	if u.build.Commit.Workflow == "" || !j.hasFailed() || j.workflow() == nil || u.job(name) != nil {
-		return
-	}
-
-	i := slices.IndexFunc(u.Jobs, func(old *branchJob) bool {
-		return old.Workflow == j.pipeline() && old.OnPush && jobNamed(u.jobs, old.Name) == nil
-	})
-	if i >= 0 {
-		renamed := *u.Jobs[i]
-		renamed.Name = name
-		*u.modify(name) = renamed
-	}
-}
-
 // mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since awaits approval
 // or is postponed.
 func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {

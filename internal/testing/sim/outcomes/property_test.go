@@ -13,6 +13,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 var (
@@ -112,6 +115,34 @@ func TestSavedProperties(t *testing.T) {
 			t.Logf("\n%s", seen)
 			if len(seen.violations) > 0 || len(seen.builds) == 0 {
 				t.Errorf("%d builds, with the violations %v", len(seen.builds), seen.violations)
+			}
+		})
+	}
+}
+
+// The properties would also accept a red badge here.
+func TestDispatchOfAJobThatPushesSkipLeavesTheBadge(t *testing.T) {
+	for name, decisions := range map[string][]propertyEvent{"held": nil, "rejected": {{Do: doReject}}} {
+		t.Run(name, func(t *testing.T) {
+			w := newPropertyWorld(t.Context(), &propertyScenario{Workflows: true, Jobs: []propertyJob{
+				{Name: "lint"}, {Name: "prepare-b"}, {Name: "review-b", Gate: gateEnvironment},
+				{Name: "test-b", Needs: []string{"prepare-b", "review-b"}},
+			}})
+			w.bug = func(j *pipeline.Job, c fsm.Commit) {
+				if keyOf(j.Name).name == "prepare-b" && c.Event == fsm.EventPush {
+					j.Skip = "only for dispatches"
+				}
+			}
+
+			push := []propertyEvent{{Do: doPush, Touch: "b", Break: true}, {Do: doRun}}
+			dispatch := []propertyEvent{{Do: doStart, Job: "test-b"}, {Do: doApprove}}
+			for _, e := range slices.Concat(push, decisions, dispatch) {
+				w.step(e)
+			}
+
+			seen := w.end()
+			if last := seen.executions[len(seen.executions)-1]; last.exit != exitFail || seen.badges[refNamed("main")].color != green {
+				t.Errorf("want a failed dispatch and a green badge:\n%s", seen)
 			}
 		})
 	}

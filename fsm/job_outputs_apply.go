@@ -21,7 +21,7 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 		o.Generated = nil
 	}
 
-	j.storeCommits(&o)
+	tx.storeCommits(j, &o)
 
 	outputs, summaries := pipeline.OutputBytes(o.Outputs)+len(o.Generated), len(o.Summary)
 	if outputs+summaries == 0 {

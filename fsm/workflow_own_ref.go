@@ -51,20 +51,17 @@ func (s *State) rollbackRule(b *Build, j *Job, needs []*Job) jobspec.RefRule {
 		return jobspec.RefRule{Fixed: true, Earlier: sha}
 	}
 
-	pushers := s.withOtherRuns(b, needs)
-	commits := createdCommits(pushers)
-	for _, job := range pushers {
-		if job.TakenFrom != nil || len(job.Commits) == 0 || !s.rollsBackOwnCommit(job) {
-			continue
-		}
-
-		// A commit that was created during a rollback may contain the one that the rollback replaces.
-		if job.ID.Build == b.ID {
-			return jobspec.RefRule{Guarded: true}
-		}
-		commits = slices.DeleteFunc(commits, func(sha string) bool { return slices.Contains(job.Commits, sha) })
+	// A commit that was created during a rollback may contain the one that the rollback replaces. The job's first run
+	// refuses it, and a retry runs without it.
+	committedInRollback := func(job *Job) bool {
+		return job.TakenFrom == nil && len(job.Commits) > 0 && s.rollsBackOwnCommit(job)
 	}
-	return jobspec.RefRule{Fixed: true, Guarded: true, Commits: commits}
+	if len(j.EarlierRuns) == 0 && slices.ContainsFunc(needs, committedInRollback) {
+		return jobspec.RefRule{Guarded: true}
+	}
+
+	pushers := slices.DeleteFunc(s.withOtherRuns(b, needs), committedInRollback)
+	return jobspec.RefRule{Fixed: true, Guarded: true, Commits: createdCommits(pushers)}
 }
 
 // followsInMatrix reports whether j has had to wait for another job, in a matrix that runs one at a time.

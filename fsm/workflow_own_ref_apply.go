@@ -11,7 +11,7 @@ import (
 
 // storeCommits adds the commits of an outcome to those of the job's earlier runs. It limits their size, because a job
 // can write its own outcome.
-func (j *Job) storeCommits(o *Outcome) {
+func (tx *txn) storeCommits(j *Job, o *Outcome) {
 	const maxSHA = 64
 
 	commits := slices.Clip(j.Commits)
@@ -22,8 +22,27 @@ func (j *Job) storeCommits(o *Outcome) {
 	}
 	j.Commits = commits[max(0, len(commits)-jobspec.MaxCommits):]
 
-	if o.Status == Passed && o.CheckedOut != "" && len(o.CheckedOut) <= maxSHA {
+	if o.Status == Passed && o.CheckedOut != "" && len(o.CheckedOut) <= maxSHA && tx.isOwnCheckout(j, o.CheckedOut) {
 		j.CheckedOut = o.CheckedOut
+	}
+}
+
+// isOwnCheckout reports whether an Outcome.CheckedOut is from the job's build. An ordinary job can get another user's
+// push, which may be the one that a rollback replaces.
+func (tx *txn) isOwnCheckout(j *Job, sha string) bool {
+	b := tx.buildOf(j)
+	if sha == b.Commit.SHA || sha == jobspec.SeveralCommits || b.RetryOf != 0 { // a retry gets no other push
+		return true
+	}
+
+	hasCreated := func(job *Job) bool { return slices.Contains(job.Commits, sha) }
+	return hasCreated(j) || slices.ContainsFunc(collect(tx.jobs, b.ID.key()), hasCreated)
+}
+
+// dropCommitsOfRollback removes the commits from the copy of a job that ran in a rollback. The copy does not show that.
+func (tx *txn) dropCommitsOfRollback(j *Job) {
+	if src, ok := tx.jobs.Get(j.TakenFrom.key()); ok && tx.rollbackOf(src) != nil {
+		j.Commits = nil
 	}
 }
 

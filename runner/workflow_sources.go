@@ -100,7 +100,7 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 
 // fixedCommit returns the commit that a rule with Fixed selects. c is the build's.
 func (r *Runner) fixedCommit(ctx context.Context, c fsm.Commit, rule jobspec.RefRule) (fsm.Commit, error) {
-	if rule.Earlier == "" || rule.Earlier == c.SHA {
+	if rule.Earlier == "" || rule.Earlier == c.SHA || rule.Earlier == jobspec.SeveralCommits { // the step refuses the last
 		return r.lastPushed(ctx, c, rule.Commits)
 	}
 

@@ -125,27 +125,28 @@ func TestSerialMatrixExpectsThePushOfItsEarlierJob(t *testing.T) {
 	r.wantRule(second, deploys, jobspec.RefRule{Guarded: true})
 }
 
-// retryBump retries the job bump and its dependent.
-func (r *artifactRun) retryBump(id fsm.BuildID, rollback bool) {
+// retry retries a job and its dependents.
+func (r *artifactRun) retry(id fsm.BuildID, seq uint32, rollback bool) {
 	r.t.Helper()
 	b, _ := r.s.Build(id)
 	key := fmt.Sprint("retry-", r.s.Index())
-	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: key, Commit: b.Commit, RetryOf: id, RetryJob: 1, Rollback: rollback, By: "user"}})
+	r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: key, Commit: b.Commit, RetryOf: id, RetryJob: seq, Rollback: rollback, By: "user"}})
 }
 
 func TestRollbackRepeatsTheCheckoutOfTheLastPass(t *testing.T) {
 	r := newArtifactRun(t)
 	id := r.push("", "b", "release.yml")
-	r.run(id, 1, fsm.Outcome{Status: fsm.Passed})
-	r.run(id, 2, fsm.Outcome{Status: fsm.Passed})
+	r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"deployed"}})
+	r.run(id, 2, fsm.Outcome{Status: fsm.Passed, CheckedOut: "another push"})
 	r.run(id, 3, fsm.Outcome{Status: fsm.Passed, CheckedOut: "deployed"})
 
-	r.retryBump(id, false)
+	r.retry(id, 1, false)
 	r.run(id+1, 1, fsm.Outcome{Status: fsm.Passed})
 	r.run(id+1, 3, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, CheckedOut: "failed"})
 
-	r.retryBump(id+1, true)
+	r.retry(id+1, 1, true)
 	r.wantRule(fsm.JobID{Build: id + 2, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Earlier: "deployed"})
+	r.wantRule(fsm.JobID{Build: id + 2, Seq: 2}, unchanged, jobspec.RefRule{Fixed: true, Guarded: true})
 }
 
 func TestJobAfterARollback(t *testing.T) {
@@ -162,6 +163,10 @@ func TestJobAfterARollback(t *testing.T) {
 			r.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: id, Seq: 1}, Approve: true, Rollback: true, By: "user"}})
 			r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: tt.created})
 			r.wantRule(fsm.JobID{Build: id, Seq: 3}, unchanged, tt.want)
+
+			r.run(id, 3, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+			r.retry(id, 3, true)
+			r.wantRule(fsm.JobID{Build: id, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Guarded: true})
 		})
 	}
 }
@@ -174,10 +179,10 @@ func TestRollbackIgnoresThePushOfAnEarlierRollback(t *testing.T) {
 	r.run(id, 2, fsm.Outcome{Status: fsm.Passed})
 	r.run(id, 3, failed)
 
-	r.retryBump(id, true)
+	r.retry(id, 1, true)
 	r.run(id+1, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"rebased"}})
 	r.run(id+1, 3, failed)
 
-	r.retryBump(id+1, true)
+	r.retry(id+1, 3, true)
 	r.wantRule(fsm.JobID{Build: id + 2, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Guarded: true, Commits: []string{"bumped"}})
 }

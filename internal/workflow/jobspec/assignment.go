@@ -54,6 +54,10 @@ func (r RefRule) IgnoresHead() bool {
 	return r.Fixed || r.Standalone && len(r.Commits) == 0
 }
 
+// SeveralCommits is the RefRule.Earlier of a job whose steps got different commits. A rollback cannot repeat that,
+// because its conditions may select other steps.
+const SeveralCommits = "several"
+
 // MaxCommits limits the commits that one job reports as its own.
 const MaxCommits = 8
 

@@ -48,7 +48,9 @@ func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, 
 	if err != nil {
 		return true, err
 	}
-	m.applyRule(c)
+	if err := m.applyRule(c); err != nil {
+		return true, err
+	}
 	if err := m.tokens.reset(c.dir, c.server); err != nil { // git would send the old token along with the new one
 		return true, err
 	}
@@ -165,7 +167,7 @@ func (m *Mover) checkOut(ctx context.Context, c *stepCheckout) error {
 	}
 
 	if c.namesOwnRef {
-		m.checkedOut.Store(&sha)
+		m.recordCheckout(sha)
 	}
 
 	step.Outputs["ref"] = c.ref

@@ -24,12 +24,19 @@ func (m *Mover) Dirs() []string {
 	return slices.Sorted(maps.Keys(m.tokens.checkouts()))
 }
 
-// CheckedOut returns the commit of the last step that has named the build's own ref, or "". m may be nil.
+// CheckedOut returns the value for fsm.Outcome.CheckedOut. m may be nil.
 func (m *Mover) CheckedOut() string {
 	if m == nil || m.checkedOut.Load() == nil {
 		return ""
 	}
 	return *m.checkedOut.Load()
+}
+
+// recordCheckout records the commit of a step that names the build's own ref.
+func (m *Mover) recordCheckout(sha string) {
+	if !m.checkedOut.CompareAndSwap(nil, &sha) && m.CheckedOut() != sha {
+		m.checkedOut.Store(new(jobspec.SeveralCommits))
+	}
 }
 
 // CreatedCommits returns the last commits that git commands have created in some checkouts.
@@ -71,7 +78,7 @@ func createsCommit(message string) bool {
 }
 
 // applyRule decides which commits the step may get.
-func (m *Mover) applyRule(c *stepCheckout) {
+func (m *Mover) applyRule(c *stepCheckout) error {
 	r := c.request
 	r.hasKey = false // the rule also applies to the action
 	s, _ := sourceOf(r, c.step.GitHub)
@@ -79,7 +86,11 @@ func (m *Mover) applyRule(c *stepCheckout) {
 	c.namesOwnRef = s.OwnRef
 	c.rule = m.Job.OwnRef
 	if !s.OwnRef || !c.rule.Fixed && !c.rule.Guarded {
-		return
+		return nil
+	}
+	if c.rule.Earlier == jobspec.SeveralCommits {
+		return fmt.Errorf("the rollback cannot repeat this job, whose steps got different commits of %s; "+
+			"push a commit that reverts the change", c.ref)
 	}
 
 	created := CreatedCommits(append(m.Dirs(), c.step.GitHub.Get("workspace").String()))
@@ -91,6 +102,7 @@ func (m *Mover) applyRule(c *stepCheckout) {
 
 	c.buildCommit = cmp.Or(c.rule.Earlier, s.atBuildCommit(c.step.GitHub).sha)
 	c.keepsCommit = c.rule.Fixed || c.step.First && c.rule.IgnoresHead()
+	return nil
 }
 
 // ignoreOtherPush makes the step get the build's commit if the node has ignored the ref's head, unless an earlier step may
@@ -149,6 +161,6 @@ func (m *Mover) checkResultOfAction(ctx context.Context, c *stepCheckout) error 
 		return fmt.Errorf("check out %s: %w", c.ref, err)
 	}
 
-	m.checkedOut.Store(&sha)
+	m.recordCheckout(sha)
 	return nil
 }

@@ -61,6 +61,18 @@ func TestRollbackGetsWhatTheJobGotBefore(t *testing.T) {
 	}
 }
 
+func TestRollbackRefusesAJobWithSeveralCommits(t *testing.T) {
+	j := newJob(t)
+	j.run("ref=main")
+	j.onRemote("commit bumped")
+	j.run("ref=main")
+
+	j.Job.OwnRef = jobspec.RefRule{Fixed: true, Earlier: j.CheckedOut()}
+	if _, _, err := j.try("ref=main"); err == nil || !strings.Contains(err.Error(), "different commits") {
+		t.Errorf("the step has the error %v", err)
+	}
+}
+
 func TestFirstRunAsARollbackDoesNotIgnoreItsOwnPush(t *testing.T) {
 	j := newJob(t)
 	j.Job.OwnRef = jobspec.RefRule{Fixed: true, Guarded: true}

@@ -95,6 +95,22 @@ func (tx *txn) nodesForSizing(j *Job) []*Node {
 	})
 }
 
+// autoSizedQueue returns the queued jobs that are sized automatically. It reads them in batches, so that their cache
+// misses overlap.
+func (tx *txn) autoSizedQueue() (jobs []*Job) {
+	isFixed := func(j *Job) bool { return !j.isAutoSized() }
+	batch := make([]*Job, 0, 256)
+
+	each(tx.queued.Root(), nil, func(j *Job) {
+		if len(batch) == cap(batch) {
+			jobs = append(jobs, slices.DeleteFunc(batch, isFixed)...)
+			batch = batch[:0]
+		}
+		batch = append(batch, j)
+	})
+	return append(jobs, slices.DeleteFunc(batch, isFixed)...)
+}
+
 // resizeQueued chooses the reservations of the queued jobs again, after a node has changed. It visits the nodes only
 // once for jobs that may run on the same ones.
 func (tx *txn) resizeQueued() {
@@ -103,13 +119,7 @@ func (tx *txn) resizeQueued() {
 		smallest pipeline.Resources
 	}
 	known := make(map[class][]pipeline.Resources)
-	var jobs []*Job
-	each(tx.queued.Root(), nil, func(j *Job) {
-		if j.isAutoSized() {
-			jobs = append(jobs, j)
-		}
-	})
-	for _, j := range jobs {
+	for _, j := range tx.autoSizedQueue() {
 		c := class{tx.policy().placementKey(tx.buildOf(j), j), j.smallestRequest()}
 		capacities, ok := known[c]
 		if !ok {

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testnode"
@@ -29,7 +30,7 @@ type connectFixture struct {
 	api, lib string
 }
 
-// TestConnectedForges shares one node. Each subtest has a forge and a group of its own.
+// TestConnectedForges shares its nodes. Each subtest has a forge and a group of its own.
 func TestConnectedForges(t *testing.T) {
 	needs.Time(t)
 	cluster := testnode.Start(t, 1, nil)
@@ -44,9 +45,7 @@ func TestConnectedForges(t *testing.T) {
 	}
 	for _, kind := range []string{"github", "gitlab", "gitea"} {
 		run("webhook-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testWebhookLifecycle)
-		run("no-fetch-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testBuildWithoutFetch)
 	}
-	run("no-fetch-app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBuildWithoutFetch)
 	run("app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testAppTokensExpire)
 	run("checks", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testCheckRuns)
 	run("quota", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testQuota)
@@ -55,6 +54,13 @@ func TestConnectedForges(t *testing.T) {
 	run("no-admin", &forgetest.Forge{Kind: "gitlab"}, (*connectFixture).testWithoutWebhookPermission)
 	run("reach", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testReachOfCredentials)
 	run("pages", &forgetest.Forge{Kind: "gitea", Forgejo: true}, (*connectFixture).testPages)
+
+	// Catch-up could find a push before its webhook arrives, and that build uses git.
+	cluster = testnode.Start(t, 1, func(cfg *node.Config) { cfg.Intake.CatchUp = false })
+	for _, kind := range []string{"github", "gitlab", "gitea"} {
+		run("no-fetch-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testBuildWithoutFetch)
+	}
+	run("no-fetch-app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBuildWithoutFetch)
 }
 
 func (fx *connectFixture) address() string { return strings.TrimPrefix(fx.URL, "http://") }

@@ -5,9 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/testing/apitest"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func wantBadge(t *testing.T, n *apitest.Node, query, title string) {
@@ -24,6 +26,13 @@ func wantBadge(t *testing.T, n *apitest.Node, query, title string) {
 func secondCommit(c *fsm.AddBuild) {
 	c.Commit.Before = apitest.SHA
 	c.Commit.SHA = strings.Repeat("b", 40)
+}
+
+// issue makes a build that of an event without a commit status.
+func issue(c *fsm.AddBuild) {
+	c.Commit.Event = activity.Issues
+	c.Commit.Action = activity.Opened
+	c.Commit.Activity = &activity.Activity{ID: c.Key, Issue: 1, Writer: true}
 }
 
 func TestBadgeOfAWorkflow(t *testing.T) {
@@ -73,10 +82,6 @@ func TestWorkflowBadgeStaysRedWithoutTheFailedJob(t *testing.T) {
 
 	t.Run("other event", func(t *testing.T) {
 		w, n := newUpgradedWorld(t)
-		issue := func(c *fsm.AddBuild) {
-			c.Commit.Event, c.Commit.Action = activity.Issues, activity.Opened
-			c.Commit.Activity = &activity.Activity{ID: c.Key, Issue: 1, Writer: true}
-		}
 		w.Run(addTwoWorkflows(w, nil), fsm.Passed, fsm.Passed, fsm.Passed)
 		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/deploy", "")), fsm.Failed)
 		w.Run(w.WorkflowBuild(issue, apitest.WorkflowJob("cd/report", "")), fsm.Passed)
@@ -99,6 +104,58 @@ func TestWorkflowBadgeCombinesRetries(t *testing.T) {
 	n.Call("POST", "/api/v1/jobs/1.2/retry", "").Want(201)
 	w.Run(3, "", fsm.Passed)
 	wantBadge(t, n, "workflow=ci.yml", "CI: passed")
+}
+
+func TestWorkflowBadgeCombinesRetriesWithoutCommitStatuses(t *testing.T) {
+	// In each case, the jobs 2.1 and 2.2 have failed.
+	start := func(t *testing.T, second string, more ...pipeline.Job) (*apitest.World, *apitest.Node) {
+		w, n := newUpgradedWorld(t)
+		w.Run(addTwoWorkflows(w, nil), fsm.Passed, fsm.Passed, fsm.Passed)
+
+		jobs := append([]pipeline.Job{apitest.WorkflowJob("cd/east", ""), apitest.WorkflowJob(second, "")}, more...)
+		w.Run(w.WorkflowBuild(issue, jobs...), fsm.Failed, fsm.Failed)
+		return w, n
+	}
+	retry := func(w *apitest.World, n *apitest.Node, job string, statuses ...fsm.Status) {
+		var b api.Build
+		n.Call("POST", "/api/v1/jobs/"+job+"/retry", "").Want(201).Decode(&b)
+		w.Run(b.ID, statuses...)
+	}
+
+	t.Run("both pass", func(t *testing.T) {
+		w, n := start(t, "cd/west")
+		retry(w, n, "2.1", fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: failed")
+
+		retry(w, n, "2.2", "", fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: passed")
+	})
+
+	t.Run("the first fails again", func(t *testing.T) {
+		w, n := start(t, "cd/west")
+		retry(w, n, "2.1", fsm.Passed)
+		retry(w, n, "2.1", fsm.Failed)
+		retry(w, n, "2.2", "", fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: failed")
+	})
+
+	t.Run("the second is of another workflow", func(t *testing.T) {
+		w, n := start(t, "notify/chat")
+		retry(w, n, "2.1", fsm.Passed)
+		retry(w, n, "2.2", "", fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: passed")
+		wantBadge(t, n, "workflow=notify.yml", "NOTIFY: passed")
+	})
+
+	t.Run("a job that needs both has never run", func(t *testing.T) {
+		last := apitest.WorkflowJob("cd/switch", "")
+		last.Needs = []string{"cd/east", "cd/west"}
+
+		w, n := start(t, "cd/west", last)
+		retry(w, n, "2.1", fsm.Passed)
+		retry(w, n, "2.2", "", fsm.Passed)
+		wantBadge(t, n, "workflow=cd.yml", "CD: failed")
+	})
 }
 
 func TestWorkflowBadgeShowsAFailedPlan(t *testing.T) {

@@ -50,6 +50,9 @@ func (v *View) newestRunResult(q Query) (st BranchStatus) {
 		}
 
 		st.Running = st.Running || !run.Status.Terminal()
+		if b.Unreported && isFailure(run.Result) && v.passedInOtherRetries(q, b, run) {
+			run.Result = fsm.Passed
+		}
 		if result, id := v.state.RunResult(b, run); isVerdict(result) {
 			st.Build, st.Result = v.buildOr(id, b), result
 			break
@@ -84,7 +87,7 @@ func (v *View) lastingFailure(q Query, c *fsm.Commit) (*fsm.Build, fsm.Status) {
 		}
 
 		newer = append(newer, b.ID)
-		if run.Result != fsm.Failed && run.Result != fsm.Errored {
+		if !isFailure(run.Result) {
 			continue
 		}
 
@@ -94,7 +97,7 @@ func (v *View) lastingFailure(q Query, c *fsm.Commit) (*fsm.Build, fsm.Status) {
 				case !run.Has(j) || j.TakenFrom != nil || passed[j.Name]:
 				case j.Status == fsm.Passed:
 					passed[j.Name] = true
-				case id == b.ID && (j.Status == fsm.Failed || j.Status == fsm.Errored) && !j.Allowed():
+				case id == b.ID && isFailure(j.Status) && !j.Allowed():
 					return b, j.Status
 				}
 			}
@@ -103,6 +106,49 @@ func (v *View) lastingFailure(q Query, c *fsm.Commit) (*fsm.Build, fsm.Status) {
 	}
 	return nil, ""
 }
+
+// passedInOtherRetries reports whether the run has failed only in jobs that the retry b has copied, and each of those has
+// since passed in another retry.
+func (v *View) passedInOtherRetries(q Query, b *fsm.Build, run fsm.WorkflowRun) bool {
+	failedIn := make(map[string]fsm.BuildID)
+	for j := range v.StateWith(b.ID).Jobs(b.ID) {
+		isLeftOut := j.Status == fsm.Skipped && j.Cause != fsm.CauseNeeds
+		if !run.Has(j) || j.CountsAsPassed() || isLeftOut {
+			continue
+		}
+
+		if j.TakenFrom == nil {
+			return false
+		}
+		failedIn[j.Name] = j.TakenFrom.Build
+	}
+
+	q.Ref = b.Commit.Ref
+	q.SHA = b.Commit.SHA
+
+	candidates := 0
+	for other := range v.Builds(q) {
+		candidates++
+		if candidates > maxStatusCandidates {
+			break
+		}
+		if other.RetryOf == 0 || !countsForWorkflow(other) {
+			continue
+		}
+
+		for j := range v.StateWith(other.ID).Jobs(other.ID) {
+			if id, ok := failedIn[j.Name]; ok && id < other.ID && j.Status == fsm.Passed && j.TakenFrom == nil {
+				delete(failedIn, j.Name)
+				if len(failedIn) == 0 {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+func isFailure(s fsm.Status) bool { return s == fsm.Failed || s == fsm.Errored }
 
 func countsForWorkflow(b *fsm.Build) bool {
 	return b.RefState == fsm.RefCurrent && b.Commit.Bundle == "" && !b.FromFork()

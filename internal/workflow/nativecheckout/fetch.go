@@ -65,8 +65,11 @@ func (c *stepCheckout) fetch(ctx context.Context, temp string) error {
 	specs := slices.DeleteFunc(c.refspecs(), func(spec string) bool {
 		return !strings.HasPrefix(spec, "+"+branchPrefix) && !strings.HasPrefix(spec, "+"+tagPrefix)
 	})
-	if len(specs) == 0 || !c.mayBeOutdated() || !c.canReadRemote(ctx) {
+	if len(specs) == 0 || !c.mayBeOutdated() {
 		return c.fetchStaged(ctx, temp)
+	}
+	if _, err := c.listRemote(ctx, "HEAD"); err != nil {
+		return c.fetchWithoutRemote(ctx, temp)
 	}
 
 	// The staged objects save a transfer, unless an earlier checkout has as much history as the step wants.
@@ -85,13 +88,16 @@ func (c *stepCheckout) listRemote(ctx context.Context, patterns ...string) (stri
 	return c.git(ctx, append([]string{"ls-remote", "--heads", "--tags", "origin"}, patterns...)...)
 }
 
-// canReadRemote reports whether the job can reach the remote, and has access to it.
-func (c *stepCheckout) canReadRemote(ctx context.Context) bool {
-	_, err := c.listRemote(ctx, "HEAD")
-	if err != nil {
-		c.step.Printf("the job cannot read %s, so the step does not see what was pushed since the node's fetch", c.origin)
+// fetchWithoutRemote is fetch for a job that cannot reach the remote, or has no access to it. An earlier step may still
+// have pushed, with credentials of its own.
+func (c *stepCheckout) fetchWithoutRemote(ctx context.Context, temp string) error {
+	if c.follows && len(c.created) > 0 {
+		return fmt.Errorf("an earlier step has created a commit, and the job cannot read %s to see whether it was pushed; "+
+			"set the input token or the secret GITHUB_TOKEN, or remove this step to keep that commit", c.origin)
 	}
-	return err == nil
+
+	c.step.Printf("the job cannot read %s, so the step does not see what was pushed since the node's fetch", c.origin)
+	return c.fetchStaged(ctx, temp)
 }
 
 // mayBeOutdated reports whether the step must see a push that the staged checkout may lack, such as that of an earlier step.

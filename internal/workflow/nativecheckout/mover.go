@@ -93,12 +93,14 @@ func (m *Mover) newCheckout(step *steps.NativeStep) (*stepCheckout, error) {
 	}
 
 	in := inputs{step.Inputs, newest}
-	dir, err := destination(step.GitHub.Get("workspace").String(), in.text("path"))
+	workspace := step.GitHub.Get("workspace").String()
+	dir, err := destination(workspace, in.text("path"))
 	if err != nil {
 		return nil, err
 	}
 
 	c := &stepCheckout{request: parseRequest(step.Uses, step.Inputs, step.GitHub), step: step, run: m.Git, dir: dir}
+	c.created = CreatedCommits(append(m.Dirs(), workspace))
 	c.origin = c.server + "/" + c.repo
 	if c.isOwn {
 		c.origin = originURL(m.Job.CloneURL, step.GitHub)

@@ -149,6 +149,25 @@ func TestNamedRefNeedsNoToken(t *testing.T) {
 	}
 }
 
+// A step can push with credentials of its own, which the checkout does not have.
+func TestNamedRefIsNotOlderThanAPushThatTheJobCannotRead(t *testing.T) {
+	for _, inputs := range []string{"ref=main", "ref=main path=other", "ref=topic"} {
+		j := newJob(t)
+		j.private = true
+		j.github = j.github.With("token", expr.Str(""))
+		j.stage("", inputs, "")
+		j.run("")
+		j.sh(j.workspace, "commit bumped; git push -q $REMOTE HEAD:main; git push -qf $REMOTE HEAD:topic")
+
+		if _, _, err := j.try(inputs); !strings.Contains(fmt.Sprint(err), "GITHUB_TOKEN") {
+			t.Errorf("%s: got the error %v", inputs, err)
+		}
+
+		j.run("") // it does not depend on the push
+		j.want(subject, "three")
+	}
+}
+
 // The action refuses the commit of a fork in such a job, unless the step allows it.
 func TestOnlyTheActionChecksOutAForkAfterItsRun(t *testing.T) {
 	j := newJob(t)

@@ -93,10 +93,9 @@ func (m *Mover) applyRule(c *stepCheckout) error {
 			"push a commit that reverts the change", c.ref)
 	}
 
-	created := CreatedCommits(append(m.Dirs(), c.step.GitHub.Get("workspace").String()))
 	if !c.rule.Fixed {
-		c.rule.Commits = slices.Concat(c.rule.Commits, created)
-	} else if c.rule.Guarded && len(created) > 0 {
+		c.rule.Commits = slices.Concat(c.rule.Commits, c.created)
+	} else if c.rule.Guarded && len(c.created) > 0 {
 		c.rule.Fixed = false
 	}
 

@@ -31,7 +31,8 @@ type stepCheckout struct {
 	// tokenFile gives git the token while the step runs. A variable would not do, because git-lfs writes those to its logs.
 	tokenFile string
 
-	rule        jobspec.RefRule // with the commits of earlier steps
+	created     []string        // the commits that earlier steps have created
+	rule        jobspec.RefRule // with those commits
 	namesOwnRef bool
 	// buildCommit is set if the rule limits the step. With keepsCommit, the rule allows no other commit.
 	buildCommit string

@@ -141,7 +141,7 @@ func downstreamVerdict(get jobLookup, builds buildLookup, j *Job, version uint) 
 func (tx *txn) finalVerdict(b *Build, status Status) Status {
 	verdict := tx.lastVerdict(b, status)
 	isUnapproved := func(j *Job) bool { return j.blocksCommit() && j.Status == Canceled }
-	if status == Canceled && severity(verdict) == 0 && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), isUnapproved) {
+	if status == Canceled && severity(verdict) == 0 && slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), isUnapproved) {
 		return ""
 	}
 	return verdict

@@ -14,14 +14,14 @@ func (tx *txn) cancelMergeGroup(c *DropSchedules) {
 	}
 
 	isDeploying := func(j *Job) bool { return j.Status.Placed() && j.Environment() != "" }
-	for _, id := range collect(tx.commits, nameKey(c.Dequeued, "")) {
+	for _, id := range collect(&tx.commits, nameKey(c.Dequeued, "")) {
 		b, ok := tx.builds.Get(id.key())
 		if !ok || b.Commit.Repo != c.Repo || b.Commit.Branch() != c.Branch {
 			continue
 		}
 
 		isRequested := b.Commit.InMergeQueue() && b.Commit.Event != EventManual
-		if isRequested && !slices.ContainsFunc(collect(tx.jobs, id.key()), isDeploying) {
+		if isRequested && !slices.ContainsFunc(collect(&tx.jobs, id.key()), isDeploying) {
 			tx.stopBuild(b, "the merge queue", 0)
 		}
 	}

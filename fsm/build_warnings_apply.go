@@ -174,7 +174,7 @@ func (tx *txn) differentTestLists(j *Job, o *Outcome) pipeline.Errors {
 		return nil
 	}
 	j.TestList = o.TestList
-	for _, other := range collect(tx.jobs, j.ID.Build.key()) {
+	for _, other := range collect(&tx.jobs, j.ID.Build.key()) {
 		isCopy := other.ID != j.ID && other.siblingOf(j) && maps.Equal(other.Spec.Matrix, j.Spec.Matrix)
 		if isCopy && other.Status == Passed && other.TestList != "" && other.TestList != j.TestList {
 			return pipeline.Errors{warningf("`narwhal split` got other names than in job %s, so some tests may not have run; "+

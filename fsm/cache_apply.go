@@ -85,8 +85,8 @@ func (tx *txn) dropCache(c *DropCache) error {
 // deleteCaches deletes all caches of a repository.
 func (tx *txn) deleteCaches(repo string) {
 	prefix := nameKey(repo, "")
-	tx.cacheCount -= len(collect(tx.caches, prefix))
-	deleteAll(tx.caches, prefix)
+	tx.cacheCount -= len(collect(&tx.caches, prefix))
+	deleteAll(&tx.caches, prefix)
 }
 
 func (tx *txn) clearRepo(c *ClearRepo) error {
@@ -99,7 +99,7 @@ func (tx *txn) clearRepo(c *ClearRepo) error {
 		cleared = append(cleared, "caches")
 	}
 	if c.Results {
-		deleteAll(tx.results, nameKey(c.Name, ""))
+		deleteAll(&tx.results, nameKey(c.Name, ""))
 		cleared = append(cleared, "results")
 	}
 	if len(cleared) == 0 {

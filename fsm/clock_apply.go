@@ -54,7 +54,7 @@ func (tx *txn) rewind(t *time.Time) {
 }
 
 func (tx *txn) rewindSchedules() {
-	for _, s := range collect(tx.schedules, nil) {
+	for _, s := range collect(&tx.schedules, nil) {
 		if s.Last.Sub(tx.now) > largeStep {
 			tx.setLastDue(*s, tx.now)
 		}
@@ -73,7 +73,7 @@ func (tx *txn) setLastDue(s Schedule, last time.Time) {
 // rewindCaches makes caches and reusable results older than all later ones. Caches keep their order, because a prefix
 // restores the newest.
 func (tx *txn) rewindCaches() {
-	caches := slices.DeleteFunc(collect(tx.caches, nil), func(e *CacheEntry) bool { return !e.UsedAt.After(tx.now) })
+	caches := slices.DeleteFunc(collect(&tx.caches, nil), func(e *CacheEntry) bool { return !e.UsedAt.After(tx.now) })
 	slices.SortStableFunc(caches, func(a, b *CacheEntry) int { return b.SavedAt.Compare(a.SavedAt) })
 	for i, e := range caches {
 		next := *e
@@ -84,7 +84,7 @@ func (tx *txn) rewindCaches() {
 		tx.caches.Insert(nameKey(e.Repo, e.Scope, e.Key), &next)
 	}
 
-	for _, r := range collect(tx.results, nil) {
+	for _, r := range collect(&tx.results, nil) {
 		if r.UsedAt.After(tx.now) {
 			tx.useResult(r.key(), nil)
 		}
@@ -93,7 +93,7 @@ func (tx *txn) rewindCaches() {
 
 // rewindPools restarts the timeouts of idle and starting machines.
 func (tx *txn) rewindPools() {
-	for _, n := range collect(tx.nodes, nil) {
+	for _, n := range collect(&tx.nodes, nil) {
 		if n.Worker != nil && n.Worker.IdleSince.After(tx.now) {
 			next := *n
 			next.Worker = new(*n.Worker)
@@ -141,7 +141,7 @@ func (tx *txn) endSetBacks(before time.Time) {
 
 		handled := b.From
 		tx.rewind(&handled)
-		for _, s := range collect(tx.schedules, nil) {
+		for _, s := range collect(&tx.schedules, nil) {
 			if s.Last.Before(handled) {
 				tx.setLastDue(*s, handled)
 			}
@@ -156,7 +156,7 @@ func (tx *txn) extendArtifacts(b setBack) {
 		return a.Artifacts != nil && !a.Artifacts.ExpireAt.IsZero() && b.covers(a.EndedAt)
 	}
 
-	for _, j := range collect(tx.jobs, nil) {
+	for _, j := range collect(&tx.jobs, nil) {
 		if !slices.ContainsFunc(j.Attempts, isMisdated) {
 			continue
 		}

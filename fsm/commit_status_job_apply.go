@@ -90,7 +90,7 @@ func (tx *txn) startsJobStatuses(forge *NotificationTarget, b *Build) bool {
 // reportedJobs returns the jobs of b with the results that a forge gets. unapproved reports whether a job keeps its
 // group from getting a first status.
 func (tx *txn) reportedJobs(b *Build) (jobs []*Job, unapproved func(*Job) bool) {
-	jobs = collect(tx.jobs, b.ID.key())
+	jobs = collect(&tx.jobs, b.ID.key())
 	behind := tx.behindApproval(jobs)
 	jobs = slices.Clone(jobs)
 	for i, j := range jobs {

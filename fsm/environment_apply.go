@@ -79,7 +79,7 @@ func (tx *txn) removeEnvironment(c *RemoveEnvironment) error {
 	r := *old
 	r.Environments = slices.Concat(old.Environments[:i], old.Environments[i+1:])
 	tx.putRepo(&r)
-	deleteAll(tx.secrets, nameKey(c.Repo, EnvironmentSecret(c.Name, "")))
+	deleteAll(&tx.secrets, nameKey(c.Repo, EnvironmentSecret(c.Name, "")))
 	tx.audit(AuditEvent{Did: AuditEnvironmentRemoved, By: c.By, On: c.Name, Repo: c.Repo})
 	return nil
 }

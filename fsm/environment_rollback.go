@@ -44,7 +44,7 @@ func (tx *txn) allowRollback(reopened []*Job, c *AddBuild) {
 		seqs[i] = j.ID.Seq
 	}
 	covered := tx.jobsToRerun(tx.buildOf(reopened[0]), seqs...)
-	for _, j := range collect(tx.jobs, c.RetryOf.key()) {
+	for _, j := range collect(&tx.jobs, c.RetryOf.key()) {
 		if covered[j.ID.Seq] && j.Status == Blocked {
 			next := *j
 			next.Rollback = r

@@ -186,7 +186,7 @@ const notDeployed = "not deployed: "
 
 // wasRefused reports whether a build did not pass only because newer work has replaced one of its deployments.
 func (tx *txn) wasRefused(b *Build) bool {
-	return severity(b.Result()) == 0 && slices.ContainsFunc(collect(tx.jobs, b.ID.key()), func(j *Job) bool {
+	return severity(b.Result()) == 0 && slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), func(j *Job) bool {
 		return j.Overtaken != "" || j.Cause == CauseRejected && strings.HasPrefix(j.Message, notDeployed)
 	})
 }
@@ -215,7 +215,7 @@ func (tx *txn) checkDeployments() {
 			if b.Commit.Repo != repo {
 				return true
 			}
-			for _, j := range collect(tx.jobs, b.ID.key()) {
+			for _, j := range collect(&tx.jobs, b.ID.key()) {
 				if j.Environment() != "" {
 					ids = append(ids, j.ID)
 				}

@@ -44,7 +44,7 @@ func (tx *txn) lacksLinkedID(c *AddBuild, r *Repo, facts RepoFacts) bool {
 	if err != nil || c.Commit.Forge == "" || c.Commit.Unverified || c.Missed || c.Commit.Event == EventSchedule {
 		return false
 	}
-	return slices.ContainsFunc(collect(tx.targets, nil), func(t *NotificationTarget) bool {
+	return slices.ContainsFunc(collect(&tx.targets, nil), func(t *NotificationTarget) bool {
 		_, connected := t.pathOf(remote)
 		return connected
 	})

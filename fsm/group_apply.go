@@ -219,7 +219,7 @@ func (tx *txn) stopBuild(b *Build, by string, replacedBy BuildID) {
 	next.CanceledBy, next.ReplacedBy = by, replacedBy
 	tx.putBuild(&next)
 	tx.recordCancel(b.ID, wholeBuild, replacedBy)
-	continues := tx.cancelRun(collect(tx.jobs, b.ID.key()), &runCancel{By: by, ReplacedBy: replacedBy})
+	continues := tx.cancelRun(collect(&tx.jobs, b.ID.key()), &runCancel{By: by, ReplacedBy: replacedBy})
 	for _, old := range tx.inStopOrder(b.ID) {
 		if j, _ := tx.jobs.Get(old.ID.key()); !continues.has(j.ID.Seq) {
 			tx.stopJob(j, by, replacedBy)

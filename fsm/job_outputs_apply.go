@@ -27,7 +27,7 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 	if outputs+summaries == 0 {
 		return o
 	}
-	for _, other := range collect(tx.jobs, j.ID.Build.key()) {
+	for _, other := range collect(&tx.jobs, j.ID.Build.key()) {
 		outputs += pipeline.OutputBytes(other.Outputs) + len(other.Generated)
 		summaries += len(other.Summary)
 	}

@@ -41,7 +41,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 
 // wakeDependents advances the jobs that were blocked on a job that has ended.
 func (tx *txn) wakeDependents(b *Build, ended *Job) {
-	for _, dependent := range dependents(collect(tx.jobs, b.ID.key()), ended, tx.version) {
+	for _, dependent := range dependents(collect(&tx.jobs, b.ID.key()), ended, tx.version) {
 		j, _ := tx.jobs.Get(dependent.ID.key()) // advancing an earlier job may have changed it
 		if j.Status != Blocked {
 			continue

@@ -42,7 +42,7 @@ func skipsWholeMatrix(get jobLookup, j *Job, name string) bool {
 
 // skipAfterMatrices ends the dependents of the matrices that were skipped before all jobs of their plan were stored.
 func (tx *txn) skipAfterMatrices(b BuildID) {
-	jobs := collect(tx.jobs, b.key())
+	jobs := collect(&tx.jobs, b.key())
 	if tx.version < stateversion.SafeDefaults || !slices.ContainsFunc(jobs, (*Job).isSkippedCombination) {
 		return
 	}

@@ -81,7 +81,7 @@ func (tx *txn) moveStatuses(from, to *Repo) {
 	if tx.version < stateversion.Outcomes || from.CloneURL == to.CloneURL {
 		return
 	}
-	for _, old := range collect(tx.notifications, []byte(ForgeTargetName(""))) {
+	for _, old := range collect(&tx.notifications, []byte(ForgeTargetName(""))) {
 		_, pending := tx.notifications.Get(old.key()) // an earlier iteration may have replaced it
 		if c := &old.Build.Commit; !pending || c.Repo != from.Name || c.CloneURL != from.CloneURL {
 			continue

@@ -96,7 +96,7 @@ func (tx *txn) forgeOf(c *Commit) (*NotificationTarget, bool) {
 		return target, ok
 	}
 	host, repo, _ := strings.Cut(c.Address(), "/")
-	for _, withPort := range collect(tx.targets, []byte(ForgeTargetName(host+":"))) {
+	for _, withPort := range collect(&tx.targets, []byte(ForgeTargetName(host+":"))) {
 		hostPort, _, _ := strings.Cut(withPort.Short(), "/")
 		if target, ok := tx.forgeFor(hostPort + "/" + repo); ok {
 			return target, true
@@ -118,7 +118,7 @@ func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 
 // webhooksOf returns the webhooks whose repository filter selects a build.
 func (tx *txn) webhooksOf(b *Build) []*NotificationTarget {
-	return slices.DeleteFunc(collect(tx.targets, []byte(WebhookTargetName(""))), func(target *NotificationTarget) bool {
+	return slices.DeleteFunc(collect(&tx.targets, []byte(WebhookTargetName(""))), func(target *NotificationTarget) bool {
 		return !target.coversRepo(b.Commit.Repo, tx.version) || tx.isDoctorBuild(b)
 	})
 }

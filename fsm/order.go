@@ -105,7 +105,7 @@ func (tx *txn) orderWait(j *Job) string {
 	if !ok || !env.RequireRollback && tx.rollbackOf(j) == nil {
 		return ""
 	}
-	for _, other := range collect(tx.placed, nil) {
+	for _, other := range collect(&tx.placed, nil) {
 		isMerged := other.Repo == j.Repo && other.Environment() == env.Name && tx.mayBeMerged(other, tx.deploymentOf(j))
 
 		// Users approve the manual steps of several commits in any order, and each approval is checked.

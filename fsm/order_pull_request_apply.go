@@ -44,7 +44,7 @@ func (tx *txn) earlierBuilds(b *Build) (ids []BuildID) {
 
 // inheritWaiters makes the builds that wait for cause also wait for a workflow_run that follows it.
 func (tx *txn) inheritWaiters(id, cause BuildID) {
-	for _, plan := range collect(tx.queued, nil) {
+	for _, plan := range collect(&tx.queued, nil) {
 		if slices.Contains(plan.After, cause) {
 			next := *plan
 			next.After = append(slices.Clip(plan.After), id)
@@ -60,7 +60,7 @@ func (tx *txn) stopIfOutwaited(id BuildID) {
 		return
 	}
 
-	for _, plan := range collect(tx.queued, nil) {
+	for _, plan := range collect(&tx.queued, nil) {
 		if slices.Contains(plan.After, id) {
 			tx.stopBuild(b, buildName(plan.ID.Build), plan.ID.Build)
 			return

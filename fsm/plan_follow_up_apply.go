@@ -120,7 +120,7 @@ func (tx *txn) checkFollowUp(j *Job, plan *pipeline.Pipeline) (problem string) {
 	if err != nil {
 		return "the plan cannot be encoded"
 	}
-	size, jobs := len(encoded), collect(tx.jobs, j.ID.Build.key())
+	size, jobs := len(encoded), collect(&tx.jobs, j.ID.Build.key())
 	for _, other := range jobs {
 		size += other.PlanBytes
 	}
@@ -144,7 +144,7 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 		added[i] = b.Jobs + uint32(i)
 		seqs[specs[i].Name] = added[i]
 	}
-	for _, other := range collect(tx.jobs, b.ID.key()) {
+	for _, other := range collect(&tx.jobs, b.ID.key()) {
 		if other.needs(parent.ID.Seq) { // even if it has ended, because a retry copies its dependencies
 			next := *other
 			next.Needs = slices.Concat(other.Needs, added)
@@ -179,7 +179,7 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 // generatedInvalidFile reports whether the file that j generated could not be planned. Only running j again can
 // change that.
 func (tx *txn) generatedInvalidFile(j *Job) bool {
-	return j.Generated != nil && slices.ContainsFunc(collect(tx.jobs, j.ID.Build.key()), func(plan *Job) bool {
+	return j.Generated != nil && slices.ContainsFunc(collect(&tx.jobs, j.ID.Build.key()), func(plan *Job) bool {
 		return plan.Parent == j.ID.Seq && plan.Cause == CauseConfig && !plan.CountsAsPassed()
 	})
 }
@@ -187,7 +187,7 @@ func (tx *txn) generatedInvalidFile(j *Job) bool {
 // inheritedJobs returns the jobs of old that a retry has from the start. It omits the jobs that were added by a job
 // that is not reused, because that job adds them again.
 func (tx *txn) inheritedJobs(old *Build, reuse func(*Job) bool) (kept []*Job) {
-	all := collect(tx.jobs, old.ID.key())
+	all := collect(&tx.jobs, old.ID.key())
 	isKept := make([]bool, len(all))
 	for _, j := range all { // a parent precedes the jobs that it added
 		if j.Parent == 0 || isKept[j.Parent] && reuse(all[j.Parent]) {

@@ -68,7 +68,7 @@ func collect[T any](tree *radix.Txn[T], prefix []byte) (all []T) {
 }
 
 func (tx *txn) buildsOfRepo(name string) []*Build {
-	return slices.DeleteFunc(collect(tx.builds, nil), func(b *Build) bool { return b.Commit.Repo != name })
+	return slices.DeleteFunc(collect(&tx.builds, nil), func(b *Build) bool { return b.Commit.Repo != name })
 }
 
 // checkRepoName rejects a name that cannot be stored, or that a repository other than except has in any spelling.
@@ -173,7 +173,7 @@ func (tx *txn) dropFormerDefaultSchedules(repo string) {
 	if setting, ok := tx.settings.Get(nameKey(repo, settingDefaultBranch)); ok {
 		branch = setting.Value
 	}
-	for _, s := range collect(tx.schedules, nameKey(repo, "")) {
+	for _, s := range collect(&tx.schedules, nameKey(repo, "")) {
 		if s.Spec.OnDefault && branch != "" && s.Branch != branch {
 			tx.schedules.Delete(scheduleKey(s.Repo, s.Branch, &s.Spec))
 			tx.audit(AuditEvent{Did: AuditSchedulesDropped, On: s.Branch, Repo: repo})
@@ -219,7 +219,7 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 	if !ok {
 		return ErrUnknownRepo
 	}
-	for _, j := range collect(tx.placed, nil) {
+	for _, j := range collect(&tx.placed, nil) {
 		if j.Repo == r.Name {
 			return fmt.Errorf("%w: build %d", ErrRepoBusy, j.ID.Build)
 		}
@@ -240,15 +240,15 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 	}
 	tx.renameArchived(r, &Repo{})
 	prefix := nameKey(r.Name, "")
-	tx.headCount -= len(collect(tx.heads, prefix))
+	tx.headCount -= len(collect(&tx.heads, prefix))
 	tx.deleteCaches(r.Name)
-	deleteAll(tx.results, prefix)
-	deleteAll(tx.commitRecords, seqKey(uint64(r.ID)))
-	deleteAll(tx.branchRecords, seqKey(uint64(r.ID)))
-	deleteAll(tx.heads, prefix)
-	deleteAll(tx.secrets, prefix)
-	deleteAll(tx.settings, prefix)
-	deleteAll(tx.schedules, prefix)
+	deleteAll(&tx.results, prefix)
+	deleteAll(&tx.commitRecords, seqKey(uint64(r.ID)))
+	deleteAll(&tx.branchRecords, seqKey(uint64(r.ID)))
+	deleteAll(&tx.heads, prefix)
+	deleteAll(&tx.secrets, prefix)
+	deleteAll(&tx.settings, prefix)
+	deleteAll(&tx.schedules, prefix)
 	if _, existed := tx.remotes.Delete(nameKey(r.Name)); existed {
 		tx.remoteCount--
 	}
@@ -261,7 +261,7 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 
 // forgetFormerName keeps late commands for a removed repository from reaching another one that once had its name.
 func (tx *txn) forgetFormerName(name string) {
-	for _, old := range collect(tx.repos, nil) {
+	for _, old := range collect(&tx.repos, nil) {
 		if i := slices.Index(old.FormerNames, name); i >= 0 {
 			r := *old
 			r.FormerNames = slices.Concat(old.FormerNames[:i], old.FormerNames[i+1:])

@@ -29,7 +29,7 @@ func (tx *txn) endGrants(repo, by string) {
 		return
 	}
 
-	tokens := collect(tx.apiTokens, nil)
+	tokens := collect(&tx.apiTokens, nil)
 	tx.moveGrants(repo, repo+removedSuffix)
 
 	for _, old := range tokens {
@@ -44,7 +44,7 @@ func (tx *txn) endGrants(repo, by string) {
 // claimName records that a user gives a free name to a repository. The token that has removed the last repository of
 // that name loses the name, unless it is that user.
 func (tx *txn) claimName(repo, by string) {
-	for _, old := range collect(tx.apiTokens, nil) {
+	for _, old := range collect(&tx.apiTokens, nil) {
 		i := slices.Index(old.RemovedRepos, repo)
 		if i < 0 {
 			continue
@@ -61,7 +61,7 @@ func (tx *txn) claimName(repo, by string) {
 
 // changeGrantSettings applies a change to each of the grantSettings. The change can depend on when it was set.
 func (tx *txn) changeGrantSettings(changeSince func(time.Time) nameChange) {
-	for _, old := range collect(tx.settings, nil) {
+	for _, old := range collect(&tx.settings, nil) {
 		if !slices.Contains(grantSettings, old.Name) {
 			continue
 		}
@@ -76,7 +76,7 @@ func (tx *txn) changeGrantSettings(changeSince func(time.Time) nameChange) {
 
 // changeConfiguredGrants applies a change to --reserve-for, --public-read and the pools file.
 func (tx *txn) changeConfiguredGrants(change nameChange) {
-	for _, old := range collect(tx.nodes, nil) {
+	for _, old := range collect(&tx.nodes, nil) {
 		if len(old.ReservedFor) > 0 {
 			n := *old
 			n.Renamed = old.Renamed.after(old.ReservedFor, change)

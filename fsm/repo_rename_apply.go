@@ -71,21 +71,21 @@ func (tx *txn) moveSealed(from, to string, values []ResealedValue) error {
 	for _, v := range values {
 		resealed[v.Replaces] = v.Sealed
 	}
-	for _, s := range collect(tx.secrets, nameKey(from, "")) {
+	for _, s := range collect(&tx.secrets, nameKey(from, "")) {
 		if resealed[ResealKey(s.Sealed, to)] == nil {
 			return fmt.Errorf("%w: secret %s", ErrRepoChanged, s.Name)
 		}
 	}
-	for _, s := range collect(tx.settings, nameKey(from, "")) {
+	for _, s := range collect(&tx.settings, nameKey(from, "")) {
 		if len(s.Sealed) > 0 && resealed[ResealKey(s.Sealed, to)] == nil {
 			return fmt.Errorf("%w: setting %s", ErrRepoChanged, s.Name)
 		}
 	}
-	move(tx.secrets, from, func(s *Secret) []byte {
+	move(&tx.secrets, from, func(s *Secret) []byte {
 		s.Repo, s.Sealed = to, resealed[ResealKey(s.Sealed, to)]
 		return nameKey(to, s.Name)
 	})
-	move(tx.settings, from, func(s *Setting) []byte {
+	move(&tx.settings, from, func(s *Setting) []byte {
 		s.Repo, s.Sealed = to, resealed[ResealKey(s.Sealed, to)]
 		if !slices.Contains(SecretScopes(to), s.AdminOf) { // that admin has no authority over the new groups
 			s.AdminOf = to
@@ -111,7 +111,7 @@ func (tx *txn) moveBuilds(from, to *Repo) {
 		b := old.movedTo(from, to)
 		tx.putBuild(b)
 		tx.indexBuild(b)
-		for _, job := range collect(tx.jobs, b.ID.key()) {
+		for _, job := range collect(&tx.jobs, b.ID.key()) {
 			j := *job
 			j.Repo = to.Name
 			tx.putJob(&j)
@@ -128,11 +128,11 @@ func (tx *txn) moveRefs(from, to *Repo) {
 		}
 		tx.remotes.Insert(nameKey(to.Name), &remote)
 	}
-	move(tx.heads, from.Name, func(h *Head) []byte {
+	move(&tx.heads, from.Name, func(h *Head) []byte {
 		h.Repo = to.Name
 		return nameKey(h.Repo, h.Ref)
 	})
-	move(tx.schedules, from.Name, func(s *Schedule) []byte {
+	move(&tx.schedules, from.Name, func(s *Schedule) []byte {
 		s.Repo = to.Name
 		s.Commit.moveTo(from, to)
 		return scheduleKey(s.Repo, s.Branch, &s.Spec)
@@ -140,7 +140,7 @@ func (tx *txn) moveRefs(from, to *Repo) {
 	if from.Name != to.Name { // caches can outlast the builds of an unrelated repository
 		tx.deleteCaches(to.Name)
 	}
-	move(tx.caches, from.Name, func(e *CacheEntry) []byte {
+	move(&tx.caches, from.Name, func(e *CacheEntry) []byte {
 		e.Repo = to.Name
 		return nameKey(e.Repo, e.Scope, e.Key)
 	})
@@ -154,21 +154,21 @@ func renameInScope(scope []string, from, to string) []string {
 
 // moveScopes updates the tokens and outgoing webhooks that name the repository. Patterns do not change.
 func (tx *txn) moveScopes(from, to string) {
-	for _, old := range collect(tx.apiTokens, nil) {
+	for _, old := range collect(&tx.apiTokens, nil) {
 		if slices.Contains(old.Repos, from) {
 			token := *old
 			token.Repos = renameInScope(old.Repos, from, to)
 			tx.apiTokens.Insert(token.Digest, &token)
 		}
 	}
-	for _, old := range collect(tx.workerTokens, nil) {
+	for _, old := range collect(&tx.workerTokens, nil) {
 		if slices.Contains(old.Repos, from) {
 			token := *old
 			token.Repos = renameInScope(old.Repos, from, to)
 			tx.putWorkerToken(&token)
 		}
 	}
-	for _, old := range collect(tx.targets, nil) {
+	for _, old := range collect(&tx.targets, nil) {
 		if old.Repos == from || len(old.Results) > 0 {
 			target := *old
 			if target.Results = renameResults(old.Results, from, to); old.Repos == from {

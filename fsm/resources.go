@@ -80,7 +80,7 @@ func (tx *txn) capacitiesForSizing(j *Job) []pipeline.Resources {
 // nodesForSizing returns the nodes that may run a job, and have the capacity for its smallest request.
 func (tx *txn) nodesForSizing(j *Job) []*Node {
 	p, b := tx.policy(), tx.buildOf(j)
-	all := slices.Collect(tx.withPools(slices.Values(collect(tx.nodes, nil))))
+	all := slices.Collect(tx.withPools(slices.Values(collect(&tx.nodes, nil))))
 	offMembers := p.prefersDocker(slices.Values(all), j.Spec.Labels, b, j, false)
 	offWorkers := p.prefersDocker(slices.Values(all), j.Spec.Labels, b, j, true)
 	return slices.DeleteFunc(all, func(n *Node) bool {

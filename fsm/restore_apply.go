@@ -40,7 +40,7 @@ func (tx *txn) confirmRestore(c *ConfirmRestore) {
 		return
 	}
 
-	unreported := slices.DeleteFunc(collect(tx.builds, nil), func(b *Build) bool {
+	unreported := slices.DeleteFunc(collect(&tx.builds, nil), func(b *Build) bool {
 		endedEarlier := b.Status.Terminal() && b.EndedAt.Before(tx.resumedAt)
 		return endedEarlier || !tx.leavesStatusToOriginal(b)
 	})
@@ -61,7 +61,7 @@ func (tx *txn) leavesStatusToOriginal(b *Build) bool {
 	}
 
 	isPending := !b.Status.Terminal() && b.Verdict == ""
-	return isPending || slices.ContainsFunc(collect(tx.jobs, b.ID.key()), func(j *Job) bool {
+	return isPending || slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), func(j *Job) bool {
 		return j.Interrupted && j.Environment() != "" && !j.CountsAsPassed() && j.RejectedBy == ""
 	})
 }
@@ -70,12 +70,12 @@ func (tx *txn) leavesStatusToOriginal(b *Build) bool {
 // again. An entry without its file would delay every job that looks for it, and would keep its key from being saved.
 func (tx *txn) dropDerivedFiles() {
 	tx.caches, tx.cacheCount = radix.New[*CacheEntry]().Txn(), 0
-	for _, r := range collect(tx.results, nil) {
+	for _, r := range collect(&tx.results, nil) {
 		if r.Artifacts != nil {
 			tx.results.Delete(r.key())
 		}
 	}
-	for _, j := range collect(tx.jobs, nil) {
+	for _, j := range collect(&tx.jobs, nil) {
 		if len(j.Checkpoints) > 0 {
 			next := *j
 			next.Checkpoints = nil
@@ -94,7 +94,7 @@ func (tx *txn) interruptBuilds() {
 	})
 	for _, b := range live {
 		tx.markInterrupted(b.ID)
-		for _, j := range collect(tx.jobs, b.ID.key()) {
+		for _, j := range collect(&tx.jobs, b.ID.key()) {
 			if (j.Status == Queued || j.Status == Held) && tx.needsConfirmation(j) {
 				next := *j
 				tx.holdInterrupted(&next)

@@ -250,7 +250,7 @@ func (tx *txn) basesOf(b *Build, own, last position) (bases []string, isNew bool
 // request was merged.
 func (tx *txn) addRetriedChanges(changes pendingChanges, b *Build) {
 	for ok := true; ok && b.RetryOf != 0 && b.RetryOf < b.ID; b, ok = tx.builds.Get(b.RetryOf.key()) {
-		jobs := collect(tx.jobs, b.RetryOf.key())
+		jobs := collect(&tx.jobs, b.RetryOf.key())
 		plan := jobNamed(jobs, changes.plan.recordName())
 		if plan == nil || plan.Status != Passed {
 			continue

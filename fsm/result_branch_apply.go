@@ -43,7 +43,7 @@ func (tx *txn) updateBranch(id BuildID) {
 }
 
 func (tx *txn) newBranchUpdate(b *Build) branchUpdate {
-	return branchUpdate{tx.branchOf(&b.Commit), tx, b, tx.positionOf(b), collect(tx.jobs, b.ID.key())}
+	return branchUpdate{tx.branchOf(&b.Commit), tx, b, tx.positionOf(b), collect(&tx.jobs, b.ID.key())}
 }
 
 // finish applies the build's result so far, and stores the record.

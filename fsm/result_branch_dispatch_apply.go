@@ -42,7 +42,7 @@ func (u branchUpdate) countsForPushes(entry *branchJob, j *Job) bool {
 
 	// No push has run the job yet, but the last one may await approval for it.
 	push, _ := u.plan(entry.Plan)
-	u.jobs = collect(u.tx.jobs, push.Build.key())
+	u.jobs = collect(&u.tx.jobs, push.Build.key())
 	same := jobNamed(u.jobs, entry.Name)
 	return same != nil && !same.Status.Terminal() && !u.isOrNeeds(same, (*Job).mayBeSkipped)
 }

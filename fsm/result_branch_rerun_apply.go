@@ -76,7 +76,7 @@ func (u branchUpdate) hasSuccessor(push BuildID) bool {
 
 // headAwaits reports whether the newest push that has a result has yet to run the job of a late failure.
 func (u branchUpdate) headAwaits(r *rerun) bool {
-	u.jobs = collect(u.tx.jobs, u.Decided.Build.key())
+	u.jobs = collect(&u.tx.jobs, u.Decided.Build.key())
 	j := jobNamed(u.jobs, r.Result.Name)
 	return u.mayAwaitRenamed(r) || j != nil && (!j.Status.Terminal() || j.unreleased()) && u.followsFilter(j)
 }

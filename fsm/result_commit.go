@@ -121,7 +121,7 @@ func (tx *txn) addResults(r *commitRecord, b *Build) {
 		return
 	}
 
-	origin, jobs := originOf(tx.builds.Get, b), collect(tx.jobs, b.ID.key())
+	origin, jobs := originOf(tx.builds.Get, b), collect(&tx.jobs, b.ID.key())
 	s := r.modify(tx.sourceOf(b))
 	s.Origin = max(s.Origin, origin)
 	if tx.lacksResult(b) {

@@ -97,7 +97,7 @@ func (tx *txn) unmarkGone(b *Build) {
 // branches, and those with a ref that is gone, which no archived build shows.
 func (tx *txn) sweepCommitRecords() {
 	each(tx.repos.Root(), nil, func(repo *Repo) {
-		records := collect(tx.commitRecords, seqKey(uint64(repo.ID)))
+		records := collect(&tx.commitRecords, seqKey(uint64(repo.ID)))
 		slices.SortStableFunc(records, func(a, b *commitRecord) int { return cmp.Compare(b.Updated, a.Updated) })
 
 		kept, newer := 0, make(map[string]int)
@@ -111,7 +111,7 @@ func (tx *txn) sweepCommitRecords() {
 			}
 
 			switch {
-			case len(collect(tx.commits, nameKey(r.SHA, ""))) > 0:
+			case len(collect(&tx.commits, nameKey(r.SHA, ""))) > 0:
 			case kept < maxArchivedCommits && (len(r.Gone) > 0 || maySetBadge):
 				kept++
 			default:
@@ -124,7 +124,7 @@ func (tx *txn) sweepCommitRecords() {
 // evictBranchRecord deletes the least recently changed record of a repository that has too many. Protected branches go
 // last, so that pushes to others cannot erase their failures.
 func (tx *txn) evictBranchRecord(repo string) {
-	records := collect(tx.branchRecords, seqKey(uint64(tx.repoID(repo))))
+	records := collect(&tx.branchRecords, seqKey(uint64(tx.repoID(repo))))
 	if len(records) <= maxBranchRecords {
 		return
 	}

@@ -44,7 +44,7 @@ func (j *Job) AwaitsSilentNode() bool {
 
 // abandonDeployments sets Abandoned for the jobs that a user cancels. prefix is the key of a job or a build.
 func (tx *txn) abandonDeployments(prefix []byte) {
-	for _, j := range collect(tx.jobs, prefix) {
+	for _, j := range collect(&tx.jobs, prefix) {
 		if j.Status.Placed() && j.CanceledBy != "" && j.AwaitsSilentNode() {
 			next := *j
 			next.Abandoned = true

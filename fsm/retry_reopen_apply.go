@@ -79,7 +79,7 @@ func (j *Job) inRun(r *earlierRun) *Job {
 
 // hasReopened reports whether a retry with the key of c has already reopened jobs.
 func (tx *txn) hasReopened(c *AddBuild) bool {
-	return c.RetryOf != 0 && slices.ContainsFunc(collect(tx.jobs, c.RetryOf.key()), func(j *Job) bool {
+	return c.RetryOf != 0 && slices.ContainsFunc(collect(&tx.jobs, c.RetryOf.key()), func(j *Job) bool {
 		return (c.Failed || c.RetryRun != "" || j.ID.Seq == c.RetryJob) &&
 			slices.ContainsFunc(j.EarlierRuns, func(r earlierRun) bool { return r.Key == c.Key })
 	})
@@ -125,7 +125,7 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 
 // jobsToReopen returns the jobs that the retry c resets.
 func (tx *txn) jobsToReopen(b *Build, c *AddBuild) (reopen []*Job, err error) {
-	jobs, roots := collect(tx.jobs, b.ID.key()), []uint32{c.RetryJob}
+	jobs, roots := collect(&tx.jobs, b.ID.key()), []uint32{c.RetryJob}
 	if c.RetryRun != "" {
 		roots = tx.retriedJobsOfRun(b.ID, c.RetryRun, c.Failed)
 	} else if c.RetryJob == 0 {

@@ -33,7 +33,7 @@ func (tx *txn) staleJobs(b, old *Build) (stale []*Job) {
 		return nil
 	}
 
-	jobs, reuse := collect(tx.jobs, old.ID.key()), tx.reusePolicy(b, old)
+	jobs, reuse := collect(&tx.jobs, old.ID.key()), tx.reusePolicy(b, old)
 	var failed []uint32
 	hasResult := make(map[uint32]bool)
 	for _, j := range jobs[1:] {
@@ -93,7 +93,7 @@ func (tx *txn) concludeReplan(j *Job, o Outcome) {
 
 // replannedJobs returns the arguments of copyJobs, with the stale jobs replaced. A job that the new plan lacks stays.
 func (tx *txn) replannedJobs(b, old *Build, specs []pipeline.Job) (jobs []*Job, reuse func(*Job) bool) {
-	all := collect(tx.jobs, old.ID.key())
+	all := collect(&tx.jobs, old.ID.key())
 	r := newReplacements(all, tx.staleJobs(b, old), specs)
 	policy := tx.reusePolicy(b, old)
 

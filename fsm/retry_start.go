@@ -135,7 +135,7 @@ func (j *Job) outageDeadline(setting *Setting) time.Time {
 
 // endOutage lets the jobs of a repository stop waiting, after one that had failed with this cause has started.
 func (tx *txn) endOutage(repo string, cause Cause) {
-	for _, j := range collect(tx.queued, nil) {
+	for _, j := range collect(&tx.queued, nil) {
 		if j.Repo != repo || j.WaitsUntil.IsZero() {
 			continue
 		}

@@ -95,7 +95,7 @@ func (r *JobResult) hasArchive(digest string) bool {
 // evictResults deletes the expired results under prefix, and then others until each pool fits in its limit.
 func (tx *txn) evictResults(prefix []byte, limit func(pool) int) {
 	var kept []evictable
-	for _, r := range collect(tx.results, prefix) {
+	for _, r := range collect(&tx.results, prefix) {
 		if tx.settledAge(r.UsedAt) > resultRetention {
 			tx.results.Delete(r.key())
 		} else {
@@ -109,7 +109,7 @@ func (tx *txn) evictResults(prefix []byte, limit func(pool) int) {
 
 // setResultHolders updates the holders of a result's artifacts. c.Ref comes from resultBlobs, or matches no result.
 func (tx *txn) setResultHolders(c *SetBlobHolders) {
-	for _, old := range collect(tx.results, nameKey(c.Ref.Repo, c.Ref.Scope, "")) {
+	for _, old := range collect(&tx.results, nameKey(c.Ref.Repo, c.Ref.Scope, "")) {
 		if old.Key == c.Ref.Key && old.hasArchive(c.Digest) {
 			next, artifacts := *old, *old.Artifacts
 			artifacts.Archive.Holders, next.Artifacts = slices.Clone(c.Holders), &artifacts
@@ -123,8 +123,8 @@ func (tx *txn) moveResults(from, to string) {
 	if from == to {
 		return
 	}
-	deleteAll(tx.results, nameKey(to, ""))
-	move(tx.results, from, func(r *JobResult) []byte {
+	deleteAll(&tx.results, nameKey(to, ""))
+	move(&tx.results, from, func(r *JobResult) []byte {
 		r.Repo = to
 		return r.key()
 	})

@@ -134,7 +134,7 @@ func (b *Build) releaseRunNumbers() {
 // migrateRunNumbers continues the numbers of the existing repositories after those of the builds so far, which their
 // runs have had.
 func (tx *txn) migrateRunNumbers() {
-	for _, old := range collect(tx.repos, nil) {
+	for _, old := range collect(&tx.repos, nil) {
 		r := *old
 		r.RunNumbers.Floor = uint64(tx.nextBuild - 1)
 		tx.putRepo(&r)

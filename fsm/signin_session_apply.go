@@ -89,7 +89,7 @@ func (tx *txn) openSession(c *OpenSession) error {
 	if exists && old.Person == session.Person && slices.Equal(old.Digest, session.Digest) {
 		return nil
 	}
-	if exists || len(collect(tx.apiTokens, session.Digest[:tokenIDLen])) > 0 {
+	if exists || len(collect(&tx.apiTokens, session.Digest[:tokenIDLen])) > 0 {
 		return fmt.Errorf("%w: its ID is in use", ErrTokenConflict)
 	}
 	person, err := tx.personOf(c)

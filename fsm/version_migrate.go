@@ -48,13 +48,13 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 // migrateRepos creates the repositories of the existing builds, remotes and schedules. The version must already be
 // raised.
 func (tx *txn) migrateRepos() {
-	for _, b := range collect(tx.builds, nil) {
+	for _, b := range collect(&tx.builds, nil) {
 		tx.recordRepo(b)
 	}
-	for _, s := range collect(tx.schedules, nil) {
+	for _, s := range collect(&tx.schedules, nil) {
 		tx.recordRepo(&Build{Commit: s.Commit, CreatedAt: tx.now})
 	}
-	for _, remote := range collect(tx.remotes, nil) {
+	for _, remote := range collect(&tx.remotes, nil) {
 		r := tx.repoOrNew(remote.Repo, remote.PushedAt)
 		if r.Forge == "" || remote.Forge != "" {
 			r.CloneURL, r.Forge = remote.CloneURL, remote.Forge
@@ -65,7 +65,7 @@ func (tx *txn) migrateRepos() {
 
 // migrateProtectedBranches protects the default branch of each added repository. The version must already be raised.
 func (tx *txn) migrateProtectedBranches() {
-	for _, old := range collect(tx.repos, nil) {
+	for _, old := range collect(&tx.repos, nil) {
 		r := *old
 		tx.protectBranch(&r, r.DefaultBranch)
 		tx.putRepo(&r)
@@ -75,7 +75,7 @@ func (tx *txn) migrateProtectedBranches() {
 // migrateDeployments sets StartsOnce for the deployments that have had an attempt. It ends those that are queued to
 // repeat one, which the upgrade itself may have stopped.
 func (tx *txn) migrateDeployments() {
-	for _, listed := range slices.Concat(collect(tx.placed, nil), collect(tx.queued, nil)) {
+	for _, listed := range slices.Concat(collect(&tx.placed, nil), collect(&tx.queued, nil)) {
 		old, ok := tx.jobs.Get(listed.ID.key()) // ending an earlier job may have changed it
 		if !ok || old.Status.Terminal() || len(old.runAttempts()) == 0 || !tx.policy().startsOnce(old) {
 			continue
@@ -101,7 +101,7 @@ func (tx *txn) migrateDeployments() {
 
 // migrateComparisons counts the upgrade as a comparison of each linked repository's ID, because releases recorded none.
 func (tx *txn) migrateComparisons() {
-	for _, old := range collect(tx.repos, nil) {
+	for _, old := range collect(&tx.repos, nil) {
 		if old.Link != nil {
 			r := *old
 			r.ComparedAt = tx.now
@@ -113,7 +113,7 @@ func (tx *txn) migrateComparisons() {
 // addSkippedToChats makes the chats that get passed builds also get those in which nothing ran, which counted as
 // passed before version 11.
 func (tx *txn) addSkippedToChats() {
-	for _, old := range collect(tx.targets, []byte(WebhookTargetName(""))) {
+	for _, old := range collect(&tx.targets, []byte(WebhookTargetName(""))) {
 		if old.Format != "" && !old.OnChange && old.selects(Passed) && !old.selects(Skipped) {
 			next := *old
 			next.On = append(slices.Clip(old.On), Skipped)
@@ -127,7 +127,7 @@ func (tx *txn) addSkippedToChats() {
 func (tx *txn) recheckNeeds() {
 	var waiting []JobID
 	tx.eachLive(func(b *Build) bool {
-		for _, j := range collect(tx.jobs, b.ID.key())[1:] {
+		for _, j := range collect(&tx.jobs, b.ID.key())[1:] {
 			waiting = append(waiting, j.ID)
 		}
 		return true
@@ -151,12 +151,12 @@ func (tx *txn) recheckNeeds() {
 // remote or a build.
 func (tx *txn) migrateLinks() {
 	delivered := make(map[string]bool)
-	for _, b := range collect(tx.builds, nil) {
+	for _, b := range collect(&tx.builds, nil) {
 		if b.Commit.Delivery != "" {
 			delivered[b.Commit.Repo] = true
 		}
 	}
-	for _, old := range collect(tx.repos, nil) {
+	for _, old := range collect(&tx.repos, nil) {
 		if old.Link == nil {
 			continue
 		}

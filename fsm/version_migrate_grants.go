@@ -12,17 +12,17 @@ func (tx *txn) migrateGrants() {
 	tx.changeConfiguredGrants(h.currentHolder)
 
 	// The remaining grants have always followed renames.
-	for _, old := range collect(tx.apiTokens, nil) {
+	for _, old := range collect(&tx.apiTokens, nil) {
 		token := *old
 		token.Repos = mapEntries(old.Repos, h.removalsSince(old.At))
 		tx.apiTokens.Insert(token.Digest, &token)
 	}
-	for _, old := range collect(tx.workerTokens, nil) {
+	for _, old := range collect(&tx.workerTokens, nil) {
 		token := *old
 		token.Repos = mapEntries(old.Repos, h.removalsSince(old.At))
 		tx.putWorkerToken(&token)
 	}
-	for _, old := range collect(tx.targets, nil) {
+	for _, old := range collect(&tx.targets, nil) {
 		target := *old
 		target.Repos = h.removalsSince(old.At)(old.Repos)
 		tx.putTarget(&target)
@@ -43,7 +43,7 @@ type nameHistory struct {
 
 func newNameHistory(tx *txn) nameHistory {
 	h := nameHistory{tx: tx}
-	all := collect(tx.auditEvents, nil)
+	all := collect(&tx.auditEvents, nil)
 	if len(all) > 0 && all[0].Seq > 1 {
 		h.start = all[0].At
 	}

@@ -9,7 +9,7 @@ import (
 // migrateResults creates the records of branches from the state's builds. If only is not nil, it creates just those that
 // a plan of that commit reads. A commit needs no migration, because its builds are its results until it has a record.
 func (tx *txn) migrateResults(only *Commit) {
-	for _, b := range collect(tx.builds, nil) {
+	for _, b := range collect(&tx.builds, nil) {
 		c := &b.Commit
 		if !b.isOfBranch() || only != nil && (c.Repo != only.Repo || c.Ref != only.Ref && c.Ref != tx.defaultRef(c.Repo)) {
 			continue
@@ -59,7 +59,7 @@ func (u branchUpdate) migratePlans() {
 
 // migrateServices fills in Environment.Jobs from the recorded deployments.
 func (tx *txn) migrateServices() {
-	for _, r := range collect(tx.repos, nil) {
+	for _, r := range collect(&tx.repos, nil) {
 		for _, old := range r.Environments {
 			if old.Current == nil {
 				continue

@@ -51,7 +51,7 @@ func (tx *txn) statusShares(forge *NotificationTarget, b *Build) map[string][]st
 		level TrustLevel
 	}
 	shares, seen, own := make(map[string][]statusShare), make(map[source]bool), tx.policy().statusLevel(b)
-	for _, id := range slices.Backward(collect(tx.commits, nameKey(b.Commit.SHA, ""))) {
+	for _, id := range slices.Backward(collect(&tx.commits, nameKey(b.Commit.SHA, ""))) {
 		other, _ := tx.builds.Get(id.key())
 		c, o, level := &b.Commit, &other.Commit, tx.policy().statusLevel(other)
 		if c.Repo != o.Repo || c.host() != o.host() || tx.statusRef(forge, c) != tx.statusRef(forge, o) ||
@@ -136,7 +136,7 @@ func (tx *txn) pullRequestBuilds(b *Build) (builds []*Build) {
 		return nil
 	}
 	hasOwn := c.Activity == nil
-	for _, id := range slices.Backward(collect(tx.commits, nameKey(c.SHA, ""))) {
+	for _, id := range slices.Backward(collect(&tx.commits, nameKey(c.SHA, ""))) {
 		other, _ := tx.builds.Get(id.key())
 		switch o := &other.Commit; {
 		case id == b.ID:

@@ -147,7 +147,7 @@ func (tx *txn) addWorkerToken(token WorkerToken) error {
 	if err := token.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	all := collect(tx.workerTokens, nil)
+	all := collect(&tx.workerTokens, nil)
 	for _, existing := range all {
 		switch sameName, sameValue := existing.Name == token.Name, slices.Equal(existing.Digest[:tokenIDLen], token.Digest[:tokenIDLen]); {
 		case sameName && sameValue:
@@ -184,11 +184,11 @@ func (tx *txn) revokeWorkerToken(id, by string) {
 	if !ok {
 		return
 	}
-	for _, n := range collect(tx.nodes, []byte(workerPrefix)) {
+	for _, n := range collect(&tx.nodes, []byte(workerPrefix)) {
 		if n.Worker.Token != id {
 			continue
 		}
-		for _, j := range collect(tx.placed, placedPrefix(n.ID)) {
+		for _, j := range collect(&tx.placed, placedPrefix(n.ID)) {
 			if a, _ := j.Current(); !j.Exclusive() {
 				// The only error is ErrStale, if the loss of an earlier attempt has ended this one's build.
 				_ = tx.loseAttempt(&LoseAttempt{Ref: j.Ref(a), Message: "its worker's token was revoked"})
@@ -207,7 +207,7 @@ func (tx *txn) revokeWorkerToken(id, by string) {
 // revokeUnboundWorkerTokens revokes the tokens with several trust levels after a restore. The backup may be older than
 // the job that has bound one of them to the lowest level.
 func (tx *txn) revokeUnboundWorkerTokens() {
-	for _, t := range collect(tx.workerTokens, nil) {
+	for _, t := range collect(&tx.workerTokens, nil) {
 		if len(t.Trust) > 1 && t.Pool == "" { // a pool replaces its machines
 			tx.revokeWorkerToken(t.ID(), ByCluster)
 		}

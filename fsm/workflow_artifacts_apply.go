@@ -16,7 +16,7 @@ func (tx *txn) jobsWithArtifacts(j *Job) []*Job {
 	if j.stepRuntime() == nil {
 		return nil
 	}
-	return slices.DeleteFunc(collect(tx.jobs, j.ID.Build.key()), func(other *Job) bool {
+	return slices.DeleteFunc(collect(&tx.jobs, j.ID.Build.key()), func(other *Job) bool {
 		a, _ := other.Current()
 		if a.Artifacts == nil || other.ID == j.ID || a.Artifacts.Uploaded() == nil {
 			return true

@@ -52,7 +52,7 @@ func (b *Build) succeeds(earlier *Build) bool {
 // unusedInnerGroups returns the groups that the jobs of a claim's holder enter after that claim's. unused is false if one
 // of those jobs has run, or has reached an approval.
 func (tx *txn) unusedInnerGroups(c contender) (inner []gate, unused bool) {
-	for _, j := range collect(tx.jobs, c.build.ID.key()) {
+	for _, j := range collect(&tx.jobs, c.build.ID.key()) {
 		gates := j.gates()
 		i := slices.IndexFunc(gates, c.isFor)
 		if i < 0 || j.Kind == KindPlan {

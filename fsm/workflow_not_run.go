@@ -156,7 +156,7 @@ func (tx *txn) countNotRunHere(b *Build, ended *Job) (n int) {
 
 // migrateUnsupported gives the repositories that migrateRepos has just created the default of all existing ones.
 func (tx *txn) migrateUnsupported() {
-	for _, old := range collect(tx.repos, nil) {
+	for _, old := range collect(&tx.repos, nil) {
 		r := *old
 		r.SkipsUnsupported = false
 		tx.putRepo(&r)

@@ -36,7 +36,7 @@ func (tx *txn) isOwnCheckout(j *Job, sha string) bool {
 	}
 
 	hasCreated := func(job *Job) bool { return slices.Contains(job.Commits, sha) }
-	return hasCreated(j) || slices.ContainsFunc(collect(tx.jobs, b.ID.key()), hasCreated)
+	return hasCreated(j) || slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), hasCreated)
 }
 
 // dropCommitsOfRollback removes the commits from the copy of a job that ran in a rollback. The copy does not show that.

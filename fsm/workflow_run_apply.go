@@ -49,7 +49,7 @@ func (tx *txn) startWorkflowRuns() {
 		if !ok || r.subscriptions().Of(activity.WorkflowRun) == nil {
 			continue
 		}
-		jobs := slices.DeleteFunc(collect(tx.jobs, b.ID.key())[1:], func(j *Job) bool {
+		jobs := slices.DeleteFunc(collect(&tx.jobs, b.ID.key())[1:], func(j *Job) bool {
 			return j.declared().pipeline() != run.pipeline
 		})
 		if conclusion := conclusionOf(jobs); conclusion != "" {

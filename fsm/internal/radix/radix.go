@@ -4,11 +4,15 @@
 // it, and about forty packages reach fsm.State. All trees therefore share one instance of the library's types, and
 // only these wrappers are compiled for each type of value.
 //
-// Invariant: a Tree[T] holds only values of type T. A wrapper is the same pointer as the value that it wraps, so equal
+// Invariant: a Tree[T] holds only values of type T. A Node is the same pointer as the value that it wraps, so equal
 // roots still mean that a tree is unchanged.
 package radix
 
-import iradix "github.com/hashicorp/go-immutable-radix/v2"
+import (
+	"sync"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+)
 
 type (
 	tree            = iradix.Tree[any]
@@ -26,7 +30,7 @@ func New[T any]() *Tree[T] { return (*Tree[T])(iradix.New[any]()) }
 
 func (t *Tree[T]) Len() int                 { return (*tree)(t).Len() }
 func (t *Tree[T]) Root() *Node[T]           { return (*Node[T])((*tree)(t).Root()) }
-func (t *Tree[T]) Txn() *Txn[T]             { return (*Txn[T])((*tree)(t).Txn()) }
+func (t *Tree[T]) Txn() Txn[T]              { return Txn[T]{base: (*tree)(t)} }
 func (t *Tree[T]) Get(key []byte) (T, bool) { return typed[T]((*tree)(t).Get(key)) }
 
 // Insert returns a tree that also has the value, and the value that it replaced.
@@ -43,14 +47,38 @@ func (t *Tree[T]) Delete(key []byte) (*Tree[T], T, bool) {
 	return tx.CommitOnly(), old, found
 }
 
-// Txn collects changes to a tree.
-type Txn[T any] txn
+// Txn collects changes to a tree. It allocates nothing until the first change, because a log entry opens a Txn for
+// every tree of the state, and changes few of them. It must not be copied.
+type Txn[T any] struct {
+	_       [0]sync.Mutex // makes go vet report a copy
+	base    *tree
+	changes *txn // nil until the first change
+}
 
-func (t *Txn[T]) Root() *Node[T]                   { return (*Node[T])((*txn)(t).Root()) }
-func (t *Txn[T]) CommitOnly() *Tree[T]             { return (*Tree[T])((*txn)(t).CommitOnly()) }
-func (t *Txn[T]) Get(key []byte) (T, bool)         { return typed[T]((*txn)(t).Get(key)) }
-func (t *Txn[T]) Insert(key []byte, v T) (T, bool) { return typed[T]((*txn)(t).Insert(key, v)) }
-func (t *Txn[T]) Delete(key []byte) (T, bool)      { return typed[T]((*txn)(t).Delete(key)) }
+func (t *Txn[T]) Get(key []byte) (T, bool)         { return t.Root().Get(key) }
+func (t *Txn[T]) Insert(key []byte, v T) (T, bool) { return typed[T](t.writable().Insert(key, v)) }
+func (t *Txn[T]) Delete(key []byte) (T, bool)      { return typed[T](t.writable().Delete(key)) }
+
+func (t *Txn[T]) Root() *Node[T] {
+	if t.changes == nil {
+		return (*Node[T])(t.base.Root())
+	}
+	return (*Node[T])(t.changes.Root())
+}
+
+func (t *Txn[T]) CommitOnly() *Tree[T] {
+	if t.changes == nil {
+		return (*Tree[T])(t.base)
+	}
+	return (*Tree[T])(t.changes.CommitOnly())
+}
+
+func (t *Txn[T]) writable() *txn {
+	if t.changes == nil {
+		t.changes = t.base.Txn()
+	}
+	return t.changes
+}
 
 // Node is the root of a Tree or a Txn.
 type Node[T any] node

@@ -83,7 +83,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 		Branch: cmp.Or(from.SourceBranch, from.Branch(), from.Tag()), PullRequest: from.PullRequest,
 		Protected: level == TrustProtected, Ref: from.Ref, PushedAt: uint64(tx.pushedAt(b)),
 	}
-	name := cmp.Or(j.pipeline(), pipelineFileName)
+	name := j.runName()
 	if w := j.workflow(); w != nil {
 		name, run.Path = w.Workflow, w.File
 		b.identifyRun(run)
@@ -114,6 +114,9 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 		tx.markInterrupted(result.Build)
 	}
 }
+
+// runName returns the name under which workflow_run reports a job of a pipeline file.
+func (j *Job) runName() string { return cmp.Or(j.pipeline(), pipelineFileName) }
 
 // identifyRun adds the identity of b's run of the workflow run.Path.
 func (b *Build) identifyRun(run *activity.Run) {

@@ -3,6 +3,7 @@ package sched
 // This file copies the decision of fsm.State.JobGrant into a node's work. It decides nothing.
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -17,7 +18,8 @@ import (
 // copyGrant adds what the job may use to w, whose Spec and Prefetch must be set.
 func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	w.Commit.Fork = fsm.TrustLevel(g.Level) == fsm.TrustFork
-	w.Refusal, w.Reservation = g.Refusal, g.Reservation
+	w.Refusal = cmp.Or(g.Refusal, g.StartRefusal)
+	w.Reservation = g.Reservation
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope
 	w.Secrets, w.PluginSecrets, w.WithheldSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets, g.WithheldSecrets

@@ -183,7 +183,7 @@ type Build struct {
 	// Debug is true if the build is a retry with debug logging.
 	Debug bool `json:"debug,omitempty"`
 	// CheckedOut has the last Job.CheckedOut of each job, by name, in the builds that this one retries.
-	CheckedOut map[string]string `json:"checked_out,omitempty"`
+	CheckedOut map[string]checkoutRecord `json:"checked_out,omitempty"`
 	// Runs has the runs of its workflows. A build from before state version 12 has none.
 	Runs []WorkflowRun `json:"runs,omitempty"`
 	// Numbering is set until the build has a plan; see run_number_apply.go.

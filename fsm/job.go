@@ -115,10 +115,12 @@ type Job struct {
 	Outputs   map[string]string `json:"outputs,omitempty"`
 	Summary   string            `json:"summary,omitempty"`
 	Generated []byte            `json:"generated,omitempty"`
-	// Commits is as in Outcome, for all runs of the job in this build.
-	Commits []string `json:"commits,omitempty"`
-	// CheckedOut is as in Outcome, for the last run that has passed.
-	CheckedOut string `json:"checked_out,omitempty"`
+	// Commits is as in Outcome, for all runs of the job in this build that were no rollback. CommittedInRollback is true
+	// if one of the others has created a commit.
+	Commits             []string `json:"commits,omitempty"`
+	CommittedInRollback bool     `json:"committed_in_rollback,omitempty"`
+	// CheckedOut is for the last run that has passed.
+	CheckedOut checkoutRecord `json:"checked_out,omitzero"`
 	// LiteralOutputs and TestList are as in Outcome. TestList is set only if a parallel job has passed.
 	LiteralOutputs []string `json:"literal_outputs,omitempty"`
 	TestList       string   `json:"test_list,omitempty"`

@@ -26,7 +26,7 @@ type Outcome struct {
 	DeletedArtifacts []uint64 `json:"deleted_artifacts,omitempty" since:"11"`
 	// Commits holds the last commits that the steps have created in their checkouts.
 	Commits []string `json:"commits,omitempty" since:"12" optional:"true"`
-	// CheckedOut is the commit of the checkout steps that name the build's own branch or tag, or "several".
+	// CheckedOut is the commit of the checkout steps that name the build's own branch or tag, "several" or "refused".
 	CheckedOut string `json:"checked_out,omitempty" since:"12" optional:"true"`
 
 	Coverage   *Coverage              `json:"coverage,omitempty" since:"11" optional:"true"`

@@ -153,7 +153,6 @@ func (tx *txn) reusePolicy(b, old *Build) func(*Job) bool {
 func (tx *txn) reuseJob(j *Job, src JobID) {
 	if j.TakenFrom == nil {
 		j.TakenFrom = &src
-		tx.dropCommitsOfRollback(j)
 	}
 	tx.putJob(j)
 	tx.recordJob(j, TimelineReused)

@@ -184,7 +184,7 @@ func (tx *txn) reopened(j *Job, c *AddBuild) *Job {
 		ID: j.ID, Parent: j.Parent, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Spec: j.Spec, Placeholder: j.Placeholder,
 		Needs: j.Needs, Priority: j.Priority, Durations: j.Durations, Privileged: j.Privileged,
 		NeedsApprover: tx.policy().needsApprover(j), Requested: tx.present().Audit,
-		Commits: j.Commits, CheckedOut: j.CheckedOut,
+		Commits: j.Commits, CommittedInRollback: j.CommittedInRollback, CheckedOut: j.CheckedOut,
 	}
 	if j.TakenFrom == nil {
 		next.Attempts = j.Attempts

@@ -20,15 +20,10 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		return jobspec.RefRule{Fixed: true}
 	}
 
-	own := []*Job{j} // their pushes are what j is meant to get
-	findDependency(s.jobs.Get, j, func(need *Job) (stop bool) {
-		if need.Kind != KindPlan {
-			own = append(own, need)
-		}
-		return false
-	})
-	if slices.ContainsFunc(own, s.rollsBackOwnCommit) {
-		return s.rollbackRule(b, j, own[1:])
+	tx := begin(s, s.index)
+	needs := tx.neededJobs(j)
+	if tx.isPartOfRollback(j, needs) {
+		return tx.rollbackRule(b, j, needs)
 	}
 
 	isRetry := b.RetryOf != 0 || len(j.EarlierRuns) > 0
@@ -36,32 +31,47 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 		return jobspec.RefRule{}
 	}
 
-	pushers := s.withOtherRuns(b, own)
+	pushers := tx.withOtherRuns(b, append(needs, j))
 	return jobspec.RefRule{
 		Guarded:    true,
 		Commits:    createdCommits(pushers),
-		Standalone: len(own) == 1 && !slices.ContainsFunc(pushers, j.followsInMatrix),
+		Standalone: len(needs) == 0 && !slices.ContainsFunc(pushers, j.followsInMatrix),
 		Repeated:   isRetry || len(j.Attempts) > 1,
 	}
 }
 
-// rollbackRule returns the rule for a job that belongs to a rollback, or needs one that does.
-func (s *State) rollbackRule(b *Build, j *Job, needs []*Job) jobspec.RefRule {
-	if sha := cmp.Or(j.CheckedOut, b.CheckedOut[j.Name]); sha != "" {
-		return jobspec.RefRule{Fixed: true, Earlier: sha}
+// neededJobs returns the direct and indirect dependencies of j, without plan jobs.
+func (tx *txn) neededJobs(j *Job) (needs []*Job) {
+	findDependency(tx.jobs.Get, j, func(need *Job) (stop bool) {
+		if need.Kind != KindPlan {
+			needs = append(needs, need)
+		}
+		return false
+	})
+	return needs
+}
+
+// isPartOfRollback reports whether j, or one of the jobs that it needs, belongs to a rollback.
+func (tx *txn) isPartOfRollback(j *Job, needs []*Job) bool {
+	return tx.rollsBackOwnCommit(j) || slices.ContainsFunc(needs, tx.rollsBackOwnCommit)
+}
+
+// rollbackRule returns the rule for a job that is part of a rollback. It gets what its build has pushed outside rollbacks.
+func (tx *txn) rollbackRule(b *Build, j *Job, needs []*Job) jobspec.RefRule {
+	pushers := tx.withOtherRuns(b, needs)
+	commits := createdCommits(pushers)
+
+	last := b.lastCheckout(j)
+	if last.SHA != "" {
+		return jobspec.RefRule{Fixed: true, Earlier: last.SHA, Commits: last.createdSince(commits)}
 	}
 
-	// A commit that was created during a rollback may contain the one that the rollback replaces. The job's first run
-	// refuses it, and a retry runs without it.
-	committedInRollback := func(job *Job) bool {
-		return job.TakenFrom == nil && len(job.Commits) > 0 && s.rollsBackOwnCommit(job)
+	// A commit that was created during a rollback may contain the one that the rollback replaces. The job does not run
+	// without it either, until the user has seen that refusal.
+	if !last.Refused && slices.ContainsFunc(pushers, func(job *Job) bool { return job.CommittedInRollback }) {
+		return jobspec.RefRule{Guarded: true, Commits: commits, AfterRollbackCommit: true}
 	}
-	if len(j.EarlierRuns) == 0 && slices.ContainsFunc(needs, committedInRollback) {
-		return jobspec.RefRule{Guarded: true}
-	}
-
-	pushers := slices.DeleteFunc(s.withOtherRuns(b, needs), committedInRollback)
-	return jobspec.RefRule{Fixed: true, Guarded: true, Commits: createdCommits(pushers)}
+	return jobspec.RefRule{Fixed: true, Guarded: true, Commits: commits}
 }
 
 // followsInMatrix reports whether j has had to wait for another job, in a matrix that runs one at a time.
@@ -108,14 +118,14 @@ func (j *Job) mayDeploy() bool {
 }
 
 // withOtherRuns returns some jobs of b with the rest of their matrices, also from the builds that b retries.
-func (s *State) withOtherRuns(b *Build, jobs []*Job) (all []*Job) {
+func (tx *txn) withOtherRuns(b *Build, jobs []*Job) (all []*Job) {
 	names := make(map[string]bool)
 	for _, j := range jobs {
 		names[j.nameInFile()] = true
 	}
 
-	for ok := true; ok; b, ok = s.Build(b.RetryOf) {
-		for j := range s.Jobs(b.ID) {
+	for ok := true; ok; b, ok = tx.builds.Get(b.RetryOf.key()) {
+		for _, j := range collect(&tx.jobs, b.ID.key()) {
 			if j.Kind != KindPlan && names[j.nameInFile()] {
 				all = append(all, j)
 			}
@@ -139,9 +149,9 @@ func createdCommits(jobs []*Job) (commits []string) {
 
 // rollsBackOwnCommit reports whether j belongs to a rollback to its build's commit. If a rollback only starts a build of
 // a ref's head, that is an ordinary build.
-func (s *State) rollsBackOwnCommit(j *Job) bool {
-	b, _ := s.Build(j.ID.Build)
-	r := s.RollbackOf(j)
+func (tx *txn) rollsBackOwnCommit(j *Job) bool {
+	b := tx.buildOf(j)
+	r := tx.rollbackOf(j)
 	isOfHead := r == b.Rollback && b.RetryOf == 0 && b.RefState == RefCurrent
 	return r != nil && !isOfHead && (b.Source == nil || r != b.Source.Rollback || b.Source.SHA == b.Commit.SHA)
 }

@@ -9,22 +9,65 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
-// storeCommits adds the commits of an outcome to those of the job's earlier runs. It limits their size, because a job
-// can write its own outcome.
-func (tx *txn) storeCommits(j *Job, o *Outcome) {
-	const maxSHA = 64
+// maxSHA limits the size of a reported commit, because a job can write its own outcome.
+const maxSHA = 64
 
-	commits := slices.Clip(j.Commits)
-	for _, sha := range o.Commits[:min(len(o.Commits), jobspec.MaxCommits)] {
+// checkoutRecord says what a job got from the checkout steps that name the build's own branch or tag.
+type checkoutRecord struct {
+	// SHA is the Outcome.CheckedOut of the job's last pass. After has the commits that its dependencies had created by then.
+	SHA   string   `json:"sha,omitempty"`
+	After []string `json:"after,omitempty"`
+	// Refused is true if the job has not passed, and was refused because of a commit that a rollback had created.
+	Refused bool `json:"refused,omitempty"`
+}
+
+func (r checkoutRecord) isZero() bool { return r.SHA == "" && !r.Refused }
+
+// createdSince returns those commits of the job's dependencies that are newer than the record.
+func (r checkoutRecord) createdSince(commits []string) (newer []string) {
+	for _, sha := range commits {
+		if !slices.Contains(r.After, sha) {
+			newer = append(newer, sha)
+		}
+	}
+	return newer
+}
+
+// lastCheckout returns the record of a job of b, or else that of the job in the builds that b retries.
+func (b *Build) lastCheckout(j *Job) checkoutRecord {
+	if j.CheckedOut.isZero() {
+		return b.CheckedOut[j.Name]
+	}
+	return j.CheckedOut
+}
+
+// storeCommits adds the commits of an outcome to those of the job's earlier runs, and records its checkout.
+func (tx *txn) storeCommits(j *Job, o *Outcome) {
+	if len(o.Commits) > 0 && tx.isPartOfRollback(j, tx.neededJobs(j)) {
+		j.CommittedInRollback = true
+	} else {
+		j.Commits = withCommits(j.Commits, o.Commits)
+	}
+
+	b := tx.buildOf(j)
+	switch sha := o.CheckedOut; {
+	case sha == jobspec.Refused:
+		j.CheckedOut = b.lastCheckout(j)
+		j.CheckedOut.Refused = j.CheckedOut.SHA == ""
+	case o.Status == Passed && sha != "" && len(sha) <= maxSHA && tx.isOwnCheckout(j, sha):
+		j.CheckedOut = checkoutRecord{SHA: sha, After: createdCommits(tx.withOtherRuns(b, tx.neededJobs(j)))}
+	}
+}
+
+// withCommits returns the last of the earlier and the reported commits.
+func withCommits(earlier, reported []string) []string {
+	commits := slices.Clip(earlier)
+	for _, sha := range reported[:min(len(reported), jobspec.MaxCommits)] {
 		if len(sha) <= maxSHA {
 			commits = append(commits, sha)
 		}
 	}
-	j.Commits = commits[max(0, len(commits)-jobspec.MaxCommits):]
-
-	if o.Status == Passed && o.CheckedOut != "" && len(o.CheckedOut) <= maxSHA && tx.isOwnCheckout(j, o.CheckedOut) {
-		j.CheckedOut = o.CheckedOut
-	}
+	return commits[max(0, len(commits)-jobspec.MaxCommits):]
 }
 
 // isOwnCheckout reports whether an Outcome.CheckedOut is from the job's build. An ordinary job can get another user's
@@ -39,19 +82,12 @@ func (tx *txn) isOwnCheckout(j *Job, sha string) bool {
 	return hasCreated(j) || slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), hasCreated)
 }
 
-// dropCommitsOfRollback removes the commits from the copy of a job that ran in a rollback. The copy does not show that.
-func (tx *txn) dropCommitsOfRollback(j *Job) {
-	if src, ok := tx.jobs.Get(j.TakenFrom.key()); ok && tx.rollbackOf(src) != nil {
-		j.Commits = nil
-	}
-}
-
 // checkedOutBy returns the Build.CheckedOut of a retry of b. The retry needs a copy, because b can be archived.
-func (tx *txn) checkedOutBy(b *Build) map[string]string {
-	commits := make(map[string]string)
+func (tx *txn) checkedOutBy(b *Build) map[string]checkoutRecord {
+	commits := make(map[string]checkoutRecord)
 	maps.Copy(commits, b.CheckedOut)
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
-		if j.CheckedOut != "" {
+		if !j.CheckedOut.isZero() {
 			commits[j.Name] = j.CheckedOut
 		}
 	})

@@ -104,6 +104,13 @@ func (r *Runner) fixedCommit(ctx context.Context, c fsm.Commit, rule jobspec.Ref
 		return r.lastPushed(ctx, c, rule.Commits)
 	}
 
+	if len(rule.Commits) > 0 { // a retry may have pushed a later version
+		last, err := r.lastPushed(ctx, c, append([]string{rule.Earlier}, rule.Commits...))
+		if err != nil || last.SHA != c.SHA {
+			return last, err
+		}
+	}
+
 	c.SHA = rule.Earlier
 	c.Forge = "" // do not wait for a commit that a forced push may have removed
 	if err := r.cfg.Checkout.Ensure(ctx, c); err != nil {

@@ -72,7 +72,9 @@ func TestNodeStagesTheOwnRefByItsRule(t *testing.T) {
 func TestRollbackStagesTheCommitOfItsRule(t *testing.T) {
 	for want, rule := range map[string]jobspec.RefRule{
 		"second bump": {Fixed: true, Commits: []string{"second bump", "of another branch", "bump", "unmerged"}},
-		"unmerged":    {Fixed: true, Earlier: "unmerged"},
+		"unmerged":    {Fixed: true, Earlier: "unmerged", Commits: []string{"of another branch"}},
+		"bump":        {Fixed: true, Earlier: "bump", Commits: []string{"of another branch", "unmerged"}},
+		"head":        {Fixed: true, Earlier: "bump", Commits: []string{"head"}},
 	} {
 		work := link.Work{
 			Commit: commit(), Workflow: &jobspec.Assignment{OwnRef: rule},

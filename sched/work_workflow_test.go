@@ -155,7 +155,7 @@ func TestJobAfterARollback(t *testing.T) {
 		want    jobspec.RefRule
 	}{
 		"keeps the commit":              {nil, jobspec.RefRule{Fixed: true, Guarded: true}},
-		"refuses the rollback's pushes": {[]string{"rebased"}, jobspec.RefRule{Guarded: true}},
+		"refuses the rollback's pushes": {[]string{"rebased"}, jobspec.RefRule{Guarded: true, AfterRollbackCommit: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newArtifactRun(t)
@@ -164,7 +164,7 @@ func TestJobAfterARollback(t *testing.T) {
 			r.run(id, 1, fsm.Outcome{Status: fsm.Passed, Commits: tt.created})
 			r.wantRule(fsm.JobID{Build: id, Seq: 3}, unchanged, tt.want)
 
-			r.run(id, 3, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+			r.run(id, 3, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, CheckedOut: jobspec.Refused})
 			r.retry(id, 3, true)
 			r.wantRule(fsm.JobID{Build: id, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Guarded: true})
 		})
@@ -181,6 +181,7 @@ func TestRollbackIgnoresThePushOfAnEarlierRollback(t *testing.T) {
 
 	r.retry(id, 1, true)
 	r.run(id+1, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"rebased"}})
+	failed.CheckedOut = jobspec.Refused
 	r.run(id+1, 3, failed)
 
 	r.retry(id+1, 3, true)

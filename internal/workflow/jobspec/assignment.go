@@ -34,13 +34,16 @@ type RefRule struct {
 	// Fixed allows only the build's commit, or the last of Commits that is on the ref. A rollback would otherwise deploy
 	// the commit that it is meant to replace.
 	Fixed bool `json:"fixed,omitempty"`
-	// Earlier, with Fixed, takes the place of the build's commit. The job got it when it last passed.
+	// Earlier, with Fixed, takes the place of the build's commit. The job got it when it last passed. Commits then has
+	// only those that were created since.
 	Earlier string `json:"earlier,omitempty"`
 	// Guarded also allows the commits that the build has created. It excludes other pushes, which are untested. With
 	// Fixed, it applies once a step has created a commit, and does not allow that one.
 	Guarded bool `json:"guarded,omitempty"`
 	// Commits has those that the job and its dependencies have created with git.
 	Commits []string `json:"commits,omitempty"`
+	// AfterRollbackCommit is true if a needed job has created a commit during a rollback. Commits does not have it.
+	AfterRollbackCommit bool `json:"after_rollback_commit,omitempty"`
 	// Standalone is true if the job depends on no other, so it expects no other job's push. It needs Guarded.
 	Standalone bool `json:"standalone,omitempty"`
 	// Repeated is true if the job may have run before, so that its own steps may have moved the ref.
@@ -57,6 +60,9 @@ func (r RefRule) IgnoresHead() bool {
 // SeveralCommits is the RefRule.Earlier of a job whose steps got different commits. A rollback cannot repeat that,
 // because its conditions may select other steps.
 const SeveralCommits = "several"
+
+// Refused is what a job reports instead of its commit if a step was refused under RefRule.AfterRollbackCommit.
+const Refused = "refused"
 
 // MaxCommits limits the commits that one job reports as its own.
 const MaxCommits = 8

@@ -238,6 +238,9 @@ func (j *job) stage(steps ...string) {
 			if !want.Head {
 				c.SHA = j.github.Get("sha").String()
 			}
+			if rule := j.Job.OwnRef; want.OwnRef && rule.Fixed && len(rule.Commits) > 0 {
+				c.SHA = rule.Commits[len(rule.Commits)-1]
+			}
 
 			ctx := checkout.WithScope(j.Context(), checkout.Scope{Depth: want.Depth})
 			must(j, j.mirrors.EnsureFor(ctx, c, 1))

@@ -137,7 +137,11 @@ func (m *Mover) take(c *stepCheckout, canRunAction bool) (reason string) {
 
 	i := bestFit(m.unused, want)
 	if i < 0 && want.OwnRef { // the plan of an earlier state version has only the build's commit
-		i = bestFit(m.unused, want.atBuildCommit(c.step.GitHub))
+		atBuild := want.atBuildCommit(c.step.GitHub)
+		needsOtherCommit := c.rule.Fixed && (c.buildCommit != atBuild.sha || len(c.rule.Commits) > 0)
+		if !needsOtherCommit {
+			i = bestFit(m.unused, atBuild)
+		}
 	}
 	if i < 0 {
 		return "its inputs were not known when the job was planned"
@@ -165,6 +169,7 @@ func (m *Mover) checkOut(ctx context.Context, c *stepCheckout) error {
 
 	sha, err := c.create(ctx, m.Job.Temp)
 	if err != nil {
+		m.recordRefusal(err)
 		return fmt.Errorf("check out %s of %s: %w", cmp.Or(c.commit, c.ref, "the default branch"), c.repo, err)
 	}
 

@@ -5,6 +5,7 @@ package nativecheckout
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -93,10 +94,12 @@ func (m *Mover) applyRule(c *stepCheckout) error {
 			"push a commit that reverts the change", c.ref)
 	}
 
-	if !c.rule.Fixed {
+	switch {
+	case !c.rule.Fixed && !c.rule.AfterRollbackCommit:
 		c.rule.Commits = slices.Concat(c.rule.Commits, c.created)
-	} else if c.rule.Guarded && len(c.created) > 0 {
+	case c.rule.Guarded && len(c.created) > 0:
 		c.rule.Fixed = false
+		c.committedInRollback = true
 	}
 
 	c.buildCommit = cmp.Or(c.rule.Earlier, s.atBuildCommit(c.step.GitHub).sha)
@@ -139,14 +142,31 @@ func (c *stepCheckout) requestBuildCommit() {
 	c.request = parseRequest(c.step.Uses, c.step.Inputs, c.step.GitHub)
 }
 
+// errRollbackCommit is the reason for a refusal under jobspec.RefRule.AfterRollbackCommit.
+var errRollbackCommit = errors.New("a needed job has created a commit during the rollback, which may contain the " +
+	"commit that the rollback replaces; to run this job without it, retry the job with --rollback")
+
 // checkAllowed returns an error unless the rule allows the commit that the step has found.
 func (c *stepCheckout) checkAllowed(sha string) error {
-	if c.buildCommit == "" || sha == c.buildCommit || slices.Contains(c.rule.Commits, sha) {
+	switch {
+	case c.buildCommit == "" || sha == c.buildCommit || slices.Contains(c.rule.Commits, sha):
 		return nil
+	case c.rule.AfterRollbackCommit:
+		return fmt.Errorf("it has moved to %.10s, and %w", sha, errRollbackCommit)
+	case c.committedInRollback:
+		return fmt.Errorf("it has moved to %.10s, and an earlier step has created a commit during the rollback, which may "+
+			"contain the commit that the rollback replaces; push a commit that reverts the change", sha)
 	}
 	return fmt.Errorf("it has moved to %.10s, which may be another user's untested push; remove ref to get the build's "+
 		"commit, and add `git pull` if the job needs the newest one; or name an earlier job's output in ref; "+
 		"to run this job without that push, retry it with --rollback", sha)
+}
+
+// recordRefusal records the error of a step, if a later run of the job depends on it.
+func (m *Mover) recordRefusal(err error) {
+	if errors.Is(err, errRollbackCommit) {
+		m.checkedOut.Store(new(jobspec.Refused))
+	}
 }
 
 // checkResultOfAction is checkAllowed for the checkout that the real action has created.
@@ -157,6 +177,7 @@ func (m *Mover) checkResultOfAction(ctx context.Context, c *stepCheckout) error 
 	}
 
 	if err := c.checkAllowed(sha); err != nil {
+		m.recordRefusal(err)
 		return fmt.Errorf("check out %s: %w", c.ref, err)
 	}
 

@@ -1,11 +1,11 @@
 package nativecheckout
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
@@ -30,10 +30,8 @@ func TestRollbackGetsThePushOfItsBuild(t *testing.T) {
 	j := newJob(t)
 	j.onRemote("commit bumped")
 	j.Job.OwnRef = jobspec.RefRule{Fixed: true, Commits: []string{j.sha("main")}}
-	j.github = j.github.With("sha", expr.Str(j.sha("main"))) // the node stages that commit
 	j.onRemote("commit bad")
 	j.stage("ref=main")
-	j.github = j.github.With("sha", expr.Str(j.sha("main~2")))
 
 	j.run("ref=main")
 	j.want(subject+"; git branch --show-current", "bumped main")
@@ -82,6 +80,44 @@ func TestFirstRunAsARollbackDoesNotIgnoreItsOwnPush(t *testing.T) {
 
 	if _, _, err := j.try("ref=main"); err == nil || !strings.Contains(err.Error(), "it has moved to") {
 		t.Errorf("the step has the error %v", err)
+	}
+}
+
+func TestJobReportsTheRefusalOfARollbacksCommit(t *testing.T) {
+	j := newJob(t)
+	j.Job.OwnRef = jobspec.RefRule{Guarded: true, AfterRollbackCommit: true}
+	j.onRemote(bump)
+	j.stage("ref=main")
+
+	if _, _, err := j.try("ref=main"); !errors.Is(err, errRollbackCommit) || j.CheckedOut() != jobspec.Refused {
+		t.Errorf("the step has the error %v, and the job reports %q", err, j.CheckedOut())
+	}
+}
+
+// The node stages the short name for a step whose ref is known only in the job.
+func TestRuleAppliesToEachNameOfTheRef(t *testing.T) {
+	for _, ref := range []string{"main", "refs/heads/main"} {
+		t.Run("rollback/"+ref, func(t *testing.T) {
+			j := newJob(t)
+			j.onRemote("commit bumped")
+			j.Job.OwnRef = jobspec.RefRule{Fixed: true, Guarded: true, Commits: []string{j.sha("main")}}
+			j.onRemote("commit bad")
+			j.stage("late:ref=" + ref)
+
+			j.run("ref=" + ref)
+			j.want(subject+"; git branch --show-current", "bumped main")
+		})
+
+		t.Run("deployment/"+ref, func(t *testing.T) {
+			j := newJob(t)
+			j.started = true
+			j.Job.OwnRef = jobspec.RefRule{Guarded: true, Standalone: true}
+			j.onRemote("commit other")
+			j.stage("late:ref=" + ref)
+
+			j.run("ref=" + ref)
+			j.want(subject, "three")
+		})
 	}
 }
 

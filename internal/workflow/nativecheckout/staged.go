@@ -84,7 +84,8 @@ func bestFit(list []Staged, want source) int {
 	for i, s := range list {
 		hasCommit := s.Ref == "" && s.SHA == want.sha
 		if want.Ref != "" {
-			hasCommit = want.Ref == s.Ref || want.Ref == s.Resolved
+			replacesOwnRef := s.OwnRef && s.Resolved == "" && s.Head == want.Head // under any of its names
+			hasCommit = want.Ref == s.Ref || want.Ref == s.Resolved || want.OwnRef && replacesOwnRef
 		}
 		hasFiles := !s.Context && s.Submodules == want.Submodules && s.LFS == want.LFS && (!s.Flat || want.Flat)
 

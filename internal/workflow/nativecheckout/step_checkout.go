@@ -37,6 +37,8 @@ type stepCheckout struct {
 	// buildCommit is set if the rule limits the step. With keepsCommit, the rule allows no other commit.
 	buildCommit string
 	keepsCommit bool
+	// committedInRollback is true if the rule excludes the commits of earlier steps.
+	committedInRollback bool
 
 	staged    *Staged // nil if the commit comes from the remote
 	stagedDir string

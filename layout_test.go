@@ -353,6 +353,7 @@ var mayImport = map[string]string{
 	"internal/lib/lazyregexp":                    "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/refname":                       "",
+	"internal/lib/skipmarker":                    "",
 	"internal/lib/stateversion":                  "",
 	"internal/lib/gatewayseed":                   "",
 	"internal/lib/textfile":                      "",
@@ -374,7 +375,7 @@ var mayImport = map[string]string{
 
 // openPackages may be imported by any package.
 var openPackages = []string{
-	"internal/lib/clock", "internal/lib/refname",
+	"internal/lib/clock", "internal/lib/refname", "internal/lib/skipmarker",
 	"internal/lib/display", "internal/lib/duration", "internal/lib/lazyregexp", "internal/lib/stateversion",
 	"internal/job/failedstart",
 }

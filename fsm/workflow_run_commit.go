@@ -4,6 +4,7 @@ package fsm
 // the default branch's head, which a later push may have moved since the run began.
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,31 +12,86 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/lib/skipmarker"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
-// untestedCommitRefusal returns why a job of b must not start with the build's files, or "". A running job may finish.
+// The ways in which a step names the run that its build follows.
+var (
+	runIDNames     = []string{"workflow_run.id", "NARWHAL_RUN_BUILD"}
+	runCommitNames = []string{"workflow_run.head_sha", "workflow_run.head_commit.id", "NARWHAL_RUN_COMMIT"}
+)
+
+// untestedCommitRefusal returns why a job of b must not start, or "". A running job may finish.
 func (s *State) untestedCommitRefusal(b *Build, j *Job) string {
-	run := b.Commit.run()
-	followsOtherCommit := run != nil && run.Ref == b.Commit.Ref && run.SHA != b.Commit.SHA
-	if !followsOtherCommit || run.Conclusion != activity.Success || j.Status == Running {
+	if b.Commit.run() == nil || j.Status == Running || !s.leadsToDeployment(j) {
 		return ""
 	}
 
-	usesRun := func(job *Job) bool { return job.usesCommitOf(run) }
-	if !j.checksOutBuild() || !s.leadsToDeployment(j) || usesRun(j) || findDependency(s.jobs.Get, j, usesRun) != nil {
+	tx := begin(s, s.index)
+	source := tx.sourceOfFiles(b, j)
+	if source == nil {
 		return ""
 	}
-	if begin(s, s.index).canStandInFor(b, run) {
+
+	run, base := tx.firstRunOfChain(source)
+	if run == nil || run.SHA == base.Commit.SHA || tx.canStandInFor(base, run) {
 		return ""
 	}
 
 	fix := "give actions/checkout `ref: ${{ github.event.workflow_run.head_sha }}`"
-	if j.workflow() == nil {
-		fix = "check out $NARWHAL_RUN_COMMIT in a step"
+	switch {
+	case run.Build != b.Commit.run().Build:
+		fix = "follow that workflow directly, or pass its files on as artifacts"
+	case j.workflow() == nil:
+		fix = "check out $NARWHAL_RUN_COMMIT, and name that variable in the step's command"
 	}
-	return fmt.Sprintf("the run that passed was of %.10s, but this job would deploy %.10s, the head of %s; "+
-		"to deploy the commit of the run, %s", run.SHA, b.Commit.SHA, b.Commit.Branch(), fix)
+	return fmt.Sprintf("%s has passed on %.10s, but this job would deploy %.10s, the head of %s; to deploy the tested commit, %s",
+		run.Chain[len(run.Chain)-1], run.SHA, source.Commit.SHA, source.Commit.Branch(), fix)
+}
+
+// sourceOfFiles returns the build whose commit a job of b works with: b, or the build that b follows. It returns nil if
+// the job has no such files, or may need them only for its scripts.
+func (tx *txn) sourceOfFiles(b *Build, j *Job) *Build {
+	run := b.Commit.run()
+	text := j.stepText()
+	for _, need := range tx.neededJobs(j) {
+		if a, _ := need.Current(); len(need.Outputs) > 0 || a.Artifacts != nil {
+			text += need.stepText()
+		}
+	}
+
+	isNamed := func(name string) bool { return strings.Contains(text, name) }
+	switch {
+	case slices.ContainsFunc(runCommitNames, isNamed) || isNamed(run.SHA): // a called workflow has the value
+		followed, _ := tx.builds.Get(BuildID(run.Build).key())
+		return followed
+	case slices.ContainsFunc(runIDNames, isNamed) || !j.checksOutBuild():
+		return nil
+	}
+	return b
+}
+
+// firstRunOfChain returns the run that has led to b through passed runs of b's ref, or nil. base is the build of the
+// chain that has created b's commit, or else b.
+func (tx *txn) firstRunOfChain(b *Build) (first *activity.Run, base *Build) {
+	base = b
+	for run := b.Commit.run(); run != nil; run = b.Commit.run() {
+		if run.Conclusion != activity.Success || run.Ref != base.Commit.Ref || len(run.Chain) == 0 {
+			return nil, base
+		}
+		first = run
+
+		followed, ok := tx.builds.Get(BuildID(run.Build).key())
+		if !ok || followed.ID >= b.ID {
+			break
+		}
+		if slices.Contains(createdCommits(collect(&tx.jobs, followed.ID.key())), base.Commit.SHA) {
+			base = followed
+		}
+		b = followed
+	}
+	return first, base
 }
 
 // checksOutBuild reports whether the job gets the files of its build's commit, or of that commit's ref.
@@ -48,11 +104,10 @@ func (j *Job) checksOutBuild() bool {
 	return j.stepRuntime() != nil && slices.ContainsFunc(j.stepRuntime().Checkouts, isOwn)
 }
 
-// usesCommitOf reports whether the job's steps name the commit or the ID of a run. Such a job deploys that commit or the
-// run's artifacts, and may need the build's files only for its scripts.
-func (j *Job) usesCommitOf(run *activity.Run) bool {
+// stepText returns the job's steps and variables, for a search.
+func (j *Job) stepText() string {
 	if j.Spec == nil {
-		return false
+		return ""
 	}
 
 	steps, _ := json.Marshal(j.Spec.Steps) // they were decoded from JSON
@@ -60,46 +115,46 @@ func (j *Job) usesCommitOf(run *activity.Run) bool {
 	if spec := j.stepRuntime(); spec != nil {
 		texts = append(texts, spec.Program, spec.Contexts)
 	}
-
-	text := strings.Join(texts, "\n")
-	names := []string{
-		"workflow_run.head_sha", "workflow_run.head_commit.id", "workflow_run.id", "NARWHAL_RUN_COMMIT", "NARWHAL_RUN_BUILD",
-		run.SHA, // as the input of a called workflow
-	}
-	return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(text, name) })
+	return strings.Join(texts, "\n")
 }
 
-// canStandInFor reports whether the commit of b may be deployed instead of that of the run that b follows. It may if the
-// run's build has created it, or if the same workflow has passed or left out the pushes since.
+// canStandInFor reports whether the commit of b may be deployed instead of that of a run. It may if the run's workflow
+// has passed or left out the pushes since.
 func (tx *txn) canStandInFor(b *Build, run *activity.Run) bool {
-	followed := BuildID(run.Build)
-	if slices.Contains(createdCommits(collect(&tx.jobs, followed.key())), b.Commit.SHA) {
-		return true
-	}
 	if b.Source != nil && b.Source.Rollback != nil {
 		return false
 	}
 
-	var head BuildID
-	for _, other := range tx.buildsOfCommit(&b.Commit) {
-		if other.IsPush() && other.Commit.Ref == b.Commit.Ref {
-			head = other.ID
-		}
-	}
-	if head == 0 { // its webhook is late, or both builds are archived
-		_, isRecent := tx.builds.Get(followed.key())
+	isSkipped := skipmarker.Find(b.Commit.Message) != "" // its push need not have arrived
+	head := tx.pushOf(&b.Commit)
+	if head == 0 && !isSkipped { // its webhook is late, or both builds are archived
+		_, isRecent := tx.builds.Get(BuildID(run.Build).key())
 		return !isRecent
 	}
 
-	for _, push := range pushesOf(tx.pushes.Root(), tx.builds.Get, &b.Commit, head) {
+	for _, push := range pushesOf(tx.pushes.Root(), tx.builds.Get, &b.Commit, cmp.Or(head, b.ID)) {
 		if push.Commit.SHA == run.SHA {
 			break
 		}
+		if push.ID == head && isSkipped {
+			continue
+		}
+
 		if result := tx.resultOfSameWorkflow(push, run); result != Skipped {
 			return result == Passed
 		}
 	}
 	return true
+}
+
+// pushOf returns the state's last build of a push of c to its ref, or 0.
+func (tx *txn) pushOf(c *Commit) (id BuildID) {
+	for _, b := range tx.buildsOfCommit(c) {
+		if b.IsPush() && b.Commit.Ref == c.Ref {
+			id = b.ID
+		}
+	}
+	return id
 }
 
 // resultOfSameWorkflow returns the result of a run's workflow or pipeline in another build. It is Skipped if that build
@@ -113,11 +168,12 @@ func (tx *txn) resultOfSameWorkflow(b *Build, run *activity.Run) Status {
 		return plan.Status
 	}
 
+	name := run.Chain[len(run.Chain)-1]
 	jobs = slices.DeleteFunc(jobs[1:], func(j *Job) bool {
 		if w := j.declared().workflow(); w != nil {
-			return w.File != run.Path
+			return w.File != run.Path && w.Workflow != name
 		}
-		return run.Path != "" || j.declared().runName() != run.Chain[len(run.Chain)-1]
+		return j.declared().runName() != name
 	})
 	if status := openStatus(jobs, true); status != "" {
 		return status

@@ -93,7 +93,7 @@ func (c *stepCheckout) listRemote(ctx context.Context, patterns ...string) (stri
 func (c *stepCheckout) fetchWithoutRemote(ctx context.Context, temp string) error {
 	if c.follows && len(c.created) > 0 {
 		return fmt.Errorf("an earlier step has created a commit, and the job cannot read %s to see whether it was pushed; "+
-			"set the input token or the secret GITHUB_TOKEN, or remove this step to keep that commit", c.origin)
+			"set the input token or the secret GITHUB_TOKEN, or check out the ref before that step", c.origin)
 	}
 
 	c.step.Printf("the job cannot read %s, so the step does not see what was pushed since the node's fetch", c.origin)

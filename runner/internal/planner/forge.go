@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/skipmarker"
 	"github.com/codepr/narwhal/internal/workflow/actions"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -41,7 +42,7 @@ func (p *Planner) planAtForge(ctx context.Context, message string) fsm.Outcome {
 	}
 	p.logf("reading the commit through the forge's API")
 	o := p.planVerified(ctx, found)
-	o.SkipMarker = skipMarkers.FindString(message)
+	o.SkipMarker = skipmarker.Find(message)
 	return o
 }
 

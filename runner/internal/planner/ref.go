@@ -6,7 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
-	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/lib/skipmarker"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/runner/internal/failure"
 )
@@ -143,10 +143,6 @@ func (p *Planner) verifiedWork() link.Work {
 	return work
 }
 
-// skipMarkers matches the ways in which a commit message asks CI systems to skip a push.
-var skipMarkers = lazyregexp.New(
-	`(?im)\[(?:skip[ _-](?:ci|narwhal)|(?:ci|narwhal)[ _-]skip|no[ _-]ci)\]|\*\*\*NO_CI\*\*\*|^skip-checks: ?true\b`)
-
 // skipMarker returns the skip marker in the message of a push to a branch, or "".
 func (p *Planner) skipMarker(ctx context.Context) string {
 	c := p.work.Commit
@@ -158,5 +154,5 @@ func (p *Planner) skipMarker(ctx context.Context) string {
 	if err != nil { // for example, it is too large to read
 		message = c.Message
 	}
-	return skipMarkers.FindString(message)
+	return skipmarker.Find(message)
 }

@@ -61,7 +61,8 @@ func (r RefRule) IgnoresHead() bool {
 // because its conditions may select other steps.
 const SeveralCommits = "several"
 
-// Refused is what a job reports instead of its commit if a step was refused under RefRule.AfterRollbackCommit.
+// Refused is a value of fsm.Outcome.CheckedOut. It means that a checkout step failed because of
+// RefRule.AfterRollbackCommit.
 const Refused = "refused"
 
 // MaxCommits limits the commits that one job reports as its own.

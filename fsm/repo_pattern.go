@@ -43,7 +43,7 @@ func MatchRepo(pattern, repo string) bool {
 // SecretScopes returns the values of Secret.Repo that apply to a repository, in order of
 // precedence. For acme/backend/api they are that name, "acme/backend/**", "acme/**" and "".
 func SecretScopes(repo string) []string {
-	scopes := []string{repo}
+	scopes := append(make([]string, 0, 4), repo) // enough for most names
 	for i := strings.LastIndexByte(repo, '/'); i > 0; i = strings.LastIndexByte(repo[:i], '/') {
 		scopes = append(scopes, repo[:i]+groupSuffix)
 	}

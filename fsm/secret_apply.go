@@ -90,4 +90,18 @@ func secretAuditEvent(action AuditAction, by, repo, name string) AuditEvent {
 }
 
 // nameKey joins names into a tree key. Only the last name may contain a NUL byte.
-func nameKey(names ...string) []byte { return []byte(strings.Join(names, "\x00")) }
+func nameKey(names ...string) []byte {
+	size := len(names) - 1
+	for _, name := range names {
+		size += len(name)
+	}
+
+	key := make([]byte, 0, size)
+	for i, name := range names {
+		if i > 0 {
+			key = append(key, 0)
+		}
+		key = append(key, name...)
+	}
+	return key
+}

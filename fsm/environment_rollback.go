@@ -91,7 +91,7 @@ func rollbackOf(get jobLookup, b *Build, j *Job) *Rollback {
 }
 
 // rollbackOver returns the permission with which j may replace d, or nil. That of its source does not permit an older
-// commit of j's own repository.
+// commit of j's own repository, unless the rollback has chosen that commit.
 func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
 	b := tx.buildOf(j)
 	for _, r := range rollbacksOf(tx.jobs.Get, b, j) {
@@ -100,7 +100,7 @@ func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
 		}
 	}
 
-	if b.Source != nil && b.Source.Rollback.covers(d) && !b.olderThan(d, tx.pushesOf(&b.Commit)) {
+	if b.Source != nil && b.Source.Rollback.covers(d) && (b.followsRollback() || !b.olderThan(d, tx.pushesOf(&b.Commit))) {
 		return b.Source.Rollback
 	}
 	return nil

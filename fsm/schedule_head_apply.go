@@ -2,8 +2,8 @@ package fsm
 
 // This file makes a scheduled build use the head of its branch. The build is created as RefUnchecked, with the commit
 // that defined the schedule. If the plan job finds another head on the remote, the build gets that commit and is
-// planned again. The builds of releases, comments and the other activities without a commit do the same. No other
-// build ever changes its commit.
+// planned again. The builds of releases, comments and the other activities without a commit do the same, and
+// that of a workflow_run may then leave the head again. No other build ever changes its commit.
 
 import (
 	"fmt"
@@ -52,27 +52,44 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 	if name == "" {
 		kind, name = "tag", b.Commit.Tag()
 	}
-	end := Outcome{Status: Canceled, LogBytes: o.LogBytes, LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten}
-	if o.Ref.Head == "" {
-		end.Cause, end.Message = CauseSkipped, fmt.Sprintf("skipped: the remote has no %s %s any more", kind, name)
-		tx.recordEnd(j, a, &end)
-		if b.Commit.Event == EventSchedule {
-			tx.deleteSchedules(b.Commit.Repo, name, ByCluster)
-		}
-		tx.setRefState(b, RefOff)
-		tx.endJob(j, end)
+
+	if o.Ref.Head != "" {
+		tx.planAgain(j, a, o, o.Ref.Head, fmt.Sprintf("%s has moved from %.12s to %.12s", name, b.Commit.SHA, o.Ref.Head))
 		return true
 	}
-	end.Cause, end.Message = CauseReplaced, fmt.Sprintf("%s has moved from %.12s to %.12s", name, b.Commit.SHA, o.Ref.Head)
+
+	end := o.discarded(CauseSkipped, fmt.Sprintf("skipped: the remote has no %s %s any more", kind, name))
 	tx.recordEnd(j, a, &end)
-	next := *b
+	if b.Commit.Event == EventSchedule {
+		tx.deleteSchedules(b.Commit.Repo, name, ByCluster)
+	}
+	tx.setRefState(b, RefOff)
+	tx.endJob(j, end)
+	return true
+}
+
+// planAgain ends the attempt of a plan job with a message instead of its outcome, and queues the job for another commit.
+func (tx *txn) planAgain(j *Job, a *Attempt, o Outcome, sha, message string) {
+	next := *tx.buildOf(j)
+	end := o.discarded(CauseReplaced, message)
+	tx.recordEnd(j, a, &end)
+
 	next.RefState = RefCurrent
-	next.Commit.SHA, next.Commit.Message, next.Commit.Author = o.Ref.Head, "", "" // the plan job reads the text
-	next.Commit.PushedBy = ""                                                     // that was of the old commit
+	next.Commit.SHA = sha
+	next.Commit.Message = "" // the plan job reads the text
+	next.Commit.Author = ""
+	next.Commit.PushedBy = "" // that was of the old commit
 	next.Commit.PushedBy = tx.pushedBy(&next)
 	tx.putBuild(&next)
 	tx.queue(j)
-	return true
+}
+
+// discarded returns a canceled outcome that keeps only the log of o.
+func (o *Outcome) discarded(cause Cause, message string) Outcome {
+	return Outcome{
+		Status: Canceled, Cause: cause, Message: message,
+		LogBytes: o.LogBytes, LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten,
+	}
 }
 
 // refreshSchedules replaces the schedules of a scheduled build's branch with those that its plan job j has found, if

@@ -1,66 +1,55 @@
 package fsm
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
-	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// runFormat has the jobs of a test and of the deployment that follows it, in one file format.
-type runFormat struct {
-	test, other      pipeline.Job
-	deploy, ofTheRun pipeline.Job
-}
+// runFormat has the jobs of a test, of another workflow, and of the deployment that follows, in one file format.
+type runFormat struct{ test, other, deploy pipeline.Job }
 
 func runFormats() map[string]runFormat {
-	checksOut := func(program string) pipeline.Job {
-		return workflowJob("cd/deploy", func(j *pipeline.Job) {
-			j.Environment = deploys.Environment
-			j.Workflow.Checkouts = []jobspec.Checkout{{Depth: 1}}
-			j.Workflow.Program = program
-		})
-	}
-
-	ofTheRun := deploys
-	ofTheRun.Steps = []pipeline.Step{{Name: "deploy", Command: []string{"git checkout $NARWHAL_RUN_COMMIT"}}}
-
+	deploy := workflowJob("cd/deploy", func(j *pipeline.Job) { j.Environment = deploys.Environment })
 	return map[string]runFormat{
-		"narwhal.yml": {runsTests, pipeline.Job{Name: "docs/site", Pipeline: "docs"}, deploys, ofTheRun},
-		"workflow": {
-			workflowJob("ci/test"), workflowJob("docs/site"),
-			checksOut("make deploy"), checksOut("deploy ${{ github.event.workflow_run.head_sha }}"),
-		},
+		"narwhal.yml": {runsTests, pipeline.Job{Name: "docs/site", Pipeline: "docs"}, deploys},
+		"workflow":    {workflowJob("ci/test"), workflowJob("docs/site"), deploy},
 	}
 }
 
-const testedSHA, headSHA = "aaaaaaaa", "bbbbbbbb"
+const testedSHA, laterSHA, headSHA = "aaaaaaaa", "bbbbbbbb", "cccccccc"
 
-// planFollower plans the newest build, which follows a run, on the head of the branch.
-func (env trustEnv) planFollower(message string, jobs ...pipeline.Job) *Build {
+// planFollower plans the newest build, which follows a run, until it has jobs. The branch is at headSHA.
+func (env trustEnv) planFollower(headMessage string, jobs ...pipeline.Job) *Build {
 	env.t.Helper()
-	id := env.newest().ID
 	plan := &pipeline.Pipeline{Jobs: jobs, Subscriptions: activity.Subscriptions{{Event: activity.WorkflowRun}}}
-	text := &CommitText{Message: message}
 
-	env.finishPlan(id, Outcome{Plan: plan, Text: text, Ref: &RefCheck{Head: headSHA}})
-	if env.newest().Jobs == 1 { // the first plan has only found the head
-		env.finishPlan(id, Outcome{Plan: plan, Text: text})
+	for b := env.newest(); b.Jobs == 1; b = env.newest() {
+		o := Outcome{Plan: plan, Text: &CommitText{}, Ref: &RefCheck{Head: headSHA}}
+		if b.Commit.SHA == headSHA {
+			o.Text.Message = headMessage
+		}
+		env.finishPlan(b.ID, o)
 	}
 	return env.newest()
 }
 
-func (env trustEnv) wantStartRefusal(b *Build, seq uint32, refused bool) {
+func (env trustEnv) wantCommit(b *Build, sha string) {
 	env.t.Helper()
-	j, _ := env.Job(JobID{Build: b.ID, Seq: seq})
-	if got := env.JobGrant(b, j).StartRefusal; strings.Contains(got, "would deploy "+headSHA) != refused {
-		env.t.Errorf("%s has the refusal %q", j.Name, got)
+	if b.Commit.SHA != sha || b.TrustedEvent() == EventManual && b.Source.Rollback == nil {
+		env.t.Errorf("build %d is of %s for the event %s, want %s", b.ID, b.Commit.SHA, b.TrustedEvent(), sha)
 	}
 }
 
-func TestDeploymentAfterARunGetsNoUntestedCommit(t *testing.T) {
+// passCreating passes the first job of b, which has created some commits.
+func (env trustEnv) passCreating(b *Build, commits ...string) {
+	env.t.Helper()
+	passed := Outcome{Status: Passed, Commits: commits}
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(JobID{Build: b.ID, Seq: 1}), Outcome: passed}})
+}
+
+func TestBuildAfterARunGetsTheNewestTestedCommit(t *testing.T) {
 	type push func(trustEnv, runFormat)
 
 	tested := func(previous, sha string, result Status) push {
@@ -71,11 +60,10 @@ func TestDeploymentAfterARunGetsNoUntestedCommit(t *testing.T) {
 			}
 		}
 	}
-	leftOut := func(previous string) push {
-		return func(env trustEnv, f runFormat) {
-			env.planAsking(pushOfCommit(previous, headSHA), "workflow_run", f.other)
-		}
+	leftOut := func(previous, sha string) push {
+		return func(env trustEnv, f runFormat) { env.planAsking(pushOfCommit(previous, sha), "workflow_run", f.other) }
 	}
+	unplanned := func(env trustEnv, _ runFormat) { env.must(pushOfCommit(testedSHA, headSHA)) }
 	renamed := func(env trustEnv, f runFormat) {
 		if w := f.test.Workflow; w != nil {
 			f.test.Workflow = new(*w)
@@ -87,24 +75,43 @@ func TestDeploymentAfterARunGetsNoUntestedCommit(t *testing.T) {
 		plan := &pipeline.Pipeline{Jobs: []pipeline.Job{f.test}, Subscriptions: activity.Subscriptions{{Event: activity.WorkflowRun}}}
 		env.finishPlan(env.must(pushOfCommit(testedSHA, headSHA)).Build, Outcome{Plan: plan, SkipMarker: "[skip ci]"})
 	}
+	passedInRetry := func(env trustEnv, f runFormat) {
+		failed := env.planAsking(pushOfCommit(testedSHA, headSHA), "workflow_run", f.test)
+		env.run(JobID{Build: failed.ID, Seq: 1}, Failed)
 
+		retry := Command{AddBuild: &AddBuild{Key: "retry", Commit: failed.Commit, RetryOf: failed.ID}}
+		env.run(JobID{Build: env.planAsking(retry, "workflow_run", f.test).ID, Seq: 1}, Passed)
+	}
+
+	laterFailed := tested(testedSHA, laterSHA, Failed)
+	headFailed := tested(laterSHA, headSHA, Failed)
 	for name, tt := range map[string]struct {
 		later   []push
 		created []string // by the run
 		message string   // of the head
-		refused bool
+		want    string
 	}{
-		"the head has failed":          {later: []push{tested(testedSHA, headSHA, Failed)}, refused: true},
-		"the head is being tested":     {later: []push{tested(testedSHA, headSHA, Running)}, refused: true},
-		"the head has no build yet":    {refused: true},
-		"the head follows a failure":   {later: []push{tested(testedSHA, "c", Failed), leftOut("c")}, refused: true},
-		"the head renames the file":    {later: []push{renamed}, refused: true},
-		"[skip ci] after a failure":    {later: []push{tested(testedSHA, "c", Failed)}, message: "[skip ci]", refused: true},
-		"[skip ci] without a build":    {message: "[skip ci]"},
-		"the head has passed":          {later: []push{tested(testedSHA, headSHA, Passed)}},
-		"the head needs no test":       {later: []push{leftOut(testedSHA)}},
-		"the head has [skip ci]":       {later: []push{skipped}},
-		"the run has created the head": {created: []string{headSHA}},
+		"the head has failed":        {later: []push{tested(testedSHA, headSHA, Failed)}, want: testedSHA},
+		"the head is being tested":   {later: []push{tested(testedSHA, headSHA, Running)}, want: testedSHA},
+		"the head has no plan yet":   {later: []push{unplanned}, want: testedSHA},
+		"the head has no build yet":  {want: testedSHA},
+		"the head follows a failure": {later: []push{laterFailed, leftOut(laterSHA, headSHA)}, want: testedSHA},
+		"the head renames the file":  {later: []push{renamed}, want: testedSHA},
+		"[skip ci] after a failure":  {later: []push{laterFailed}, message: "[skip ci]", want: testedSHA},
+		"a bump after a failure":     {later: []push{laterFailed}, created: []string{headSHA}, want: testedSHA},
+		"the bump has failed":        {later: []push{tested(testedSHA, headSHA, Failed)}, created: []string{headSHA}, want: testedSHA},
+
+		"a push in between has passed":     {later: []push{tested(testedSHA, laterSHA, Passed), headFailed}, want: laterSHA},
+		"a push in between needs no test":  {later: []push{leftOut(testedSHA, laterSHA), headFailed}, want: laterSHA},
+		"a bump in between has no webhook": {later: []push{headFailed}, created: []string{laterSHA}, want: laterSHA},
+
+		"[skip ci] without a build":      {message: "[skip ci]", want: headSHA},
+		"[skip ci] without a plan":       {later: []push{unplanned}, message: "[skip ci]", want: headSHA},
+		"the head has passed":            {later: []push{laterFailed, tested(laterSHA, headSHA, Passed)}, want: headSHA},
+		"the head has passed in a retry": {later: []push{passedInRetry}, want: headSHA},
+		"the head needs no test":         {later: []push{leftOut(testedSHA, headSHA)}, want: headSHA},
+		"the head has [skip ci]":         {later: []push{skipped}, want: headSHA},
+		"the run has created the head":   {created: []string{headSHA}, want: headSHA},
 	} {
 		for format, f := range runFormats() {
 			t.Run(name+"/"+format, func(t *testing.T) {
@@ -114,57 +121,73 @@ func TestDeploymentAfterARunGetsNoUntestedCommit(t *testing.T) {
 					push(env.trustEnv, f)
 				}
 
-				passed := Outcome{Status: Passed, Commits: tt.created}
-				env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(JobID{Build: first.ID, Seq: 1}), Outcome: passed}})
-
-				f.ofTheRun.Name += "-2"
-				b := env.planFollower(tt.message, f.deploy, f.ofTheRun, f.test)
-				env.wantStartRefusal(b, 1, tt.refused)
-				env.wantStartRefusal(b, 2, false)
-				env.wantStartRefusal(b, 3, false)
+				env.passCreating(first, tt.created...)
+				b := env.planFollower(tt.message, f.deploy)
+				env.wantCommit(b, tt.want)
+				env.run(JobID{Build: b.ID, Seq: 1}, Passed)
 			})
 		}
 	}
 }
 
-// followPassedRun starts the build that follows a run, after a later push has got a result.
-func followPassedRun(t *testing.T, f runFormat, later Status) trustEnv {
+// endRunLate ends a run after a later push has got a result.
+func endRunLate(t *testing.T, f runFormat, own, later Status) trustEnv {
 	env := newRollbackEnv(t, StateVersion).trustEnv
 	first := env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test)
 	second := env.planAsking(pushOfCommit(testedSHA, headSHA), "workflow_run", f.test)
 	env.run(JobID{Build: second.ID, Seq: 1}, later)
-	env.run(JobID{Build: first.ID, Seq: 1}, Passed)
+	env.run(JobID{Build: first.ID, Seq: 1}, own)
 	return env
 }
 
-// The run in between is already of the head, so naming its commit does not help.
-func TestDeploymentAfterAChainOfRunsGetsNoUntestedCommit(t *testing.T) {
+func TestBuildAfterAFailedRunGetsTheHead(t *testing.T) {
 	for _, f := range runFormats() {
-		for _, later := range []Status{Passed, Failed} {
-			env := followPassedRun(t, f, later)
-			env.run(JobID{Build: env.planFollower("", f.other).ID, Seq: 1}, Passed)
+		env := endRunLate(t, f, Failed, Failed)
+		env.wantCommit(env.planFollower("", f.other), headSHA)
+	}
+}
 
-			f.ofTheRun.Name += "-2"
-			b := env.planFollower("", f.deploy, f.ofTheRun)
-			env.wantStartRefusal(b, 1, later == Failed)
-			env.wantStartRefusal(b, 2, later == Failed)
+// No push runs the workflow in between, so the first one of the chain decides.
+func TestBuildAfterAChainOfRunsGetsNoUntestedCommit(t *testing.T) {
+	for _, f := range runFormats() {
+		for later, want := range map[Status]string{Passed: headSHA, Failed: testedSHA} {
+			env := endRunLate(t, f, Passed, later)
+			env.run(JobID{Build: env.planFollower("", f.other).ID, Seq: 1}, Passed)
+			env.wantCommit(env.planFollower("", f.deploy), want)
 		}
 	}
 }
 
-func TestNeededJobPassesOnTheCommitOfARunOnlyAsData(t *testing.T) {
-	for _, f := range runFormats() {
-		for _, outputs := range []map[string]string{nil, {"commit": testedSHA}} {
-			env := followPassedRun(t, f, Failed)
-			need, deploy := f.ofTheRun, f.deploy
-			need.Name += "-2"
-			need.Environment = ""
-			deploy.Needs = []string{need.Name}
+func TestRetryAfterARunKeepsItsCommit(t *testing.T) {
+	f := runFormats()["workflow"]
+	env := newRollbackEnv(t, StateVersion).trustEnv
+	env.passCreating(env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test), headSHA)
+	follower := env.planFollower("", f.deploy)
+	env.run(JobID{Build: follower.ID, Seq: 1}, Failed)
 
-			b := env.planFollower("", need, deploy)
-			passed := Outcome{Status: Passed, Outputs: outputs}
-			env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(JobID{Build: b.ID, Seq: 1}), Outcome: passed}})
-			env.wantStartRefusal(b, 2, outputs == nil)
+	push := env.planAsking(pushOfCommit(testedSHA, headSHA), "workflow_run", f.test)
+	env.run(JobID{Build: push.ID, Seq: 1}, Failed)
+
+	env.must(Command{AddBuild: &AddBuild{Key: "retry", Commit: follower.Commit, RetryOf: follower.ID}})
+	env.wantCommit(env.planFollower("", f.deploy), headSHA)
+}
+
+func TestBuildAfterARollbackGetsItsCommit(t *testing.T) {
+	for _, f := range runFormats() {
+		for want, created := range map[string][]string{testedSHA: nil, laterSHA: {laterSHA}} {
+			env := newRollbackEnv(t, StateVersion).trustEnv
+			first := env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test)
+			env.passCreating(first, created...)
+			env.planAsking(pushOfCommit(testedSHA, laterSHA), "workflow_run", f.other)
+			env.passCreating(env.planAsking(pushOfCommit(laterSHA, headSHA), "workflow_run", f.test))
+			env.run(JobID{Build: env.planFollower("", f.deploy).ID, Seq: 1}, Passed)
+
+			rollback := Command{AddBuild: &AddBuild{Key: "rollback", Commit: first.Commit, RetryOf: first.ID, Rollback: true, By: "ann"}}
+			env.passCreating(env.planAsking(rollback, "workflow_run", f.test))
+
+			b := env.planFollower("", f.deploy)
+			env.wantCommit(b, want)
+			env.wantJobs(b.ID, Queued)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package sched
 // This file copies the decision of fsm.State.JobGrant into a node's work. It decides nothing.
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -18,7 +17,7 @@ import (
 // copyGrant adds what the job may use to w, whose Spec and Prefetch must be set.
 func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	w.Commit.Fork = fsm.TrustLevel(g.Level) == fsm.TrustFork
-	w.Refusal = cmp.Or(g.Refusal, g.StartRefusal)
+	w.Refusal = g.Refusal
 	w.Reservation = g.Reservation
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope

@@ -17,8 +17,6 @@ type Grant struct {
 	// Refusal is the rule that forbids the job to run, because of its environment, a capability, a secret, an image push
 	// or its trigger. A refused job gets no secrets and no scopes.
 	Refusal string
-	// StartRefusal forbids the job to start because of other builds. Unlike Refusal, it changes no other field.
-	StartRefusal string
 	// Withheld lists what the job runs without.
 	Withheld []Withheld
 	// Notices holds the lines that the job's log has about some of those.

@@ -180,7 +180,7 @@ func (m *model) startWorkflowRuns() {
 	for i, j := range ended {
 		sameRun := func(other *job) bool { return other.build == j.build && other.pipeline == j.pipeline }
 		cause := cmp.Or(j.activity, &occurrence{})
-		name := cmp.Or(j.pipeline.Name, "narwhal.yml")
+		name := j.pipeline.runName()
 		if j.ref.repo != appRepo || slices.ContainsFunc(ended[:i], sameRun) || len(cause.chain) == 3 || slices.Contains(cause.chain, name) {
 			continue
 		}
@@ -199,6 +199,14 @@ func (m *model) startWorkflowRuns() {
 	}
 }
 
+// runName returns the name under which workflow_run reports the pipeline.
+func (p *pipelineDef) runName() string { return cmp.Or(p.Name, "narwhal.yml") }
+
+// doesWork reports whether the result of j makes its run more than skipped.
+func (j *job) doesWork() bool {
+	return !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped && !j.unreleased()
+}
+
 // conclusionOf returns the result of some of a build's jobs, or "" if they have not ended or none has run.
 func conclusionOf(all []*job, selected func(*job) bool) string {
 	var runs []*job
@@ -210,7 +218,7 @@ func conclusionOf(all []*job, selected func(*job) bool) string {
 			return ""
 		default:
 			runs = append(runs, cmp.Or(j.lastRun(), j))
-			ran = ran || !j.taken && !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped && !j.unreleased()
+			ran = ran || !j.taken && j.doesWork()
 		}
 	}
 	if !ran {

@@ -245,7 +245,7 @@ func (m *model) conflicts(j, d *job) bool {
 	for p := j; p != nil; p = p.parent {
 		rollback = max(rollback, p.rollbackOver)
 	}
-	if j.source != nil && !m.hasOlderCommit(j, d) {
+	if j.source != nil && (j.followsRollback() || !m.hasOlderCommit(j, d)) {
 		rollback = max(rollback, j.source.rollback)
 	}
 	return j.def.Environment != legacy && d.times().began >= rollback && m.reverts(j, d)

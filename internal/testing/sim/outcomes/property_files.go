@@ -125,6 +125,7 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 			forLabel:    "event: pull_request, action: " + labelActions + ", label: " + labelReady,
 			forNoHold:   "event: pull_request, action: " + labelActions + `, label: "!` + labelHold + `"`,
 			forClosed:   "event: pull_request, action: closed",
+			forRun:      "event: workflow_run, workflow: narwhal.yml, branch: main, conclusion: success",
 		}[j.events()]}
 	}
 	when.add(j.Filter, "path", `"`+j.dir()+`/**"`)
@@ -197,6 +198,8 @@ func (r *revision) workflowEvents(j *propertyJob) fields {
 		return fields{"pull_request: {types: [closed]}"}
 	case forLabel:
 		return fields{"pull_request: {types: " + labelActions + "}"}
+	case "cd" + j.dir():
+		return fields{"workflow_run: {workflows: [ci" + j.dir() + "], types: [completed], branches: [main]}"}
 	}
 
 	var filter fields
@@ -218,6 +221,7 @@ func (r *revision) workflowJob(j *propertyJob) fields {
 		forSchedule: "github.event_name == 'schedule'",
 		forPulls:    "github.event_name == 'pull_request'",
 		forLabel:    fmt.Sprintf(hasLabel, labelReady),
+		forRun:      "github.event.workflow_run.conclusion == 'success'",
 		forNoHold:   "!" + fmt.Sprintf(hasLabel, labelHold),
 	}[j.events()])
 

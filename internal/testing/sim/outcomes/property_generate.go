@@ -19,6 +19,9 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 	for i := range s.Jobs {
 		s.Jobs[i].Slow = variation.use("quick commits", 0.15)
 		s.Jobs[i].Strict = variation.use("results", 0.25)
+		if j := &s.Jobs[i]; j.role() == roleDeploy && variation.use("workflow_run", 0.3) {
+			*j = propertyJob{Name: j.Name, For: forRun, Gate: j.Gate, Group: j.Group, Cancel: j.Cancel}
+		}
 	}
 	w := newPropertyWorld(ctx, s)
 
@@ -173,7 +176,7 @@ func (g *generator) propertyEvent(w *propertyWorld) propertyEvent {
 }
 
 // vary sometimes makes the commit of an event quick or invalid, or deletes a ref instead of the event. It also
-// extends a request for a job to its workflow.
+// extends a request for a job to its workflow, and makes the retry of a whole build a rollback.
 func (g *generator) vary(e propertyEvent, w *propertyWorld) propertyEvent {
 	if len(w.seen.builds) > 0 && g.use("deletions", 0.1) {
 		if r := pick(g, w.seen.builds...).ref; r.isTag() || r.branch() != "" && r.name != mainRef {
@@ -187,6 +190,11 @@ func (g *generator) vary(e propertyEvent, w *propertyWorld) propertyEvent {
 		if e.Do == doRetry && !e.Rollback {
 			e.Do = pick(g, doRetry, doRetryFailed)
 		}
+	}
+
+	followsRun := func(j propertyJob) bool { return j.For == forRun }
+	if e.Do == doRetry && slices.ContainsFunc(w.scenario.Jobs, followsRun) && g.use("rollbacks", 0.5) {
+		e = propertyEvent{Do: doRetry, Of: e.Of, Rollback: true}
 	}
 
 	e.Quick = e.Do == doPush && g.use("quick commits", 0.25)

@@ -41,7 +41,8 @@ type seenBuild struct {
 	event       string // as in the name of its commit status
 	base        string // of a pull request
 	labels      []string
-	refDeleted  bool // even if the ref was created again since
+	followed    *seenBuild // its run has started this one
+	refDeleted  bool       // even if the ref was created again since
 
 	createdAt, retriedAt, approvedAt, canceledAt int
 
@@ -237,6 +238,7 @@ func (o *observer) start(b *seenBuild, key jobKey) *execution {
 	o.checkApproval(x)
 	o.checkStopped(x)
 	o.checkLabels(x)
+	o.checkCommitAfterRun(x)
 	return x
 }
 

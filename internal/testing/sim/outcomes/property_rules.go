@@ -8,7 +8,7 @@ package outcomes
 //     files.
 //  4. A service moves to older files only by a rollback, and a rollback is not undone by work that began before it.
 //  5. One approval starts a deployment at most once. Rejecting or canceling something starts only jobs that ask for that
-//     case.
+//     case. A deployment gets no later push than the one that was tested or approved.
 //  6. After a pull request is closed and all is quiet, its clean-up ran last.
 //  7. Renaming a job, adding an unrelated job, label or branch, archiving, or writing the file in the other syntax
 //     changes none of this.

@@ -56,6 +56,7 @@ const (
 	forLabel    = "label"   // pull requests with labelReady
 	forNoHold   = "no_hold" // pull requests without labelHold
 	forClosed   = "closed"
+	forRun      = "run" // a passed run of its service's tests on main, through workflow_run
 )
 
 const (
@@ -158,6 +159,8 @@ func (j *propertyJob) workflow() string {
 		return forClosed
 	case forLabel, forNoHold:
 		return forLabel
+	case forRun:
+		return "cd" + j.dir()
 	}
 	return "ci" + j.dir()
 }

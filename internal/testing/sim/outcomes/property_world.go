@@ -220,6 +220,9 @@ func (w *propertyWorld) findBuilds() {
 			id: int(b.ID), eventID: w.eventID, ref: ref{appRepo, c.Ref}, commit: w.git.commits[c.SHA],
 			event: string(c.StatusEvent()), base: c.Base, labels: c.Labels,
 		})
+		if c.Event == workflowRun && b.RetryOf == 0 {
+			w.builds[b.ID].follow(w.builds[fsm.BuildID(c.Activity.Run.Build)])
+		}
 	}
 }
 

@@ -335,7 +335,7 @@ func deploymentView(repo, environment string, d *fsm.Deployment) *Deployment {
 	case s == nil:
 	case s.Trigger != "":
 		v.SourceRepo, v.SourceSHA = s.Repo, s.SHA
-	default: // a workflow_run deploys the commit of its run
+	default: // a workflow_run is listed with the commit of its run
 		v.SHA, v.Ref, v.Verified = s.SHA, s.Ref, s.Verified
 		v.Message, v.Author = s.Message, s.Author
 	}

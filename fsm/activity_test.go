@@ -274,16 +274,14 @@ func TestWorkflowRunAfterAChosenCommitCountsAsManual(t *testing.T) {
 	}
 }
 
-// Both builds of workflow_run are of the head "ab", but the slower run is of its parent.
+// The slower run is of the parent of the head "ab".
 func TestWorkflowRunOfAnOlderCommitNeedsARollback(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	older := env.planAsking(pushOfCommit("", "a"), "workflow_run", runsTests)
 	newer := env.planAsking(pushOfCommit("a", "ab"), "workflow_run", runsTests)
 	follow := func(cause *Build) JobID {
 		env.run(JobID{Build: cause.ID, Seq: 1}, Passed)
-		id := env.newest().ID
-		env.finishPlan(id, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{deploys}}})
-		return JobID{Build: id, Seq: 1}
+		return JobID{Build: env.planFollower(linearBranch{"a", "ab"}, deploys).ID, Seq: 1}
 	}
 	env.run(follow(newer), Passed)
 	late := follow(older)

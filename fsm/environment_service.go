@@ -71,7 +71,8 @@ func (tx *txn) sourceFor(b *Build, j *Job, isTrigger bool) *buildSource {
 	return &s
 }
 
-// sourceOfRun returns the source of a build that follows a run of b. It has the latest rollback of any job.
+// sourceOfRun returns the source of a build that follows a run of b. It has the latest rollback of any job,
+// unless that is for one service.
 func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 	s := tx.sourceFor(b, run[0], false)
 	if s == nil {
@@ -84,7 +85,19 @@ func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 			s.Began.Audit = max(s.Began.Audit, r.At.Audit)
 		}
 	}
+
+	if tx.rollsBackOneService(run) {
+		s.Rollback = nil
+	}
 	return s
+}
+
+// rollsBackOneService reports whether a rollback has run a deployment, but not all jobs of its run. A build that follows
+// the run may deploy another service.
+func (tx *txn) rollsBackOneService(run []*Job) bool {
+	isOutside := func(j *Job) bool { return j.TakenFrom != nil || tx.rollbackOf(j) == nil }
+	deploys := func(j *Job) bool { return !isOutside(j) && j.Status != Skipped && j.mayDeploy() }
+	return slices.ContainsFunc(run, isOutside) && slices.ContainsFunc(run, deploys)
 }
 
 // olderThan reports whether s is an earlier commit of the same repository as other. Both may be nil.

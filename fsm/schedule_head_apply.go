@@ -3,7 +3,7 @@ package fsm
 // This file makes a scheduled build use the head of its branch. The build is created as RefUnchecked, with the commit
 // that defined the schedule. If the plan job finds another head on the remote, the build gets that commit and is
 // planned again. The builds of releases, comments and the other activities without a commit do the same, and
-// that of a workflow_run may then leave the head again. No other build ever changes its commit.
+// that of a workflow_run may then return to the commit of its run. No other build ever changes its commit.
 
 import (
 	"fmt"

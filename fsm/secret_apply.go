@@ -91,7 +91,7 @@ func secretAuditEvent(action AuditAction, by, repo, name string) AuditEvent {
 
 // nameKey joins names into a tree key. Only the last name may contain a NUL byte.
 func nameKey(names ...string) []byte {
-	size := len(names) - 1
+	size := max(0, len(names)-1)
 	for _, name := range names {
 		size += len(name)
 	}

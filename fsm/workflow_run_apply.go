@@ -85,7 +85,7 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 	}
 	name := j.runName()
 	if w := j.workflow(); w != nil {
-		name, run.Path = w.Workflow, w.File
+		run.Path = w.File
 		b.identifyRun(run)
 	}
 	if earlier := from.run(); earlier != nil {
@@ -115,8 +115,13 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 	}
 }
 
-// runName returns the name under which workflow_run reports a job of a pipeline file.
-func (j *Job) runName() string { return cmp.Or(j.pipeline(), pipelineFileName) }
+// runName returns the name under which workflow_run reports the workflow or pipeline of a job.
+func (j *Job) runName() string {
+	if w := j.workflow(); w != nil {
+		return w.Workflow
+	}
+	return cmp.Or(j.pipeline(), pipelineFileName)
+}
 
 // identifyRun adds the identity of b's run of the workflow run.Path.
 func (b *Build) identifyRun(run *activity.Run) {
@@ -152,7 +157,7 @@ func (c *Commit) run() *activity.Run {
 }
 
 // followsOlderRun reports whether b and d both follow runs of one ref, and the commit of b's run was pushed earlier. Such
-// builds are of the default branch's head, but their jobs often deploy the commit of the run.
+// builds can both be of the default branch's head, while their jobs deploy the commit of the run.
 func (b *Build) followsOlderRun(d *Deployment) bool {
 	own, other := b.Commit.run(), d.Run
 	if own == nil || other == nil || own.Ref != other.Ref || own.SHA == other.SHA {

@@ -1,55 +1,35 @@
 package fsm
 
-// This file keeps a build after workflow_run from shipping an untested commit. As on GitHub, such a build is of the
-// default branch's head. If a later push has moved the head and has not passed, the build gets the commit that it would
-// have had before that push.
+// This file gives a deployment after workflow_run the commit that the run has tested. As on GitHub, such a build starts
+// with the default branch's head, which a later push may have moved since the run began.
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/skipmarker"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
 )
 
-// passedRun describes the runs that have led to a build and have passed on its ref.
-type passedRun struct {
-	last     *activity.Run // the run that the build follows
-	first    *activity.Run // the start of the chain; later pushes are judged by its workflow
-	created  []string      // the commits that the jobs of the chain have created
-	rollback bool
-}
-
-// leaveUntestedHead is like followHead for a build whose commit has not passed the workflow that the build follows.
-func (tx *txn) leaveUntestedHead(j *Job, a *Attempt, o Outcome) bool {
+// returnToRun is like followHead for a plan that may deploy later commits than the one that its run has tested.
+func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
-	hasReadCommit := o.Plan != nil || o.NoPipeline || o.Cause == CauseConfig
-	if b.Commit.run() == nil || !hasReadCommit || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
+	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
+		return false
+	}
+	if !tx.followsTestOfRef(b, o.History) || !tx.mayDeployAfterRun(b, o.Plan) {
 		return false
 	}
 
-	run, ok := tx.passedRunBefore(b)
-	if !ok {
+	sha := tx.commitOfRun(b, o.History)
+	if sha == b.Commit.SHA {
 		return false
 	}
 
-	head := b.Commit
-	if o.Text != nil {
-		head.Message = o.Text.Message
-		head.Author = o.Text.Author
-	}
-	sha := tx.newestTested(&head, run)
-	if sha == head.SHA {
-		return false
-	}
-
-	reason := fmt.Sprintf("%.12s has not passed %s", head.SHA, nameOfRun(run.first))
-	if run.rollback {
-		reason = fmt.Sprintf("build %d is a rollback", run.last.Build)
-	}
-	tx.planAgain(j, a, o, sha, fmt.Sprintf("%s, so this build is of %.12s instead of the head of %s", reason, sha, head.Branch()))
+	const format = "%s has moved to %.12s, but this build may deploy, so it is of %.12s, from the run in build %d"
+	tx.planAgain(j, a, o, sha, fmt.Sprintf(format, b.Commit.Branch(), b.Commit.SHA, sha, b.Commit.run().Build))
 	return true
 }
 
@@ -63,148 +43,92 @@ func (tx *txn) mayChangeCommit(b *Build) bool {
 	return b.RetryOf == 0 || ok && retried.Jobs == 1
 }
 
-// passedRunBefore returns the runs that have led to b. ok is false unless the last one has passed on another commit that
-// git has confirmed for b's ref.
-func (tx *txn) passedRunBefore(b *Build) (chain passedRun, ok bool) {
-	chain = passedRun{last: b.Commit.run(), rollback: b.followsRollback()}
-	ref := b.Commit.Ref
-	if chain.last.SHA == b.Commit.SHA {
-		return chain, false
+// followsTestOfRef reports whether the run that b follows has passed on an earlier commit of b's own ref. That run may
+// be of another ref, such as a tag. history is that of b's commit, or nil.
+func (tx *txn) followsTestOfRef(b *Build, history *CommitHistory) bool {
+	run := b.Commit.run()
+	if run.Conclusion != activity.Success || run.SHA == b.Commit.SHA {
+		return false
 	}
 
-	for run := chain.last; run != nil && run.Conclusion == activity.Success && run.Ref == ref; run = b.Commit.run() {
-		followed, known := tx.builds.Get(BuildID(run.Build).key())
-		if len(run.Chain) == 0 || !run.Protected && (!known || followed.Verification != Verified) {
-			break
-		}
-
-		chain.first = run
-		if !known || followed.ID >= b.ID {
-			break
-		}
-
-		jobs := collect(&tx.jobs, followed.ID.key())
-		chain.created = append(chain.created, createdCommits(tx.withOtherRuns(followed, jobs))...)
-		chain.rollback = chain.rollback && !tx.rollsBackOneService(jobsOfRun(jobs, run))
-		b = followed
-	}
-	return chain, chain.first != nil
+	followed, ok := tx.builds.Get(BuildID(run.Build).key())
+	isVerified := run.Protected || ok && followed.Verification == Verified
+	return run.Ref == b.Commit.Ref && isVerified || history.hasAncestor(run.SHA)
 }
 
-// followsRollback reports whether b follows a run that is part of a rollback to a commit of b's own ref.
+// mayDeployAfterRun reports whether a job of b's plan may deploy, or may pass its files to a later run that does.
+func (tx *txn) mayDeployAfterRun(b *Build, plan *pipeline.Pipeline) bool {
+	r, ok := tx.repos.Get(nameKey(b.Commit.Repo))
+	chain := b.Commit.run().Chain
+	chainMayDeploy := ok && len(r.Environments) > 0 && len(chain) < maxRunChain
+
+	for i := range plan.Jobs {
+		j := &Job{Spec: &plan.Jobs[i]}
+		name := j.runName()
+		isFollowed := chainMayDeploy && !slices.Contains(chain, name) &&
+			r.subscriptions().Match(activity.WorkflowRun, activity.Completed, []string{name}, b.Commit.Branch())
+		if j.Spec.Skip == "" && (j.mayDeploy() || isFollowed) {
+			return true
+		}
+	}
+	return false
+}
+
+// commitOfRun returns the commit of the run that b follows, or the last of the commits that belong to the run and
+// directly follow that one. history is that of b's commit, or nil. If the result is an ancestor, its own plan confirms it.
+func (tx *txn) commitOfRun(b *Build, history *CommitHistory) (sha string) {
+	sha = b.Commit.run().SHA
+	if history == nil {
+		return sha
+	}
+
+	created := tx.createdByRun(b.Commit.run())
+	tested := slices.IndexFunc(history.Log, func(c LoggedCommit) bool { return c.SHA == sha })
+	if tested < 0 { // the log is too short, or a forced push has removed the commit
+		for _, own := range created {
+			if history.hasAncestor(own) {
+				sha = own
+			}
+		}
+		return sha
+	}
+
+	for _, c := range slices.Backward(history.Log[:tested]) {
+		if !slices.Contains(created, c.SHA) && (b.followsRollback() || !tx.startsNoRun(b, c)) {
+			break
+		}
+		sha = c.SHA
+	}
+	return sha
+}
+
+// createdByRun returns the commits that the jobs of a run's build have created with git, in the order of the jobs.
+func (tx *txn) createdByRun(run *activity.Run) (commits []string) {
+	b, ok := tx.builds.Get(BuildID(run.Build).key())
+	if !ok {
+		return nil
+	}
+
+	for _, j := range tx.withOtherRuns(b, collect(&tx.jobs, b.ID.key())) {
+		commits = append(commits, j.Commits...)
+	}
+	return commits
+}
+
+// startsNoRun reports whether the push of a commit to b's ref does not start the workflow that b follows. A job may have
+// created such a commit through the forge's API, and no later build would deploy it.
+func (tx *txn) startsNoRun(b *Build, c LoggedCommit) bool {
+	sent := Commit{CloneURL: b.Commit.CloneURL, Pusher: c.Author} // until its webhook arrives
+	if push, ok := tx.builds.Get(tx.pushesOf(&b.Commit).lastPushOf(c.SHA).key()); ok {
+		sent.Pusher = push.Commit.Pusher
+	}
+
+	isWorkflow := b.Commit.run().Path != ""
+	return skipmarker.Find(c.Message) != "" || isWorkflow && tx.SentByApp(&sent)
+}
+
+// followsRollback reports whether b follows a run that is part of a rollback to a commit of b's repository.
 func (b *Build) followsRollback() bool {
 	s := b.Source
-	return b.Commit.run() != nil && s != nil && s.Rollback != nil && s.Trigger == "" && s.Ref == b.Commit.Ref
-}
-
-// rollsBackOneService reports whether a rollback has a deployment of a run, but not all its jobs. A build that follows
-// the run may deploy another service.
-func (tx *txn) rollsBackOneService(run []*Job) bool {
-	isOutside := func(j *Job) bool { return j.TakenFrom != nil || tx.rollbackOf(j) == nil }
-	deploys := func(j *Job) bool { return !isOutside(j) && j.mayDeploy() }
-	return slices.ContainsFunc(run, isOutside) && slices.ContainsFunc(run, deploys)
-}
-
-// nameOfRun returns the name of a run's workflow or pipeline.
-func nameOfRun(run *activity.Run) string { return run.Chain[len(run.Chain)-1] }
-
-// jobsOfRun returns those of a build's jobs that have the workflow or pipeline of a run. It modifies jobs.
-func jobsOfRun(jobs []*Job, run *activity.Run) []*Job {
-	return slices.DeleteFunc(jobs[1:], func(j *Job) bool {
-		if w := j.declared().workflow(); w != nil {
-			return w.File != run.Path && w.Workflow != nameOfRun(run)
-		}
-		return j.declared().runName() != nameOfRun(run)
-	})
-}
-
-// newestTested returns the newest commit up to head that has passed the run's workflow, or that follows such a commit
-// by pushes that need no run.
-func (tx *txn) newestTested(head *Commit, run passedRun) (sha string) {
-	pushes := slices.DeleteFunc(tx.pushesOf(head), func(b *Build) bool { return b.RefState != RefCurrent && !b.awaitsCheck() })
-	branch := tx.branchOf(head)
-
-	isHead := func(b *Build) bool { return b.Commit.SHA == head.SHA }
-	if i := slices.IndexFunc(pushes, isHead); i >= 0 {
-		pushes = pushes[i:]
-	} else if tx.needsNoRun(head, run) || branch.Decided.SHA == head.SHA && !run.rollback {
-		sha = head.SHA // its webhook is late, or its build is archived
-	}
-
-	for _, push := range pushes {
-		c := &push.Commit
-		if c.SHA == run.last.SHA || sha == "" && push.ID <= BuildID(cmp.Or(run.last.PushedAt, run.last.Build)) {
-			return cmp.Or(sha, run.last.SHA)
-		}
-		if isHead(push) {
-			c = head // a push that catch-up has found has no text yet
-		}
-
-		sha = cmp.Or(sha, c.SHA)
-		switch result := tx.resultOfPush(c, push, run); {
-		case result == Passed:
-			return sha
-		case result == Skipped:
-		case slices.Contains(run.created, push.Commit.previous()): // that commit may have no build
-			sha = push.Commit.previous()
-		default:
-			sha = ""
-		}
-	}
-
-	// Of the earlier pushes, only the last result of each job is known.
-	if slices.ContainsFunc(branch.Jobs, func(j *branchJob) bool { return j.Rerun != nil }) {
-		return run.last.SHA
-	}
-	return cmp.Or(sha, run.last.SHA)
-}
-
-// needsNoRun reports whether c is as good as its parent: a job of the chain has created it, or its push does not start
-// the run's workflow. A rollback gets only the former.
-func (tx *txn) needsNoRun(c *Commit, run passedRun) bool {
-	if slices.Contains(run.created, c.SHA) {
-		return true
-	}
-
-	isOfApp := tx.SentByApp(&Commit{CloneURL: c.CloneURL, Pusher: c.Author})
-	return !run.rollback && (skipmarker.Find(c.Message) != "" || isOfApp && run.first.Path != "")
-}
-
-// resultOfPush returns the result of the run's workflow for c, the commit of a push. It is Passed if any build of c has
-// passed it, and Skipped if c needs no run.
-func (tx *txn) resultOfPush(c *Commit, push *Build, run passedRun) Status {
-	result := tx.resultOfWorkflow(push, run)
-	hasPassed := func(b *Build) bool {
-		return b.Commit.Ref == c.Ref && b.isOfBranch() && tx.resultOfWorkflow(b, run) == Passed
-	}
-
-	switch {
-	case run.rollback && tx.needsNoRun(c, run):
-		return Skipped
-	case run.rollback:
-		return Canceled
-	case slices.ContainsFunc(tx.buildsOfCommit(c), hasPassed):
-		return Passed
-	case !result.Terminal() && tx.needsNoRun(c, run):
-		return Skipped
-	}
-	return result
-}
-
-// resultOfWorkflow returns the result of the run's workflow or pipeline in another build. It is Skipped if that build
-// leaves it out.
-func (tx *txn) resultOfWorkflow(b *Build, run passedRun) Status {
-	jobs := collect(&tx.jobs, b.ID.key())
-	switch plan := jobs[0]; {
-	case plan.Cause == CauseSkipped:
-		return Skipped
-	case plan.Status != Passed:
-		return plan.Status
-	}
-
-	jobs = jobsOfRun(jobs, run.first)
-	if status := openStatus(jobs, true); status != "" {
-		return status
-	}
-	return runResult(jobs)
+	return b.Commit.run() != nil && s != nil && s.Rollback != nil && s.Trigger == ""
 }

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -12,33 +14,52 @@ type runFormat struct{ test, other, deploy pipeline.Job }
 
 func runFormats() map[string]runFormat {
 	deploy := workflowJob("cd/deploy", func(j *pipeline.Job) { j.Environment = deploys.Environment })
+	other := workflowJob("docs/site", func(j *pipeline.Job) { j.Workflow.Workflow = "docs" })
+	test := workflowJob("ci/test", func(j *pipeline.Job) { j.Workflow.Workflow = "ci" })
 	return map[string]runFormat{
 		"narwhal.yml": {runsTests, pipeline.Job{Name: "docs/site", Pipeline: "docs"}, deploys},
-		"workflow":    {workflowJob("ci/test"), workflowJob("docs/site"), deploy},
+		"workflow":    {test, other, deploy},
 	}
 }
 
-const testedSHA, laterSHA, headSHA = "aaaaaaaa", "bbbbbbbb", "cccccccc"
+// linearBranch lists the commits of a branch, oldest first. An entry is a SHA, and then optionally a space and a message.
+type linearBranch []string
 
-// planFollower plans the newest build, which follows a run, until it has jobs. The branch is at headSHA.
-func (env trustEnv) planFollower(headMessage string, jobs ...pipeline.Job) *Build {
+// historyOf returns what git would report about a commit.
+func (branch linearBranch) historyOf(sha string) *CommitHistory {
+	var log []LoggedCommit
+	var ancestors []string
+	for _, entry := range slices.Backward(branch) {
+		id, message, _ := strings.Cut(entry, " ")
+		if len(log) > 0 {
+			ancestors = append(ancestors, id)
+		}
+		if len(log) > 0 || id == sha {
+			log = append(log, LoggedCommit{SHA: id, Message: message})
+		}
+	}
+
+	history := NewCommitHistory(ancestors)
+	history.Log = log[:min(len(log), MaxLoggedCommits)]
+	return history
+}
+
+// planFollower plans the newest build, which follows a run, until it has jobs.
+func (env trustEnv) planFollower(branch linearBranch, jobs ...pipeline.Job) *Build {
 	env.t.Helper()
-	plan := &pipeline.Pipeline{Jobs: jobs, Subscriptions: activity.Subscriptions{{Event: activity.WorkflowRun}}}
+	plan := &pipeline.Pipeline{Jobs: jobs}
+	head, _, _ := strings.Cut(branch[len(branch)-1], " ")
 
 	for b := env.newest(); b.Jobs == 1; b = env.newest() {
-		o := Outcome{Plan: plan, Text: &CommitText{}, Ref: &RefCheck{Head: headSHA}}
-		if b.Commit.SHA == headSHA {
-			o.Text.Message = headMessage
-		}
-		env.finishPlan(b.ID, o)
+		env.finishPlan(b.ID, Outcome{Plan: plan, History: branch.historyOf(b.Commit.SHA), Ref: &RefCheck{Head: head}})
 	}
 	return env.newest()
 }
 
 func (env trustEnv) wantCommit(b *Build, sha string) {
 	env.t.Helper()
-	if b.Commit.SHA != sha || b.TrustedEvent() == EventManual && b.Source.Rollback == nil {
-		env.t.Errorf("build %d is of %s for the event %s, want %s", b.ID, b.Commit.SHA, b.TrustedEvent(), sha)
+	if b.Commit.SHA != sha {
+		env.t.Errorf("build %d is of %s, want %s", b.ID, b.Commit.SHA, sha)
 	}
 }
 
@@ -49,145 +70,139 @@ func (env trustEnv) passCreating(b *Build, commits ...string) {
 	env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(JobID{Build: b.ID, Seq: 1}), Outcome: passed}})
 }
 
-func TestBuildAfterARunGetsTheNewestTestedCommit(t *testing.T) {
-	type push func(trustEnv, runFormat)
-
-	tested := func(previous, sha string, result Status) push {
-		return func(env trustEnv, f runFormat) {
-			b := env.planAsking(pushOfCommit(previous, sha), "workflow_run", f.test)
-			if result != Running {
-				env.run(JobID{Build: b.ID, Seq: 1}, result)
-			}
-		}
-	}
-	leftOut := func(previous, sha string) push {
-		return func(env trustEnv, f runFormat) { env.planAsking(pushOfCommit(previous, sha), "workflow_run", f.other) }
-	}
-	unplanned := func(env trustEnv, _ runFormat) { env.must(pushOfCommit(testedSHA, headSHA)) }
-	renamed := func(env trustEnv, f runFormat) {
-		if w := f.test.Workflow; w != nil {
-			f.test.Workflow = new(*w)
-			f.test.Workflow.File = "renamed.yml"
-		}
-		tested(testedSHA, headSHA, Failed)(env, f)
-	}
-	skipped := func(env trustEnv, f runFormat) {
-		plan := &pipeline.Pipeline{Jobs: []pipeline.Job{f.test}, Subscriptions: activity.Subscriptions{{Event: activity.WorkflowRun}}}
-		env.finishPlan(env.must(pushOfCommit(testedSHA, headSHA)).Build, Outcome{Plan: plan, SkipMarker: "[skip ci]"})
-	}
-	passedInRetry := func(env trustEnv, f runFormat) {
-		failed := env.planAsking(pushOfCommit(testedSHA, headSHA), "workflow_run", f.test)
-		env.run(JobID{Build: failed.ID, Seq: 1}, Failed)
-
-		retry := Command{AddBuild: &AddBuild{Key: "retry", Commit: failed.Commit, RetryOf: failed.ID}}
-		env.run(JobID{Build: env.planAsking(retry, "workflow_run", f.test).ID, Seq: 1}, Passed)
-	}
-
-	laterFailed := tested(testedSHA, laterSHA, Failed)
-	headFailed := tested(laterSHA, headSHA, Failed)
+func TestDeploymentAfterARunGetsItsCommit(t *testing.T) {
+	many := slices.Repeat(linearBranch{"x"}, MaxLoggedCommits)
 	for name, tt := range map[string]struct {
-		later   []push
-		created []string // by the run
-		message string   // of the head
+		branch  linearBranch
+		created []string // by the run, which is of a
 		want    string
 	}{
-		"the head has failed":        {later: []push{tested(testedSHA, headSHA, Failed)}, want: testedSHA},
-		"the head is being tested":   {later: []push{tested(testedSHA, headSHA, Running)}, want: testedSHA},
-		"the head has no plan yet":   {later: []push{unplanned}, want: testedSHA},
-		"the head has no build yet":  {want: testedSHA},
-		"the head follows a failure": {later: []push{laterFailed, leftOut(laterSHA, headSHA)}, want: testedSHA},
-		"the head renames the file":  {later: []push{renamed}, want: testedSHA},
-		"[skip ci] after a failure":  {later: []push{laterFailed}, message: "[skip ci]", want: testedSHA},
-		"a bump after a failure":     {later: []push{laterFailed}, created: []string{headSHA}, want: testedSHA},
-		"the bump has failed":        {later: []push{tested(testedSHA, headSHA, Failed)}, created: []string{headSHA}, want: testedSHA},
-
-		"a push in between has passed":     {later: []push{tested(testedSHA, laterSHA, Passed), headFailed}, want: laterSHA},
-		"a push in between needs no test":  {later: []push{leftOut(testedSHA, laterSHA), headFailed}, want: laterSHA},
-		"a bump in between has no webhook": {later: []push{headFailed}, created: []string{laterSHA}, want: laterSHA},
-
-		"[skip ci] without a build":      {message: "[skip ci]", want: headSHA},
-		"[skip ci] without a plan":       {later: []push{unplanned}, message: "[skip ci]", want: headSHA},
-		"the head has passed":            {later: []push{laterFailed, tested(laterSHA, headSHA, Passed)}, want: headSHA},
-		"the head has passed in a retry": {later: []push{passedInRetry}, want: headSHA},
-		"the head needs no test":         {later: []push{leftOut(testedSHA, headSHA)}, want: headSHA},
-		"the head has [skip ci]":         {later: []push{skipped}, want: headSHA},
-		"the run has created the head":   {created: []string{headSHA}, want: headSHA},
+		"a later push":                         {linearBranch{"a", "b"}, nil, "a"},
+		"[skip ci] after a later push":         {linearBranch{"a", "b", "c [skip ci]"}, nil, "a"},
+		"a bump after a later push":            {linearBranch{"a", "b", "c"}, []string{"c"}, "a"},
+		"a forced push":                        {linearBranch{"z", "c [skip ci]"}, nil, "a"},
+		"a bump":                               {linearBranch{"a", "b"}, []string{"b"}, "b"},
+		"a bump through the API":               {linearBranch{"a", "b [skip ci]"}, nil, "b"},
+		"bumps before a later push":            {linearBranch{"a", "b", "c [skip ci]", "d"}, []string{"b"}, "c"},
+		"a bump before many pushes":            {slices.Concat(linearBranch{"a", "b"}, many, linearBranch{"h"}), []string{"b"}, "b"},
+		"a bump between a push and others":     {slices.Concat(linearBranch{"a", "b", "c"}, many, linearBranch{"h"}), []string{"c"}, "a"},
+		"a commit that the job has not pushed": {linearBranch{"a", "b"}, []string{"c"}, "a"},
 	} {
 		for format, f := range runFormats() {
 			t.Run(name+"/"+format, func(t *testing.T) {
 				env := newRollbackEnv(t, StateVersion)
-				first := env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test)
-				for _, push := range tt.later {
-					push(env.trustEnv, f)
-				}
+				env.passCreating(env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test), tt.created...)
 
-				env.passCreating(first, tt.created...)
-				b := env.planFollower(tt.message, f.deploy)
+				b := env.planFollower(tt.branch, f.deploy)
 				env.wantCommit(b, tt.want)
-				env.run(JobID{Build: b.ID, Seq: 1}, Passed)
+				env.wantJobs(b.ID, Queued)
+				if event := b.TrustedEvent(); event != activity.WorkflowRun {
+					t.Errorf("the build counts as the event %s", event)
+				}
 			})
 		}
 	}
 }
 
-// endRunLate ends a run after a later push has got a result.
-func endRunLate(t *testing.T, f runFormat, own, later Status) trustEnv {
-	env := newRollbackEnv(t, StateVersion).trustEnv
-	first := env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test)
-	second := env.planAsking(pushOfCommit(testedSHA, headSHA), "workflow_run", f.test)
-	env.run(JobID{Build: second.ID, Seq: 1}, later)
-	env.run(JobID{Build: first.ID, Seq: 1}, own)
-	return env
+// askAfter plans a push whose files ask for the end of some workflows.
+func (env trustEnv) askAfter(add Command, test pipeline.Job, workflows ...string) *Build {
+	env.t.Helper()
+	asked := activity.Subscriptions{{Event: activity.WorkflowRun, Subjects: workflows}}
+	env.finishPlan(env.must(add).Build, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{test}, Subscriptions: asked}})
+	return env.newest()
 }
 
-func TestBuildAfterAFailedRunGetsTheHead(t *testing.T) {
+func TestOtherBuildsAfterARunGetTheHead(t *testing.T) {
 	for _, f := range runFormats() {
-		env := endRunLate(t, f, Failed, Failed)
-		env.wantCommit(env.planFollower("", f.other), headSHA)
-	}
-}
+		skipped := f.deploy
+		skipped.Skip = "its condition is false"
 
-// No push runs the workflow in between, so the first one of the chain decides.
-func TestBuildAfterAChainOfRunsGetsNoUntestedCommit(t *testing.T) {
-	for _, f := range runFormats() {
-		for later, want := range map[Status]string{Passed: headSHA, Failed: testedSHA} {
-			env := endRunLate(t, f, Passed, later)
-			env.run(JobID{Build: env.planFollower("", f.other).ID, Seq: 1}, Passed)
-			env.wantCommit(env.planFollower("", f.deploy), want)
+		for _, tt := range []struct {
+			result Status
+			job    pipeline.Job
+		}{{Failed, f.deploy}, {Passed, f.other}, {Passed, skipped}} {
+			env := newRollbackEnv(t, StateVersion)
+			first := env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName)
+			env.run(JobID{Build: first.ID, Seq: 1}, tt.result)
+			env.wantCommit(env.planFollower(linearBranch{"a", "b"}, tt.job), "b")
 		}
 	}
 }
 
-func TestRetryAfterARunKeepsItsCommit(t *testing.T) {
-	f := runFormats()["workflow"]
-	env := newRollbackEnv(t, StateVersion).trustEnv
-	env.passCreating(env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test), headSHA)
-	follower := env.planFollower("", f.deploy)
-	env.run(JobID{Build: follower.ID, Seq: 1}, Failed)
+// The deployment may ship the artifacts of the run in between.
+func TestChainOfRunsKeepsTheTestedCommit(t *testing.T) {
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion)
+		branch := linearBranch{"a", "b"}
+		env.passCreating(env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName, "docs"))
 
-	push := env.planAsking(pushOfCommit(testedSHA, headSHA), "workflow_run", f.test)
-	env.run(JobID{Build: push.ID, Seq: 1}, Failed)
-
-	env.must(Command{AddBuild: &AddBuild{Key: "retry", Commit: follower.Commit, RetryOf: follower.ID}})
-	env.wantCommit(env.planFollower("", f.deploy), headSHA)
+		between := env.planFollower(branch, f.other)
+		env.wantCommit(between, "a")
+		env.passCreating(between)
+		env.wantCommit(env.planFollower(branch, f.deploy), "a")
+	}
 }
 
-func TestBuildAfterARollbackGetsItsCommit(t *testing.T) {
+func TestDeploymentAfterTheRunOfATag(t *testing.T) {
 	for _, f := range runFormats() {
-		for want, created := range map[string][]string{testedSHA: nil, laterSHA: {laterSHA}} {
+		for tagged, want := range map[string]string{"a": "a", "hotfix": "b"} {
+			env := newRollbackEnv(t, StateVersion)
+			env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test)
+
+			tag := request(EventTag, "refs/tags/v1", func(add *AddBuild) { add.Commit.SHA = tagged })
+			env.passCreating(env.planAsking(tag, "workflow_run", f.test))
+			env.wantCommit(env.planFollower(linearBranch{"a", "b"}, f.deploy), want)
+		}
+	}
+}
+
+// deployTwice deploys a and then the head of branch, and returns the build of a. Its first job creates some commits.
+func deployTwice(env trustEnv, branch linearBranch, f runFormat, created ...string) *Build {
+	first := env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test)
+	env.passCreating(first, created...)
+	env.passCreating(env.planFollower(branch[:len(branch)-1], f.deploy))
+
+	env.passCreating(env.planAsking(pushOfCommit("b", "c"), "workflow_run", f.test))
+	env.passCreating(env.planFollower(branch, f.deploy))
+	return first
+}
+
+func retryOfBuild(b *Build, rollback bool) Command {
+	return Command{AddBuild: &AddBuild{Key: "retry", Commit: b.Commit, RetryOf: b.ID, Rollback: rollback, By: "ann"}}
+}
+
+func TestDeploymentAfterARollbackGetsItsCommit(t *testing.T) {
+	branch := linearBranch{"a", "b [skip ci]", "c"}
+	for _, f := range runFormats() {
+		for want, created := range map[string][]string{"a": nil, "b": {"b"}} {
 			env := newRollbackEnv(t, StateVersion).trustEnv
-			first := env.planAsking(pushOfCommit("", testedSHA), "workflow_run", f.test)
-			env.passCreating(first, created...)
-			env.planAsking(pushOfCommit(testedSHA, laterSHA), "workflow_run", f.other)
-			env.passCreating(env.planAsking(pushOfCommit(laterSHA, headSHA), "workflow_run", f.test))
-			env.run(JobID{Build: env.planFollower("", f.deploy).ID, Seq: 1}, Passed)
+			first := deployTwice(env, branch, f, created...)
+			env.passCreating(env.planAsking(retryOfBuild(first, true), "workflow_run", f.test))
 
-			rollback := Command{AddBuild: &AddBuild{Key: "rollback", Commit: first.Commit, RetryOf: first.ID, Rollback: true, By: "ann"}}
-			env.passCreating(env.planAsking(rollback, "workflow_run", f.test))
-
-			b := env.planFollower("", f.deploy)
+			b := env.planFollower(branch, f.deploy)
 			env.wantCommit(b, want)
 			env.wantJobs(b.ID, Queued)
 		}
+	}
+}
+
+// The refusal advises a rollback of the build that follows the run.
+func TestDeploymentAfterTheRetryOfAnOlderRunNeedsARollback(t *testing.T) {
+	branch := linearBranch{"a", "b", "c"}
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		first := deployTwice(env, branch, f, "b")
+		env.passCreating(env.planAsking(retryOfBuild(first, false), "workflow_run", f.test))
+
+		refused := env.planFollower(branch, f.deploy)
+		env.wantJobs(refused.ID, Canceled)
+
+		rollback := retryOfBuild(refused, true)
+		rollback.AddBuild.Key = "rollback"
+		env.must(rollback)
+
+		b := env.planFollower(branch, f.deploy)
+		env.wantCommit(b, "b")
+		env.wantJobs(b.ID, Queued)
 	}
 }

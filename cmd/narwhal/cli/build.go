@@ -170,6 +170,7 @@ func showJobs(w io.Writer, b api.Build) {
 			showReason(w, j.Name+": "+detail)
 		}
 		showOutage(w, &j)
+		showChangeOfCommit(w, &j)
 		showLogWarnings(w, &j)
 		if len(j.RetrySteps) > 0 && b.Status.Terminal() {
 			step := fsm.ShellQuote(j.RetrySteps[len(j.RetrySteps)-1])

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"io"
+	"slices"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
@@ -45,5 +46,15 @@ func showOutage(w io.Writer, j *api.Job) {
 
 	if last >= 0 && j.Attempts[last].Outage {
 		showReason(w, j.Name+": waiting for a server: "+j.Attempts[last].Reason)
+	}
+}
+
+// showChangeOfCommit prints why a plan job was last repeated for another commit.
+func showChangeOfCommit(w io.Writer, j *api.Job) {
+	for _, a := range slices.Backward(j.Attempts[:max(0, len(j.Attempts)-1)]) {
+		if j.ID.Seq == 0 && a.Cause == fsm.CauseReplaced {
+			terminal.Row(w, "commit", a.Reason)
+			return
+		}
 	}
 }

@@ -57,6 +57,9 @@ var (
 // memoryShortage matches the stored reason of a job that was killed below its limit. It has the cause of a lost node.
 var memoryShortage = lazyregexp.New(`(?:^|: )the node ran out of memory: `)
 
+// movedRef matches the stored reason of a plan that was repeated for another commit.
+var movedRef = lazyregexp.New(`^\S+ has moved (?:from|to) `)
+
 // unreadVault matches the stored reason of a job that did not get its secrets. It has the cause of an invalid file.
 var unreadVault = lazyregexp.New(`(?:^|: )read secrets from Vault: `)
 
@@ -81,6 +84,8 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 			return olderCommitTexts[m[1]]
 		}
 		return explanations[cause]
+	case cause == fsm.CauseReplaced && movedRef.MatchString(reason):
+		return "planned again for another commit"
 	case cause == fsm.CauseConfig && expiredArtifacts.MatchString(reason):
 		return string(status) + ": artifacts expired"
 	case (cause == fsm.CauseConfig || cause == fsm.CauseNodeLost) && unsavedArtifacts.MatchString(reason):

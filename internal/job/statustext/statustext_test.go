@@ -24,6 +24,7 @@ func TestOf(t *testing.T) {
 		{fsm.Errored, "a_later_cause", "", "errored", false},
 		{fsm.Canceled, fsm.CauseCanceled, "canceled by otter", "canceled", true},
 		{fsm.Canceled, fsm.CauseSkipped, "", "skipped", false},
+		{fsm.Canceled, fsm.CauseReplaced, "main has moved from a to b", "planned again for another commit", true},
 		{fsm.Canceled, fsm.CauseRejected, "rejected by otter", "not approved", true},
 		{fsm.Failed, fsm.CauseRejected, "", "failed: not approved", false},
 		{fsm.Canceled, fsm.CauseNeeds, "dependency " + name + " did not pass (failed)", "not run: " + name + " failed", false},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -39,7 +40,7 @@ func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*
 	c := p.work.Commit
 	git, ok := p.cfg.Checkout.(historyReader)
 	deploys := len(deployed) > 0 && p.work.Deployed != nil
-	if !ok || !deploys && !triggers || p.plansFork() {
+	if !ok || !deploys && !triggers && !p.followsEarlierCommit() || p.plansFork() {
 		return nil, nil //nolint:nilnil // the plan cannot deploy
 	}
 	if err := p.requireGit(); err != nil {
@@ -68,6 +69,18 @@ func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*
 		}
 	}
 	return history, ctx.Err()
+}
+
+// followsEarlierCommit reports whether the build follows a passed run of another commit, and may pass that run's files to a
+// deployment. The leader then chooses the build's commit from its history.
+func (p *Planner) followsEarlierCommit() bool {
+	c := &p.work.Commit
+	if c.Activity == nil || c.Activity.Run == nil || p.work.StateVersion < stateversion.SafeDefaults {
+		return false
+	}
+
+	run := c.Activity.Run
+	return run.Conclusion == activity.Success && run.SHA != c.SHA && run.PullRequest == 0
 }
 
 // addDeployed adds the current commit of an environment, and those that a job or the jobs that it adds have deployed.

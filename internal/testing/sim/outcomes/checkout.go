@@ -100,12 +100,18 @@ func (co *checkout) Verify(_ context.Context, c fsm.Commit, head string, _ fsm.B
 	return fsm.Verified, nil
 }
 
-func (co *checkout) History(_ context.Context, c fsm.Commit) (*fsm.CommitHistory, error) {
+func (co *checkout) History(ctx context.Context, c fsm.Commit) (*fsm.CommitHistory, error) {
 	var ancestors []string
 	for p := co.commit(c).parent; p != nil; p = p.parent {
 		ancestors = append(ancestors, p.sha)
 	}
-	return fsm.NewCommitHistory(ancestors), nil
+
+	history := fsm.NewCommitHistory(ancestors)
+	for _, sha := range append([]string{c.SHA}, ancestors...)[:min(1+len(ancestors), fsm.MaxLoggedCommits)] {
+		message, _ := co.Message(ctx, fsm.Commit{Repo: c.Repo, SHA: sha})
+		history.Log = append(history.Log, fsm.LoggedCommit{SHA: sha, Message: message})
+	}
+	return history, nil
 }
 
 // Merge returns the pull request's own commit as the result of the merge.

@@ -202,11 +202,6 @@ func (m *model) startWorkflowRuns() {
 // runName returns the name under which workflow_run reports the pipeline.
 func (p *pipelineDef) runName() string { return cmp.Or(p.Name, "narwhal.yml") }
 
-// doesWork reports whether the result of j makes its run more than skipped.
-func (j *job) doesWork() bool {
-	return !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped && !j.unreleased()
-}
-
 // conclusionOf returns the result of some of a build's jobs, or "" if they have not ended or none has run.
 func conclusionOf(all []*job, selected func(*job) bool) string {
 	var runs []*job
@@ -218,7 +213,7 @@ func conclusionOf(all []*job, selected func(*job) bool) string {
 			return ""
 		default:
 			runs = append(runs, cmp.Or(j.lastRun(), j))
-			ran = ran || !j.taken && j.doesWork()
+			ran = ran || !j.taken && !j.isPlan() && !j.def.Auxiliary && j.works && j.status != skipped && !j.unreleased()
 		}
 	}
 	if !ran {

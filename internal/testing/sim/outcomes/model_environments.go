@@ -101,6 +101,12 @@ func (m *model) sourceOfRun(b *build, inRun func(*job) bool) *sourceCommit {
 			s.began = max(s.began, s.rollback)
 		}
 	}
+
+	isOutside := func(j *job) bool { return inRun(j) && (j.taken || j.rollbackAt() == 0) }
+	deploys := func(j *job) bool { return inRun(j) && !isOutside(j) && j.status != skipped && j.mayDeploy() }
+	if b.has(isOutside) && b.has(deploys) { // the rollback is for one service
+		s.rollback = 0
+	}
 	return s
 }
 

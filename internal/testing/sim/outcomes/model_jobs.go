@@ -30,7 +30,7 @@ func (m *model) settle() {
 			b.resumed = false
 		}
 		if m.startWorkflowRuns(); len(m.unplanned) > 0 {
-			m.leaveUntestedHead(m.unplanned[0])
+			m.returnToRun(m.unplanned[0])
 			m.plan(m.unplanned[0])
 			m.unplanned = m.unplanned[1:]
 			continue

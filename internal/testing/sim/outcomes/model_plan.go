@@ -48,7 +48,14 @@ func (m *model) plan(b *build) {
 		b.unplanned = errored
 		return
 	}
-	var jobs []*job
+
+	jobs := m.jobsOf(b)
+	m.recordPlan(b, nil, jobs)
+	m.add(b, jobs)
+}
+
+// jobsOf returns the jobs that the files of b's commit have for b.
+func (m *model) jobsOf(b *build) (jobs []*job) {
 	for i := range m.pipelines[b.ref.repo] {
 		p := &m.pipelines[b.ref.repo][i]
 		jobs = append(jobs, declare(b, p, p.Jobs, p.prefix(), b.commit.variant)...)
@@ -63,8 +70,7 @@ func (m *model) plan(b *build) {
 		}
 		m.decideOn(j, nil, jobs)
 	}
-	m.recordPlan(b, nil, jobs)
-	m.add(b, jobs)
+	return jobs
 }
 
 func (p *pipelineDef) prefix() string {

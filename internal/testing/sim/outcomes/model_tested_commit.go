@@ -4,112 +4,51 @@ package outcomes
 
 import "slices"
 
-// leaveUntestedHead gives a build that follows a passed run of its own ref the newest commit that has passed too.
-func (m *model) leaveUntestedHead(b *build) {
-	var first *occurrence
-	isRollback := b.followsRollback()
-	for next := b; next.followsPassedRunOf(b.ref); next = next.activity.cause {
-		first = next.activity
-		isRollback = isRollback && !first.rollsBackOneService()
-	}
-	if first == nil {
+// returnToRun gives a build that may deploy the commit of the run that it follows.
+func (m *model) returnToRun(b *build) {
+	if b.event != workflowRun || b.commit.broken || !b.followsTestOfRef() {
 		return
 	}
 
-	head := b.commit
-	if isRollback {
-		b.commit = b.activity.cause.commit
-	} else {
-		b.commit = m.newestTested(b, first.runName())
+	mayDeploy := func(j *job) bool { return !j.excluded && (j.mayDeploy() || m.isFollowed(j)) }
+	if !slices.ContainsFunc(m.jobsOf(b), mayDeploy) {
+		return
 	}
-	if b.commit != head {
-		b.headAt = m.lastPush(b.ref, b.commit)
+
+	tested := b.activity.cause.commit
+	head, chosen := b.commit, b.commit
+	for c := head; c != tested; c = c.parent {
+		if c == nil { // a forced push has removed it
+			chosen = tested
+			break
+		}
+		if !c.skipCI || b.followsRollback() {
+			chosen = c.parent
+		}
+	}
+
+	if chosen != head {
+		b.commit = chosen
+		b.headAt = m.lastPush(b.ref, chosen)
 	}
 }
 
-func (b *build) followsPassedRunOf(r ref) bool {
-	return b.event == workflowRun && b.activity.result == "success" && b.activity.cause.ref == r && !b.activity.lowered
+// followsTestOfRef reports whether b's run has passed on a commit that is or was on b's ref.
+func (b *build) followsTestOfRef() bool {
+	cause := b.activity.cause
+	return b.activity.result == "success" && (cause.ref == b.ref && !cause.offRef || b.commit.contains(cause.commit))
 }
+
+// isFollowed reports whether a file asks for the end of j's run.
+func (m *model) isFollowed(j *job) bool {
+	name, chain := j.pipeline.runName(), j.activity.chain
+	next := &build{ref: j.ref, event: workflowRun, when: workflowRun, activity: &occurrence{wanted: name == "p", branch: "main"}}
+	return len(chain) < 3 && !slices.Contains(chain, name) && m.subscribes(next)
+}
+
+func (j *job) mayDeploy() bool { return j.def.mayDeploy() || j.manual }
 
 func (b *build) followsRollback() bool {
 	s := b.source
-	return b.event == workflowRun && s != nil && s.rollback != 0 && s.trigger == nil && s.build.ref == b.ref
-}
-
-func (o *occurrence) runName() string { return o.chain[len(o.chain)-1] }
-
-// rollsBackOneService reports whether a rollback has a deployment of the run, but not all its jobs.
-func (o *occurrence) rollsBackOneService() bool {
-	deploys, isPartial := false, false
-	for _, j := range o.cause.jobs {
-		switch {
-		case j.pipeline.runName() != o.runName():
-		case j.taken || j.rollbackAt() == 0:
-			isPartial = true
-		case j.def.mayDeploy() || j.manual:
-			deploys = true
-		}
-	}
-	return deploys && isPartial
-}
-
-// newestTested goes through the pushes from the commit of b's run to the head.
-func (m *model) newestTested(b *build, pipeline string) *commit {
-	tested := b.activity.cause.commit
-	if tested == b.commit {
-		return tested
-	}
-
-	isTested := true
-	for _, push := range m.pushes[b.ref] {
-		if push.id <= b.activity.pushedAt || b.activity.pushedAt == 0 && push.id <= b.activity.cause.id {
-			continue
-		}
-
-		hasPassed := slices.ContainsFunc(m.builds, func(other *build) bool {
-			isOfPush := other.ref == b.ref && other.commit == push.commit && other.activity == nil && !other.offRef
-			return isOfPush && other.resultOf(pipeline) == passed
-		})
-		isTested = hasPassed || isTested && push.resultOf(pipeline) == skipped
-		if isTested {
-			tested = push.commit
-		}
-	}
-
-	if isTested && b.commit.skipCI && m.lastPush(b.ref, b.commit) == 0 {
-		return b.commit
-	}
-	return tested
-}
-
-// resultOf returns the result of one pipeline of b. It is running until all its jobs have ended.
-func (b *build) resultOf(pipeline string) status {
-	switch b.unplanned {
-	case canceled:
-		return skipped
-	case errored:
-		return errored
-	}
-
-	var runs []*job
-	ran := false
-	for _, j := range b.jobs {
-		if j.pipeline.runName() != pipeline {
-			continue
-		}
-		if j.status.open() {
-			return running
-		}
-
-		if last := j.lastRun(); last != nil {
-			j = last
-		}
-		runs = append(runs, j)
-		ran = ran || j.doesWork()
-	}
-
-	if result := worst(runs); result != passed || ran {
-		return result
-	}
-	return skipped
+	return b.event == workflowRun && s != nil && s.rollback != 0 && s.trigger == nil
 }

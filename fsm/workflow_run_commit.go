@@ -13,13 +13,14 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// returnToRun is like followHead for a plan that may deploy later commits than the one that its run has tested.
+// returnToRun discards a plan that may deploy a later commit than its run has tested, and queues the plan job j for the
+// tested commit. It reports whether it did.
 func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
 	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
 		return false
 	}
-	if !tx.followsTestOfRef(b, o.History) || !tx.mayDeployAfterRun(b, o.Plan) {
+	if !tx.followsTestOfRef(b) || !tx.mayDeployAfterRun(b, o.Plan) {
 		return false
 	}
 
@@ -33,7 +34,7 @@ func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	return true
 }
 
-// mayChangeCommit reports whether neither b nor the build that it retries has jobs.
+// mayChangeCommit reports whether neither b nor the build that it retries has been planned.
 func (tx *txn) mayChangeCommit(b *Build) bool {
 	if tx.version < stateversion.SafeDefaults || b.Jobs > 1 || b.Replans || b.Commit.Bundle != "" {
 		return false
@@ -43,24 +44,35 @@ func (tx *txn) mayChangeCommit(b *Build) bool {
 	return b.RetryOf == 0 || ok && retried.Jobs == 1
 }
 
-// followsTestOfRef reports whether the run that b follows has passed on an earlier commit of b's own ref. That run may
-// be of another ref, such as a tag. history is that of b's commit, or nil.
-func (tx *txn) followsTestOfRef(b *Build, history *CommitHistory) bool {
-	run := b.Commit.run()
-	if run.Conclusion != activity.Success || run.SHA == b.Commit.SHA {
+// followsTestOfRef reports whether the run that b follows has passed on an earlier commit of b's own ref. The run of
+// another ref, such as a tag, counts only if its commit was the head of b's ref when it began. Otherwise its user could
+// choose old files for b, and a job that asks for the head would never get it.
+func (tx *txn) followsTestOfRef(b *Build) bool {
+	c, run := &b.Commit, b.Commit.run()
+	if run.Conclusion != activity.Success || run.SHA == c.SHA {
 		return false
 	}
 
-	followed, ok := tx.builds.Get(BuildID(run.Build).key())
-	isVerified := run.Protected || ok && followed.Verification == Verified
-	return run.Ref == b.Commit.Ref && isVerified || history.hasAncestor(run.SHA)
+	if run.Ref == c.Ref {
+		followed, ok := tx.builds.Get(BuildID(run.Build).key())
+		return run.Protected || ok && followed.Verification == Verified
+	}
+
+	pushes := tx.pushesOf(c)
+	if head := pushes.current(); head != nil && head.Commit.SHA == run.SHA { // the next webhook is late
+		return true
+	}
+	return slices.ContainsFunc(pushes, func(push *Build) bool {
+		return push.movedRef() && push.ID > BuildID(run.Build) && push.Commit.previous() == run.SHA
+	})
 }
 
 // mayDeployAfterRun reports whether a job of b's plan may deploy, or may pass its files to a later run that does.
 func (tx *txn) mayDeployAfterRun(b *Build, plan *pipeline.Pipeline) bool {
 	r, ok := tx.repos.Get(nameKey(b.Commit.Repo))
 	chain := b.Commit.run().Chain
-	chainMayDeploy := ok && len(r.Environments) > 0 && len(chain) < maxRunChain
+	repoDeploys := ok && (len(r.Environments) > 0 || tx.policy().isTriggerSource(r.Name))
+	chainMayDeploy := repoDeploys && len(chain) < maxRunChain
 
 	for i := range plan.Jobs {
 		j := &Job{Spec: &plan.Jobs[i]}
@@ -85,8 +97,9 @@ func (tx *txn) commitOfRun(b *Build, history *CommitHistory) (sha string) {
 	created := tx.createdByRun(b.Commit.run())
 	tested := slices.IndexFunc(history.Log, func(c LoggedCommit) bool { return c.SHA == sha })
 	if tested < 0 { // the log is too short, or a forced push has removed the commit
+		isAmended := !history.hasAncestor(sha)
 		for _, own := range created {
-			if history.hasAncestor(own) {
+			if history.hasAncestor(own) || own == b.Commit.SHA && isAmended {
 				sha = own
 			}
 		}
@@ -127,8 +140,8 @@ func (tx *txn) startsNoRun(b *Build, c LoggedCommit) bool {
 	return skipmarker.Find(c.Message) != "" || isWorkflow && tx.SentByApp(&sent)
 }
 
-// followsRollback reports whether b follows a run that is part of a rollback to a commit of b's repository.
+// followsRollback reports whether b follows a run that is part of a rollback to a commit of b's own ref.
 func (b *Build) followsRollback() bool {
 	s := b.Source
-	return b.Commit.run() != nil && s != nil && s.Rollback != nil && s.Trigger == ""
+	return b.Commit.run() != nil && s != nil && s.Rollback != nil && s.Trigger == "" && s.Ref == b.Commit.Ref
 }

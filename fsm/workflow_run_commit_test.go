@@ -82,6 +82,8 @@ func TestDeploymentAfterARunGetsItsCommit(t *testing.T) {
 		"a bump after a later push":            {linearBranch{"a", "b", "c"}, []string{"c"}, "a"},
 		"a forced push":                        {linearBranch{"z", "c [skip ci]"}, nil, "a"},
 		"a bump":                               {linearBranch{"a", "b"}, []string{"b"}, "b"},
+		"an amended commit":                    {linearBranch{"z", "b"}, []string{"b"}, "b"},
+		"a bump after many pushes":             {slices.Concat(linearBranch{"a"}, many, linearBranch{"b"}), []string{"b"}, "a"},
 		"a bump through the API":               {linearBranch{"a", "b [skip ci]"}, nil, "b"},
 		"bumps before a later push":            {linearBranch{"a", "b", "c [skip ci]", "d"}, []string{"b"}, "c"},
 		"a bump before many pushes":            {slices.Concat(linearBranch{"a", "b"}, many, linearBranch{"h"}), []string{"b"}, "b"},
@@ -131,26 +133,43 @@ func TestOtherBuildsAfterARunGetTheHead(t *testing.T) {
 
 // The deployment may ship the artifacts of the run in between.
 func TestChainOfRunsKeepsTheTestedCommit(t *testing.T) {
-	for _, f := range runFormats() {
-		env := newRollbackEnv(t, StateVersion)
-		branch := linearBranch{"a", "b"}
-		env.passCreating(env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName, "docs"))
+	mayTrigger := func() trustEnv {
+		env := newTrustEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+		allowed := []SettingValue{{Name: AllowTriggersSetting, Value: "acme/api"}}
+		env.must(Command{ChangeSettings: &ChangeSettings{Repo: "acme/ops", Set: allowed, By: "admin"}})
+		return env
+	}
 
-		between := env.planFollower(branch, f.other)
-		env.wantCommit(between, "a")
-		env.passCreating(between)
-		env.wantCommit(env.planFollower(branch, f.deploy), "a")
+	for _, f := range runFormats() {
+		for _, env := range []trustEnv{newRollbackEnv(t, StateVersion).trustEnv, mayTrigger()} {
+			branch := linearBranch{"a", "b"}
+			env.passCreating(env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName, "docs"))
+
+			between := env.planFollower(branch, f.other)
+			env.wantCommit(between, "a")
+			env.passCreating(between)
+			env.wantCommit(env.planFollower(branch, f.deploy), "a")
+		}
 	}
 }
 
 func TestDeploymentAfterTheRunOfATag(t *testing.T) {
+	tag := request(EventTag, "refs/tags/v1", func(a *AddBuild) { a.Commit.SHA = "a" })
 	for _, f := range runFormats() {
-		for tagged, want := range map[string]string{"a": "a", "hotfix": "b"} {
+		for nextPush, want := range map[string]string{"before": "b", "during": "a", "late": "a"} {
 			env := newRollbackEnv(t, StateVersion)
-			env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test)
+			env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test)
+			if nextPush == "before" {
+				env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test)
+			}
 
-			tag := request(EventTag, "refs/tags/v1", func(add *AddBuild) { add.Commit.SHA = tagged })
-			env.passCreating(env.planAsking(tag, "workflow_run", f.test))
+			tagged := env.planAsking(tag, "workflow_run", f.test)
+			if nextPush == "during" {
+				env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test)
+			}
+
+			env.passCreating(tagged)
 			env.wantCommit(env.planFollower(linearBranch{"a", "b"}, f.deploy), want)
 		}
 	}

@@ -6,7 +6,7 @@ import "slices"
 
 // returnToRun gives a build that may deploy the commit of the run that it follows.
 func (m *model) returnToRun(b *build) {
-	if b.event != workflowRun || b.commit.broken || !b.followsTestOfRef() {
+	if b.event != workflowRun || b.commit.broken || !m.followsTestOfRef(b) {
 		return
 	}
 
@@ -33,10 +33,19 @@ func (m *model) returnToRun(b *build) {
 	}
 }
 
-// followsTestOfRef reports whether b's run has passed on a commit that is or was on b's ref.
-func (b *build) followsTestOfRef() bool {
+// followsTestOfRef reports whether b's run has passed on b's ref, or on the commit that was its head at that time.
+func (m *model) followsTestOfRef(b *build) bool {
 	cause := b.activity.cause
-	return b.activity.result == "success" && (cause.ref == b.ref && !cause.offRef || b.commit.contains(cause.commit))
+	if b.activity.result != "success" {
+		return false
+	}
+	if cause.ref == b.ref {
+		return !cause.offRef
+	}
+
+	pushes := m.pushes[b.ref]
+	leftLater := func(push *build) bool { return push.id > cause.id && push.before == cause.commit }
+	return len(pushes) > 0 && pushes[len(pushes)-1].commit == cause.commit || slices.ContainsFunc(pushes, leftLater)
 }
 
 // isFollowed reports whether a file asks for the end of j's run.
@@ -50,5 +59,5 @@ func (j *job) mayDeploy() bool { return j.def.mayDeploy() || j.manual }
 
 func (b *build) followsRollback() bool {
 	s := b.source
-	return b.event == workflowRun && s != nil && s.rollback != 0 && s.trigger == nil
+	return b.event == workflowRun && s != nil && s.rollback != 0 && s.trigger == nil && s.build.ref == b.ref
 }

@@ -61,8 +61,9 @@ const commitFunction = `commit() { mkdir -p $(dirname ${2:-$1}); echo $1 >${2:-$
 `
 
 // history creates acme/api, with the commits one, two and three on main. Pull request 7 is from its branch topic, and 8
-// from that of fork/api.
-const history = `git init -qb main acme/api; cd acme/api
+// from that of fork/api. All have one date, because git describe chooses by date between tags at the same distance.
+const history = `export GIT_AUTHOR_DATE=2020-01-01T00:00:00Z GIT_COMMITTER_DATE=2020-01-01T00:00:00Z
+git init -qb main acme/api; cd acme/api
 commit one a/one; git tag -am v1 v1
 commit two b/two; git tag v2; git branch main-old; git branch topic
 commit three; git tag -am v3 v3

@@ -52,6 +52,7 @@ type resultSource struct {
 	RetriedIndex  uint64    `json:"retried_index,omitempty"`
 
 	running *Build       // its newest build without a result so far
+	isBusy  bool         // one of those builds is not merely awaiting approval
 	open    []*jobRecord // the jobs that will get a new result
 }
 
@@ -126,6 +127,7 @@ func (tx *txn) addResults(r *commitRecord, b *Build) {
 	s.Origin = max(s.Origin, origin)
 	if tx.lacksResult(b) {
 		s.running = b
+		s.isBusy = s.isBusy || b.Verdict == ""
 	}
 
 	behind := tx.behindApproval(jobs)

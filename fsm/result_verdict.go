@@ -221,7 +221,7 @@ func (s *State) BranchResult(b *Build, own Status) (Status, BuildID) {
 	isRunning := false
 	for _, source := range tx.resultsOf(&b.Commit).Sources {
 		if source.ID.Ref == b.Commit.Ref && source.ID.SetsBadge {
-			isRunning = isRunning || source.running != nil && source.running.Verdict == ""
+			isRunning = isRunning || source.isBusy
 			ref.add(source, func(id *sourceID, j *jobRecord) bool {
 				mustRun := id.Event == EventPush || j.Job.Build == b.ID
 				return isRealResult(j.Status) || j.Status == Canceled && !j.Optional && mustRun

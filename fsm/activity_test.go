@@ -31,14 +31,18 @@ func (env trustEnv) finishPlan(id BuildID, o Outcome) {
 // planAsking plans a new build whose files ask for all actions of the events.
 func (env trustEnv) planAsking(add Command, events string, jobs ...pipeline.Job) *Build {
 	env.t.Helper()
+	id := env.must(add).Build
+	env.finishPlan(id, Outcome{Plan: planAskingFor(events, jobs...)})
+	b, _ := env.Build(id)
+	return b
+}
+
+func planAskingFor(events string, jobs ...pipeline.Job) *pipeline.Pipeline {
 	plan := &pipeline.Pipeline{Jobs: jobs}
 	for event := range strings.FieldsSeq(events) {
 		plan.Subscriptions = append(plan.Subscriptions, activity.Subscription{Event: event})
 	}
-	id := env.must(add).Build
-	env.finishPlan(id, Outcome{Plan: plan})
-	b, _ := env.Build(id)
-	return b
+	return plan
 }
 
 // activityOf returns the command for a writer's webhook with a new ID.

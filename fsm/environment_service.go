@@ -92,14 +92,6 @@ func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 	return s
 }
 
-// rollsBackOneService reports whether a rollback has run a deployment, but not all jobs of its run. A build that follows
-// the run may deploy another service.
-func (tx *txn) rollsBackOneService(run []*Job) bool {
-	isOutside := func(j *Job) bool { return j.TakenFrom != nil || tx.rollbackOf(j) == nil }
-	deploys := func(j *Job) bool { return !isOutside(j) && j.Status != Skipped && j.mayDeploy() }
-	return slices.ContainsFunc(run, isOutside) && slices.ContainsFunc(run, deploys)
-}
-
 // olderThan reports whether s is an earlier commit of the same repository as other. Both may be nil.
 func (s *buildSource) olderThan(other *buildSource) bool {
 	if s == nil || other == nil || s.RepoID != other.RepoID || s.SHA == other.SHA {

@@ -139,9 +139,3 @@ func (tx *txn) startsNoRun(b *Build, c LoggedCommit) bool {
 	isWorkflow := b.Commit.run().Path != ""
 	return skipmarker.Find(c.Message) != "" || isWorkflow && tx.SentByApp(&sent)
 }
-
-// followsRollback reports whether b follows a run that is part of a rollback to a commit of b's own ref.
-func (b *Build) followsRollback() bool {
-	s := b.Source
-	return b.Commit.run() != nil && s != nil && s.Rollback != nil && s.Trigger == "" && s.Ref == b.Commit.Ref
-}

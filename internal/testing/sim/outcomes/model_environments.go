@@ -103,7 +103,7 @@ func (m *model) sourceOfRun(b *build, inRun func(*job) bool) *sourceCommit {
 	}
 
 	isOutside := func(j *job) bool { return inRun(j) && (j.taken || j.rollbackAt() == 0) }
-	deploys := func(j *job) bool { return inRun(j) && !isOutside(j) && j.status != skipped && j.mayDeploy() }
+	deploys := func(j *job) bool { return inRun(j) && !isOutside(j) && j.mayHaveDeployed() && !j.onlyWaitedForTests() }
 	if b.has(isOutside) && b.has(deploys) { // the rollback is for one service
 		s.rollback = 0
 	}

@@ -57,6 +57,14 @@ func (m *model) isFollowed(j *job) bool {
 
 func (j *job) mayDeploy() bool { return j.def.mayDeploy() || j.manual }
 
+func (j *job) mayHaveDeployed() bool { return j.status != skipped && j.mayDeploy() }
+
+// onlyWaitedForTests reports whether j is a trigger that has waited for a build without a deployment.
+func (j *job) onlyWaitedForTests() bool {
+	isPlain := j.def.Environment == "" && !j.manual
+	return isPlain && j.downstream != nil && j.def.Wait && !j.downstream.has((*job).mayHaveDeployed)
+}
+
 func (b *build) followsRollback() bool {
 	s := b.source
 	return b.event == workflowRun && s != nil && s.rollback != 0 && s.trigger == nil && s.build.ref == b.ref

@@ -1,0 +1,40 @@
+package fsm
+
+// This file decides whether a rollback also applies to the build that follows its run.
+
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
+)
+
+// followsRollback reports whether b follows a run that is part of a rollback to a commit of b's own ref.
+func (b *Build) followsRollback() bool {
+	s := b.Source
+	return b.Commit.run() != nil && s != nil && s.Rollback != nil && s.Trigger == "" && s.Ref == b.Commit.Ref
+}
+
+// rollsBackOneService reports whether a rollback has run a deployment, but not all jobs of its run. A build that follows
+// the run may deploy another service.
+func (tx *txn) rollsBackOneService(run []*Job) bool {
+	isOutside := func(j *Job) bool { return j.TakenFrom != nil || tx.rollbackOf(j) == nil }
+	deploys := func(j *Job) bool { return !isOutside(j) && j.mayHaveDeployed() && !tx.onlyWaitedForTests(j) }
+	return slices.ContainsFunc(run, isOutside) && slices.ContainsFunc(run, deploys)
+}
+
+func (j *Job) mayHaveDeployed() bool { return j.Status != Skipped && j.mayDeploy() }
+
+// onlyWaitedForTests reports whether j is a trigger that has waited for a build that leads to no deployment.
+func (tx *txn) onlyWaitedForTests(j *Job) bool {
+	if j.Downstream == 0 || !j.Spec.Trigger.Wait || j.Environment() != "" || j.Spec.When.Manual {
+		return false
+	}
+
+	r, ok := tx.repos.Get(nameKey(j.Spec.Trigger.Repo))
+	if !ok || len(r.Environments) > 0 && r.subscriptions().Of(activity.WorkflowRun) != nil {
+		return false
+	}
+
+	jobs := collect(&tx.jobs, j.Downstream.key())
+	return len(jobs) > 0 && !slices.ContainsFunc(jobs, (*Job).mayHaveDeployed) // an archived build has no jobs here
+}

@@ -56,12 +56,14 @@ type WorkerLogs struct {
 type workerLog struct {
 	path  string
 	ended bool // the replicator is sealing it
+	holes holeRange
 }
 
 // ErrLogEnded is returned when a worker appends to a log that is being sealed.
 var ErrLogEnded = errors.New("the log has ended")
 
-// Append adds data to a log, and returns the log's size. It ignores data that would leave a gap.
+// Append adds data to a log, and returns where the worker continues: at the log's size, or at its first hole. It ignores
+// data that would leave a gap.
 func (l *WorkerLogs) Append(worker fsm.NodeID, ref fsm.AttemptRef, offset int64, data []byte) (int64, error) {
 	if l.storage.closed.Load() {
 		return 0, errLeaving
@@ -73,21 +75,28 @@ func (l *WorkerLogs) Append(worker fsm.NodeID, ref fsm.AttemptRef, offset int64,
 		return 0, ErrLogEnded
 	}
 	size, err := l.Files.Append(worker, ref, offset, data)
-	if err != nil || log != nil {
+	if err != nil {
 		return size, err
 	}
-	file, ok := l.Files.Find(ref.Job, ref.N)
-	if !ok || file.Ref != ref {
-		return 0, ErrLogEnded // a restore has given its number to another attempt
+
+	if log == nil {
+		file, ok := l.Files.Find(ref.Job, ref.N)
+		if !ok || file.Ref != ref {
+			return 0, ErrLogEnded // a restore has given its number to another attempt
+		}
+		log = l.watch(file)
 	}
-	l.watch(file)
+
+	if err := log.holes.fill(log.path, offset, data); err != nil || !log.holes.isEmpty() {
+		return log.holes.from, err
+	}
 	return size, nil
 }
 
 // watch starts the replication of a log, unless it has started. The caller holds l.mu.
 func (l *WorkerLogs) watch(file copies.Replica) *workerLog {
 	if l.logs[file.Ref] == nil {
-		l.logs[file.Ref] = &workerLog{path: file.Path}
+		l.logs[file.Ref] = &workerLog{path: file.Path, holes: findHoles(file.Path, file.Bytes)}
 		l.storage.LogReplicator.Watch(file.Ref, file.Path)
 	}
 	return l.logs[file.Ref]

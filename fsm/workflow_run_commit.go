@@ -67,17 +67,17 @@ func (tx *txn) followsTestOfRef(b *Build) bool {
 	})
 }
 
-// mayDeployAfterRun reports whether a job of b's plan may deploy, or may pass its files to a later run that does.
+// mayDeployAfterRun reports whether a job of b's plan may deploy, or may pass its files to a later run. The jobs of that
+// run are not known yet, so it may deploy.
 func (tx *txn) mayDeployAfterRun(b *Build, plan *pipeline.Pipeline) bool {
 	r, ok := tx.repos.Get(nameKey(b.Commit.Repo))
 	chain := b.Commit.run().Chain
-	repoDeploys := ok && (len(r.Environments) > 0 || tx.policy().isTriggerSource(r.Name))
-	chainMayDeploy := repoDeploys && len(chain) < maxRunChain
+	mayContinue := ok && len(chain) < maxRunChain
 
 	for i := range plan.Jobs {
 		j := &Job{Spec: &plan.Jobs[i]}
 		name := j.runName()
-		isFollowed := chainMayDeploy && !slices.Contains(chain, name) &&
+		isFollowed := mayContinue && !slices.Contains(chain, name) &&
 			r.subscriptions().Match(activity.WorkflowRun, activity.Completed, []string{name}, b.Commit.Branch())
 		if j.Spec.Skip == "" && (j.mayDeploy() || isFollowed) {
 			return true

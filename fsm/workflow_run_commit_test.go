@@ -131,26 +131,29 @@ func TestOtherBuildsAfterARunGetTheHead(t *testing.T) {
 	}
 }
 
-// The deployment may ship the artifacts of the run in between.
+// The last build of the chain may ship the artifacts of the run in between. A trigger needs no environment.
 func TestChainOfRunsKeepsTheTestedCommit(t *testing.T) {
-	mayTrigger := func() trustEnv {
+	trigger := pipeline.Job{Name: "ship", Trigger: &pipeline.Trigger{Repo: "acme/ops"}}
+	withoutEnvironments := func() trustEnv {
 		env := newTrustEnv(t)
 		env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
-		allowed := []SettingValue{{Name: AllowTriggersSetting, Value: "acme/api"}}
-		env.must(Command{ChangeSettings: &ChangeSettings{Repo: "acme/ops", Set: allowed, By: "admin"}})
 		return env
 	}
 
-	for _, f := range runFormats() {
-		for _, env := range []trustEnv{newRollbackEnv(t, StateVersion).trustEnv, mayTrigger()} {
-			branch := linearBranch{"a", "b"}
-			env.passCreating(env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName, "docs"))
+	keepsCommit := func(env trustEnv, f runFormat, last pipeline.Job) {
+		t.Helper()
+		branch := linearBranch{"a", "b"}
+		env.passCreating(env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName, "docs"))
 
-			between := env.planFollower(branch, f.other)
-			env.wantCommit(between, "a")
-			env.passCreating(between)
-			env.wantCommit(env.planFollower(branch, f.deploy), "a")
-		}
+		between := env.planFollower(branch, f.other)
+		env.wantCommit(between, "a")
+		env.passCreating(between)
+		env.wantCommit(env.planFollower(branch, last), "a")
+	}
+
+	for _, f := range runFormats() {
+		keepsCommit(newRollbackEnv(t, StateVersion).trustEnv, f, f.deploy)
+		keepsCommit(withoutEnvironments(), f, trigger)
 	}
 }
 

@@ -29,7 +29,7 @@ func (m *model) returnToRun(b *build) {
 
 	if chosen != head {
 		b.commit = chosen
-		b.headAt = m.lastPush(b.ref, chosen)
+		b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
 	}
 }
 

@@ -207,6 +207,7 @@ var mayImport = map[string]string{
 		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline`,
 	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig internal/workflow
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
+	"internal/lib/filehole":  "",
 	"internal/lib/filetree":  "",
 	"internal/lib/gitconfig": "",
 
@@ -309,13 +310,13 @@ var mayImport = map[string]string{
 
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
-		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer internal/storage/logindex
-		internal/lib/stateversion internal/storage/replication joblog runner`,
+		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/lib/filehole internal/peer
+		internal/lib/stateversion internal/storage/logindex internal/storage/replication joblog runner`,
 	"internal/storage/replication": "blob fsm",
 	"blob":                         "fsm internal/lib/atomicfile",
 	"bucket":                       "fsm internal/backup/destination internal/lib/backoff",
 	"mend":                         "fsm internal/storage/replication",
-	"copies":                       "blob fsm internal/lib/atomicfile internal/lib/backoff joblog",
+	"copies":                       "blob fsm internal/lib/atomicfile internal/lib/backoff internal/lib/filehole joblog",
 	"joblog":                       "joblog/mask",
 	"joblog/mask":                  "internal/job/workflowcmd",
 	"joblog/ansi":                  "",

@@ -1,7 +1,6 @@
 package copies
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/filehole"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -106,7 +106,7 @@ func (r *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	}
 	size := info.Size()
 	cut, last := min(e.firstCrashSize, size), min(e.lastCrashSize, size) // it may have been truncated to its limit since
-	from, err := firstHole(e.path, cut)
+	from, err := filehole.First(e.path, cut)
 	if err != nil {
 		return "", err
 	}
@@ -185,28 +185,6 @@ func (r *Replicator) fetch(ctx context.Context, peer fsm.NodeID, req FetchReques
 	return data, nil
 }
 
-// firstHole returns the offset of the first zero byte before cut, or cut if there is none.
-func firstHole(path string, cut int64) (at int64, err error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = file.Close() }()
-	r := bufio.NewReaderSize(io.LimitReader(file, cut), 64<<10)
-	for {
-		piece, err := r.ReadSlice(0)
-		at += int64(len(piece))
-		switch {
-		case err == nil:
-			return at - 1, nil
-		case errors.Is(err, io.EOF):
-			return at, nil
-		case !errors.Is(err, bufio.ErrBufferFull):
-			return 0, err
-		}
-	}
-}
-
 // mergeReplica merges a replica that starts at offset from into log. cut and last are the log's sizes after the
 // first and the last crash. Replica data fills the holes, and any excess is inserted at cut, before the output
 // written after the crash. Holes that remain, including those between cut and last, are removed and reported in a
@@ -217,11 +195,7 @@ func mergeReplica(log []byte, from, cut, last int64, replica []byte) []byte {
 	}
 	before, between, since := bytes.Clone(log[from:cut]), log[cut:last], log[last:]
 	overlap := min(len(replica), len(before))
-	for i := range overlap {
-		if before[i] == 0 {
-			before[i] = replica[i]
-		}
-	}
+	filehole.Fill(before, replica)
 	excess := replica[overlap:]
 	if bytes.HasPrefix(since, excess) { // written and replicated after the crash
 		excess = nil

@@ -4,11 +4,12 @@ package storage
 // node then asks for the log again from the first zero on, and takes from it only the bytes that were zero.
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/codepr/narwhal/internal/lib/filehole"
 )
 
 // holeRange is the part of a log that may have holes. It is empty if there are none.
@@ -18,26 +19,8 @@ func (h holeRange) isEmpty() bool { return h.from >= h.to }
 
 // findHoles returns the range from the first zero to the given size. It starts earlier if the file cannot be read.
 func findHoles(path string, size int64) holeRange {
-	h := holeRange{to: size}
-	f, err := os.Open(path)
-	if err != nil {
-		return h
-	}
-	defer func() { _ = f.Close() }() // opened read-only
-
-	for buffer := make([]byte, min(size, 64<<10)); !h.isEmpty(); {
-		n, err := f.Read(buffer)
-		if i := bytes.IndexByte(buffer[:n], 0); i >= 0 {
-			h.from += int64(i)
-			break
-		}
-
-		h.from += int64(n)
-		if err != nil {
-			break
-		}
-	}
-	return h
+	from, _ := filehole.First(path, size) // fill reports the error
+	return holeRange{from, size}
 }
 
 // fill replaces the zeros at the start of h with data that belongs at offset, and removes that part from h.
@@ -65,12 +48,7 @@ func replaceZeros(f *os.File, offset int64, data []byte) error {
 		return err
 	}
 
-	for i, b := range stored {
-		if b == 0 {
-			stored[i] = data[i]
-		}
-	}
-
+	filehole.Fill(stored, data)
 	_, err := f.WriteAt(stored, offset)
 	return err
 }

@@ -278,17 +278,17 @@ func TestWorkflowRunAfterAChosenCommitCountsAsManual(t *testing.T) {
 	}
 }
 
-// The slower run is of the parent of the head "ab".
+// The slower run is of the parent of the head "ab". Its build has a job of its own, so only the deployment is refused.
 func TestWorkflowRunOfAnOlderCommitNeedsARollback(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	older := env.planAsking(pushOfCommit("", "a"), "workflow_run", runsTests)
 	newer := env.planAsking(pushOfCommit("a", "ab"), "workflow_run", runsTests)
-	follow := func(cause *Build) JobID {
+	follow := func(cause *Build, jobs ...pipeline.Job) JobID {
 		env.run(JobID{Build: cause.ID, Seq: 1}, Passed)
-		return JobID{Build: env.planFollower(linearBranch{"a", "ab"}, deploys).ID, Seq: 1}
+		return JobID{Build: env.planFollower(linearBranch{"a", "ab"}, jobs...).ID, Seq: 1}
 	}
-	env.run(follow(newer), Passed)
-	late := follow(older)
+	env.run(follow(newer, deploys), Passed)
+	late := follow(older, deploys, pipeline.Job{Name: "report"})
 	env.wantRefused(late, "ab")
 	if message := env.job(late).Message; !strings.Contains(message, "commit a is older than ab") {
 		t.Errorf("the message is %q", message)

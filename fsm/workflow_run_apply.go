@@ -158,13 +158,7 @@ func (c *Commit) run() *activity.Run {
 
 // followsOlderRun reports whether b and d both follow runs of one ref, and the commit of b's run was pushed earlier. Such
 // builds can both be of the default branch's head, while their jobs deploy the commit of the run.
-func (b *Build) followsOlderRun(d *Deployment) bool {
-	own, other := b.Commit.run(), d.Run
-	if own == nil || other == nil || own.Ref != other.Ref || own.SHA == other.SHA {
-		return false
-	}
-	return own.PushedAt != 0 && own.PushedAt < other.PushedAt
-}
+func (b *Build) followsOlderRun(d *Deployment) bool { return isOlderRun(b.Commit.run(), d.Run) }
 
 // inheritCause gives a workflow_run the commit and the users of its cause. If one of them has chosen that commit or its
 // time, it counts as manual: its jobs may deploy that commit.

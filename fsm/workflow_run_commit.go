@@ -14,7 +14,7 @@ import (
 )
 
 // returnToRun discards a plan that may deploy a later commit than its run has tested, and queues the plan job j for the
-// tested commit. It reports whether it did.
+// tested commit, unless newer work has replaced that. It reports whether it discarded the plan.
 func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
 	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
@@ -27,6 +27,9 @@ func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	sha := tx.commitOfRun(b, o.History)
 	if sha == b.Commit.SHA {
 		return false
+	}
+	if tx.refuseOlderRun(j, a, o) {
+		return true
 	}
 
 	const format = "%s has moved to %.12s, but this build may deploy, so it is of %.12s, from the run in build %d"
@@ -76,14 +79,17 @@ func (tx *txn) mayDeployAfterRun(b *Build, plan *pipeline.Pipeline) bool {
 
 	for i := range plan.Jobs {
 		j := &Job{Spec: &plan.Jobs[i]}
-		name := j.runName()
-		isFollowed := mayContinue && !slices.Contains(chain, name) &&
-			r.subscriptions().Match(activity.WorkflowRun, activity.Completed, []string{name}, b.Commit.Branch())
+		isFollowed := mayContinue && !slices.Contains(chain, j.runName()) && r.asksForRunOf(j, b.Commit.Branch())
 		if j.Spec.Skip == "" && (j.mayDeploy() || isFollowed) {
 			return true
 		}
 	}
 	return false
+}
+
+// asksForRunOf reports whether a file may ask for the end of j's run on a branch, which is "" for any.
+func (r *Repo) asksForRunOf(j *Job, branch string) bool {
+	return r.subscriptions().Match(activity.WorkflowRun, activity.Completed, []string{j.runName()}, branch)
 }
 
 // commitOfRun returns the commit of the run that b follows, or the last of the commits that belong to the run and

@@ -44,13 +44,13 @@ func (branch linearBranch) historyOf(sha string) *CommitHistory {
 	return history
 }
 
-// planFollower plans the newest build, which follows a run, until it has jobs.
+// planFollower plans the newest build, which follows a run, until it has jobs or has ended.
 func (env trustEnv) planFollower(branch linearBranch, jobs ...pipeline.Job) *Build {
 	env.t.Helper()
 	plan := &pipeline.Pipeline{Jobs: jobs}
 	head, _, _ := strings.Cut(branch[len(branch)-1], " ")
 
-	for b := env.newest(); b.Jobs == 1; b = env.newest() {
+	for b := env.newest(); b.Jobs == 1 && !b.Status.Terminal(); b = env.newest() {
 		env.finishPlan(b.ID, Outcome{Plan: plan, History: branch.historyOf(b.Commit.SHA), Ref: &RefCheck{Head: head}})
 	}
 	return env.newest()
@@ -217,7 +217,7 @@ func TestDeploymentAfterTheRetryOfAnOlderRunNeedsARollback(t *testing.T) {
 		env.passCreating(env.planAsking(retryOfBuild(first, false), "workflow_run", f.test))
 
 		refused := env.planFollower(branch, f.deploy)
-		env.wantJobs(refused.ID, Canceled)
+		env.wantRefusedBuild(refused)
 
 		rollback := retryOfBuild(refused, true)
 		rollback.AddBuild.Key = "rollback"

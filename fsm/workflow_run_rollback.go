@@ -2,11 +2,7 @@ package fsm
 
 // This file decides whether a rollback also applies to the build that follows its run.
 
-import (
-	"slices"
-
-	"github.com/codepr/narwhal/internal/forge/activity"
-)
+import "slices"
 
 // followsRollback reports whether b follows a run that is part of a rollback to a commit of b's own ref.
 func (b *Build) followsRollback() bool {
@@ -31,10 +27,11 @@ func (tx *txn) onlyWaitedForTests(j *Job) bool {
 	}
 
 	r, ok := tx.repos.Get(nameKey(j.Spec.Trigger.Repo))
-	if !ok || len(r.Environments) > 0 && r.subscriptions().Of(activity.WorkflowRun) != nil {
+	if !ok {
 		return false
 	}
 
+	leadsToDeployment := func(j *Job) bool { return j.mayHaveDeployed() || j.Kind == KindRun && r.asksForRunOf(j, "") }
 	jobs := collect(&tx.jobs, j.Downstream.key())
-	return len(jobs) > 0 && !slices.ContainsFunc(jobs, (*Job).mayHaveDeployed) // an archived build has no jobs here
+	return len(jobs) > 0 && !slices.ContainsFunc(jobs, leadsToDeployment) // an archived build has no jobs here
 }

@@ -38,7 +38,9 @@ func TestRollbackOfOneTriggerBeforeARun(t *testing.T) {
 			env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
 			env.must(setProduction(nil))
 			env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/api", Name: "staging", By: "ann"}})
-			env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/deploy", Name: "production", By: "ann"}})
+			if tt.job.Environment != "" {
+				env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/deploy", Name: "production", By: "ann"}})
+			}
 
 			branch := linearBranch{"a", "b"}
 			first := env.planAsking(pushOfCommit("", "a"), "workflow_run", tt.trigger, runsTests)
@@ -55,6 +57,11 @@ func TestRollbackOfOneTriggerBeforeARun(t *testing.T) {
 			env.passTriggering(env.newest(), tt.triggered)
 
 			b := env.planFollower(branch, deploys)
+			if tt.want == Canceled {
+				env.wantRefusedBuild(b)
+				return
+			}
+
 			env.wantCommit(b, "a")
 			env.wantJobs(b.ID, tt.want)
 		})

@@ -46,6 +46,8 @@ func (m *model) plan(b *build) {
 
 	if b.commit.broken {
 		b.unplanned = errored
+	}
+	if b.unplanned != "" {
 		return
 	}
 

@@ -4,7 +4,7 @@ package outcomes
 
 import "slices"
 
-// returnToRun gives a build that may deploy the commit of the run that it follows.
+// returnToRun gives a build that may deploy the commit of the run that it follows, or cancels it if that is outdated.
 func (m *model) returnToRun(b *build) {
 	if b.event != workflowRun || b.commit.broken || !m.followsTestOfRef(b) {
 		return
@@ -27,10 +27,41 @@ func (m *model) returnToRun(b *build) {
 		}
 	}
 
-	if chosen != head {
+	switch {
+	case chosen == head:
+	case m.repeatsNewerBuild(b):
+		b.unplanned = canceled
+		b.isOutdated = true
+	default:
 		b.commit = chosen
 		b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
 	}
+}
+
+// repeatsNewerBuild reports whether the last build with the jobs of b follows a newer run, and b is no rollback.
+func (m *model) repeatsNewerBuild(b *build) bool {
+	if b.planJob().rollbackAt() != 0 {
+		return false
+	}
+
+	jobs := m.jobsOf(b)
+	for _, other := range slices.Backward(m.builds) {
+		if other.event != workflowRun || other.activity.result != "success" || other.activity.cause.ref != b.activity.cause.ref {
+			continue
+		}
+
+		isMissing := func(j *job) bool { return !j.excluded && j.after != onFailure && !other.hasDecided(j) }
+		if other.activity.lowered == b.activity.lowered && !slices.ContainsFunc(jobs, isMissing) {
+			return b.followsOlderRun(other)
+		}
+	}
+	return false
+}
+
+// hasDecided reports whether b has run a job like j, or may still run it whatever other jobs write.
+func (b *build) hasDecided(j *job) bool {
+	own := b.job(j.declared + j.suffix)
+	return own != nil && own.def.Generate == nil && own.status != skipped && own.status != canceled
 }
 
 // followsTestOfRef reports whether b's run has passed on b's ref, or on the commit that was its head at that time.

@@ -1,0 +1,90 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// wantRefusedBuild checks that b was canceled without jobs, and that it names the command that runs it.
+func (env trustEnv) wantRefusedBuild(b *Build) {
+	env.t.Helper()
+	advice := fmt.Sprintf("`narwhal retry %d --rollback`", b.ID)
+	if b.Status != Canceled || b.Jobs != 1 || !strings.Contains(b.Message, advice) {
+		env.t.Errorf("build %d is %s with %d jobs and the message %q, want a refusal", b.ID, b.Status, b.Jobs-1, b.Message)
+	}
+}
+
+// passOutOfOrder passes the run of b and then that of a. The build after b's run has the given jobs, and its first one
+// passes.
+func passOutOfOrder(env trustEnv, f runFormat, jobs ...pipeline.Job) {
+	older := env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName, "docs")
+	env.passCreating(env.askAfter(pushOfCommit("a", "b"), f.test, "ci", pipelineFileName, "docs"))
+
+	newer := env.planFollower(linearBranch{"a", "b"}, jobs...)
+	env.passCreating(newer)
+	env.passCreating(older)
+}
+
+// f.other has no environment, so nothing else keeps it from publishing the older commit.
+func TestBuildAfterAnOlderRunNeedsARollback(t *testing.T) {
+	branch := linearBranch{"a", "b"}
+	onFailure := pipeline.Job{Name: "alert", When: pipeline.When{On: pipeline.OnFailure}, Needs: []string{"docs/site"}}
+
+	for _, f := range runFormats() {
+		for _, jobs := range [][]pipeline.Job{{f.other}, {f.other, f.deploy}, {f.other, onFailure}} {
+			env := newRollbackEnv(t, StateVersion).trustEnv
+			passOutOfOrder(env, f, jobs...)
+
+			refused := env.planFollower(branch, jobs...)
+			env.wantRefusedBuild(refused)
+
+			env.must(retryOfBuild(refused, true))
+			b := env.planFollower(branch, jobs...)
+			env.wantCommit(b, "a")
+			if _, j := env.first(b.ID); j.Status != Queued {
+				t.Errorf("the rollback's first job is %s", j.Status)
+			}
+		}
+	}
+}
+
+// Otherwise no build would deploy that service.
+func TestBuildAfterAnOlderRunKeepsAJobThatTheNewerOneLacks(t *testing.T) {
+	for _, f := range runFormats() {
+		skipped := changed(f.deploy, func(j *pipeline.Job) { j.Skip = "its condition is false" })
+		undecided := changed(f.deploy, func(j *pipeline.Job) {
+			j.Needs = []string{f.other.Name, "slow"}
+			j.Deferred = &pipeline.Deferred{Job: j.Name}
+		})
+
+		for _, jobs := range [][]pipeline.Job{{f.other}, {f.other, skipped}, {f.other, {Name: "slow"}, undecided}} {
+			env := newRollbackEnv(t, StateVersion).trustEnv
+			passOutOfOrder(env, f, jobs...)
+
+			b := env.planFollower(linearBranch{"a", "b"}, f.deploy)
+			env.wantCommit(b, "a")
+			env.wantJobs(b.ID, Queued)
+		}
+	}
+}
+
+func TestRetryOfARunAfterARollbackToIt(t *testing.T) {
+	branch := linearBranch{"a", "b", "c"}
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		first := deployTwice(env, branch, f)
+		env.passCreating(env.planAsking(retryOfBuild(first, true), "workflow_run", f.test))
+		env.passCreating(env.planFollower(branch, f.deploy))
+
+		again := retryOfBuild(first, false)
+		again.AddBuild.Key = "again"
+		env.passCreating(env.planAsking(again, "workflow_run", f.test))
+
+		b := env.planFollower(branch, f.deploy)
+		env.wantCommit(b, "a")
+		env.wantJobs(b.ID, Queued)
+	}
+}

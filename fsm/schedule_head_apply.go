@@ -70,10 +70,15 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 
 // planAgain ends the attempt of a plan job with a message instead of its outcome, and queues the job for another commit.
 func (tx *txn) planAgain(j *Job, a *Attempt, o Outcome, sha, message string) {
-	next := *tx.buildOf(j)
 	end := o.discarded(CauseReplaced, message)
 	tx.recordEnd(j, a, &end)
+	tx.changeCommit(tx.buildOf(j), sha)
+	tx.queue(j)
+}
 
+// changeCommit gives another commit of its ref to a build that has no jobs yet.
+func (tx *txn) changeCommit(b *Build, sha string) {
+	next := *b
 	next.RefState = RefCurrent
 	next.Commit.SHA = sha
 	next.Commit.Message = "" // the plan job reads the text
@@ -81,7 +86,6 @@ func (tx *txn) planAgain(j *Job, a *Attempt, o Outcome, sha, message string) {
 	next.Commit.PushedBy = "" // that was of the old commit
 	next.Commit.PushedBy = tx.pushedBy(&next)
 	tx.putBuild(&next)
-	tx.queue(j)
 }
 
 // discarded returns a canceled outcome that keeps only the log of o.

@@ -28,7 +28,7 @@ func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	if sha == b.Commit.SHA {
 		return false
 	}
-	if tx.refuseOlderRun(j, a, o) {
+	if tx.refuseOlderRun(j, a, o, sha) {
 		return true
 	}
 

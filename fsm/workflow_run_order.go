@@ -12,8 +12,8 @@ import (
 )
 
 // refuseOlderRun cancels the plan job j if the last build with the jobs of its plan has followed the run of a later push.
-// It reports whether it did.
-func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome) bool {
+// It reports whether it did. The build then has the commit sha, so that no retry gets the head.
+func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, sha string) bool {
 	b := tx.buildOf(j)
 	last := tx.lastFollowerWith(b.Commit, o.Plan)
 	if last == nil || tx.rollbackOf(j) != nil || !isOlderRun(b.Commit.run(), last.Commit.run()) {
@@ -26,6 +26,7 @@ func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome) bool {
 
 	end := o.discarded(CauseRejected, notDeployed+message)
 	tx.recordEnd(j, a, &end)
+	tx.changeCommit(b, sha)
 	tx.endJob(j, end)
 	return true
 }

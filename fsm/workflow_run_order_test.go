@@ -40,6 +40,7 @@ func TestBuildAfterAnOlderRunNeedsARollback(t *testing.T) {
 
 			refused := env.planFollower(branch, jobs...)
 			env.wantRefusedBuild(refused)
+			env.wantCommit(refused, "a") // the retry of an archived build keeps its commit
 
 			env.must(retryOfBuild(refused, true))
 			b := env.planFollower(branch, jobs...)

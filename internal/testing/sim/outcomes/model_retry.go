@@ -16,9 +16,6 @@ func (m *model) retry(b *build, j *job, e *event) bool {
 			again.old = b.commit != m.git.heads[b.ref]
 		}
 		again.needed = nil
-		if b.isOutdated {
-			m.returnToRun(again)
-		}
 		m.plan(again)
 		return true
 	}

@@ -27,15 +27,16 @@ func (m *model) returnToRun(b *build) {
 		}
 	}
 
-	switch {
-	case chosen == head:
-	case m.repeatsNewerBuild(b):
+	if chosen == head {
+		return
+	}
+
+	if m.repeatsNewerBuild(b) {
 		b.unplanned = canceled
 		b.isOutdated = true
-	default:
-		b.commit = chosen
-		b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
 	}
+	b.commit = chosen
+	b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
 }
 
 // repeatsNewerBuild reports whether the last build with the jobs of b follows a newer run, and b is no rollback.

@@ -20,13 +20,16 @@ func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
 		return false
 	}
-	if !tx.followsTestOfRef(b) || !tx.mayDeployAfterRun(b, o.Plan) {
+	if !tx.mayDeployAfterRun(b, o.Plan) {
 		return false
 	}
 
-	sha := tx.commitOfRun(b, o.History)
+	sha := b.Commit.SHA
+	if tx.followsTestOfRef(b) {
+		sha = tx.commitOfRun(b, o.History)
+	}
 	if sha == b.Commit.SHA {
-		return false
+		return tx.retriesRefusal(b) && tx.refuseOlderRun(j, a, o, sha)
 	}
 	if tx.refuseOlderRun(j, a, o, sha) {
 		return true

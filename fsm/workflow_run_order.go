@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -24,7 +25,7 @@ func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, sha string) bool {
 		"to roll back, run `narwhal retry %d --rollback`"
 	message := fmt.Sprintf(format, b.Commit.run().SHA, last.Commit.run().SHA, last.ID, b.ID)
 
-	end := o.discarded(CauseRejected, notDeployed+message)
+	end := o.discarded(CauseReplaced, notDeployed+message)
 	tx.recordEnd(j, a, &end)
 	tx.changeCommit(b, sha)
 	tx.endJob(j, end)
@@ -50,18 +51,20 @@ func (tx *txn) lastFollowerWith(c Commit, plan *pipeline.Pipeline) *Build {
 	it := tx.builds.Root().ReverseIterator()
 	for _, b, ok := it.Previous(); ok && b.ID > BuildID(own.PushedAt); _, b, ok = it.Previous() {
 		run := b.Commit.run()
-		if run == nil || b.Commit.Repo != c.Repo || run.Ref != own.Ref || run.Protected != own.Protected {
+		if run == nil || b.Jobs == 1 || b.Commit.Repo != c.Repo || run.Conclusion != activity.Success {
 			continue
 		}
-		if run.Conclusion == activity.Success && tx.hasJobsOf(b, plan) {
+
+		isLikeOwn := run.Ref == own.Ref && run.Protected == own.Protected && slices.Equal(run.Chain, own.Chain)
+		if isLikeOwn && tx.hasJobsOf(b, plan) {
 			return b
 		}
 	}
 	return nil
 }
 
-// hasJobsOf reports whether b has run, or may still run, each job that a plan has for a success. A job that depends on
-// outputs counts only once they are known, because they may select another service.
+// hasJobsOf reports whether b has run, or may still run, each job of a plan that may publish a service. A job that
+// depends on outputs counts only once they are known, because they may select another service.
 func (tx *txn) hasJobsOf(b *Build, plan *pipeline.Pipeline) bool {
 	names := make(map[string]bool)
 	for _, j := range collect(&tx.jobs, b.ID.key()) {
@@ -71,7 +74,27 @@ func (tx *txn) hasJobsOf(b *Build, plan *pipeline.Pipeline) bool {
 		}
 	}
 
-	return !slices.ContainsFunc(plan.Jobs, func(j pipeline.Job) bool {
-		return j.Skip == "" && j.When.On != pipeline.OnFailure && !names[j.Name]
-	})
+	for i := range plan.Jobs {
+		if j := (&Job{Spec: &plan.Jobs[i]}); j.mayPublish() && !names[j.Spec.Name] {
+			return false
+		}
+	}
+	return true
+}
+
+// mayPublish reports whether j runs after a success, and is not just a report or clean-up that also follows a failure.
+func (j *Job) mayPublish() bool {
+	afterSuccess := j.Spec.When.On != pipeline.OnFailure
+	afterFailure := j.Spec.When.On != pipeline.OnSuccess
+	if w := j.workflow(); w != nil {
+		afterSuccess = runsAfterSuccess(w)
+		afterFailure = w.RunsIf&jobspec.Failed != 0
+	}
+	return j.Spec.Skip == "" && afterSuccess && (!afterFailure || j.mayDeploy())
+}
+
+// retriesRefusal reports whether b retries a build that follows a passed run, and was canceled before it had jobs.
+func (tx *txn) retriesRefusal(b *Build) bool {
+	retried, ok := tx.builds.Get(b.RetryOf.key())
+	return ok && retried.Jobs == 1 && retried.Status == Canceled && b.Commit.run().Conclusion == activity.Success
 }

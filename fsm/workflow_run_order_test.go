@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -31,9 +32,13 @@ func passOutOfOrder(env trustEnv, f runFormat, jobs ...pipeline.Job) {
 // f.other has no environment, so nothing else keeps it from publishing the older commit.
 func TestBuildAfterAnOlderRunNeedsARollback(t *testing.T) {
 	branch := linearBranch{"a", "b"}
-	onFailure := pipeline.Job{Name: "alert", When: pipeline.When{On: pipeline.OnFailure}, Needs: []string{"docs/site"}}
-
 	for _, f := range runFormats() {
+		onFailure := changed(f.deploy, afterJobs(f.other.Name))
+		onFailure.When.On = pipeline.OnFailure
+		if f.other.Workflow != nil {
+			onFailure = workflowJob("docs/alert", afterJobs(f.other.Name), func(j *pipeline.Job) { j.Workflow.RunsIf = jobspec.Failed })
+		}
+
 		for _, jobs := range [][]pipeline.Job{{f.other}, {f.other, f.deploy}, {f.other, onFailure}} {
 			env := newRollbackEnv(t, StateVersion).trustEnv
 			passOutOfOrder(env, f, jobs...)
@@ -42,7 +47,13 @@ func TestBuildAfterAnOlderRunNeedsARollback(t *testing.T) {
 			env.wantRefusedBuild(refused)
 			env.wantCommit(refused, "a") // the retry of an archived build keeps its commit
 
-			env.must(retryOfBuild(refused, true))
+			env.must(retryOfBuild(refused, false))
+			env.wantRefusedBuild(env.planFollower(branch, jobs...))
+
+			rollback := retryOfBuild(refused, true)
+			rollback.AddBuild.Key = "rollback"
+			env.must(rollback)
+
 			b := env.planFollower(branch, jobs...)
 			env.wantCommit(b, "a")
 			if _, j := env.first(b.ID); j.Status != Queued {
@@ -69,6 +80,24 @@ func TestBuildAfterAnOlderRunKeepsAJobThatTheNewerOneLacks(t *testing.T) {
 			env.wantCommit(b, "a")
 			env.wantJobs(b.ID, Queued)
 		}
+	}
+}
+
+// One job can deploy the service that its run names.
+func TestBuildAfterAnOlderRunOfAnotherWorkflow(t *testing.T) {
+	branch := linearBranch{"a", "b"}
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		older := env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test)
+		env.passCreating(env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.other))
+
+		generic := workflowJob("cd/publish")
+		env.passCreating(env.planFollower(branch, generic))
+		env.passCreating(older)
+
+		b := env.planFollower(branch, generic)
+		env.wantCommit(b, "a")
+		env.wantJobs(b.ID, Queued)
 	}
 }
 

@@ -94,8 +94,6 @@ type build struct {
 
 	interrupted bool // it was unfinished or due at a restore, or follows from such a build
 
-	isOutdated bool // see repeatsNewerBuild
-
 	jobs      []*job
 	unplanned status // the status of a build without jobs
 	canceled  bool

@@ -62,8 +62,6 @@ func (b *build) update() {
 		return !b.has(func(j *job) bool { return j.status.open() && j.topGroup && j.groupName() == group })
 	})
 	switch {
-	case b.isOutdated:
-		b.outcome, b.result = canceled, skipped
 	case b.unplanned != "":
 		b.outcome, b.result = b.unplanned, b.unplanned
 	case b.has((*job).active):

@@ -16,6 +16,9 @@ func (m *model) retry(b *build, j *job, e *event) bool {
 			again.old = b.commit != m.git.heads[b.ref]
 		}
 		again.needed = nil
+		if b.event == workflowRun && b.unplanned == canceled && m.repeatsNewerBuild(again) {
+			again.unplanned = canceled
+		}
 		m.plan(again)
 		return true
 	}

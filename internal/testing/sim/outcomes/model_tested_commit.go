@@ -33,7 +33,6 @@ func (m *model) returnToRun(b *build) {
 
 	if m.repeatsNewerBuild(b) {
 		b.unplanned = canceled
-		b.isOutdated = true
 	}
 	b.commit = chosen
 	b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
@@ -47,16 +46,26 @@ func (m *model) repeatsNewerBuild(b *build) bool {
 
 	jobs := m.jobsOf(b)
 	for _, other := range slices.Backward(m.builds) {
-		if other.event != workflowRun || other.activity.result != "success" || other.activity.cause.ref != b.activity.cause.ref {
+		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(b.activity) {
 			continue
 		}
 
-		isMissing := func(j *job) bool { return !j.excluded && j.after != onFailure && !other.hasDecided(j) }
-		if other.activity.lowered == b.activity.lowered && !slices.ContainsFunc(jobs, isMissing) {
+		isMissing := func(j *job) bool { return j.mayPublish() && !other.hasDecided(j) }
+		if !slices.ContainsFunc(jobs, isMissing) {
 			return b.followsOlderRun(other)
 		}
 	}
 	return false
+}
+
+// isLike reports whether two runs have the same workflows, ref, trust and result.
+func (o *occurrence) isLike(other *occurrence) bool {
+	sameRun := o.cause.ref == other.cause.ref && slices.Equal(o.chain, other.chain)
+	return sameRun && o.lowered == other.lowered && o.result == other.result
+}
+
+func (j *job) mayPublish() bool {
+	return !j.excluded && (j.after == "" || j.after == always && j.mayDeploy())
 }
 
 // hasDecided reports whether b has run a job like j, or may still run it whatever other jobs write.

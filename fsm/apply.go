@@ -79,6 +79,7 @@ type txn struct {
 	dirtyBuilds []BuildID // builds that updateAwaitingApproval must check
 	newHolders  []BuildID // builds whose wait for a workflow's group has ended in this command
 	dirtyRepos  []string  // repositories that checkDeployments must check
+	afterRuns   []JobID   // queued jobs that refuseRepeatedJobs must check
 	dirtyRuns   []runID   // runs that startWorkflowRuns must check
 	changedRuns []BuildID // builds that updateRuns must check
 	endedJobs   []JobID   // jobs that updateBranch must record

@@ -21,6 +21,9 @@ func (tx *txn) queue(j *Job) {
 	if j.Environment() != "" && tx.version >= stateversion.SafeDefaults && !slices.Contains(tx.dirtyRepos, j.Repo) {
 		tx.recheckDeployments(j.Repo) // it may be a rollback, or precede a queued one
 	}
+	if j.Kind == KindRun && tx.buildOf(j).Commit.run() != nil {
+		tx.afterRuns = append(tx.afterRuns, j.ID)
+	}
 
 	j.Status = Queued
 	j.Sized, j.MemoryLimit = tx.autoResources(j)

@@ -207,7 +207,7 @@ func (tx *txn) recheckDeployments(repo string) {
 // checkDeployments checks the queued and running deployments of the repositories in which an environment or a ref has
 // changed since the last call. Ending a job can start or end further deployments.
 func (tx *txn) checkDeployments() {
-	for len(tx.dirtyRepos) > 0 {
+	for tx.refuseRepeatedJobs(); len(tx.dirtyRepos) > 0; tx.refuseRepeatedJobs() {
 		repo := tx.dirtyRepos[0]
 		tx.dirtyRepos = tx.dirtyRepos[1:]
 		var ids []JobID

@@ -125,6 +125,8 @@ func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
 func (u branchUpdate) newRerun(j *Job) *rerun {
 	r := &rerun{Result: newJobRecord(u.build, u.at.Build, j), At: u.at, Changes: pipeline.Changes{All: true}}
 	r.Result.Message = ""
+	r.Result.setGroups(j, u.jobs)
+	r.Result.Groups = nil // only the name of its workflow or pipeline is needed
 	r.Refused = j.Status == Errored && j.StartedAt.IsZero()
 	r.Gated = u.isOrNeeds(j, (*Job).mayNeedApproval)
 	if u.isPush() && j.ID.Seq != 0 {

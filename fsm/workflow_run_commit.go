@@ -29,7 +29,7 @@ func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 		sha = tx.commitOfRun(b, o.History)
 	}
 	if sha == b.Commit.SHA {
-		return tx.retriesRefusal(b) && tx.refuseOlderRun(j, a, o, sha)
+		return tx.refuseUntestedHead(j, a, o) || tx.retriesRefusal(b) && tx.refuseOlderRun(j, a, o, sha)
 	}
 	if tx.refuseOlderRun(j, a, o, sha) {
 		return true
@@ -80,8 +80,7 @@ func (tx *txn) mayDeployAfterRun(b *Build, plan *pipeline.Pipeline) bool {
 	chain := b.Commit.run().Chain
 	mayContinue := ok && len(chain) < maxRunChain
 
-	for i := range plan.Jobs {
-		j := &Job{Spec: &plan.Jobs[i]}
+	for _, j := range jobsOfPlan(b, plan.Jobs) {
 		isFollowed := mayContinue && !slices.Contains(chain, j.runName()) && r.asksForRunOf(j, b.Commit.Branch())
 		if j.Spec.Skip == "" && (j.mayDeploy() || isFollowed) {
 			return true

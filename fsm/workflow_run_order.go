@@ -5,6 +5,7 @@ package fsm
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -12,24 +13,69 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// refuseOlderRun cancels the plan job j if the last build with the jobs of its plan has followed the run of a later push.
-// It reports whether it did. The build then has the commit sha, so that no retry gets the head.
+// refuseOlderRun cancels the plan job j if a build of newer work has all jobs of its plan, and reports whether it did. The
+// build then has the commit sha, so that no retry gets the head.
 func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, sha string) bool {
 	b := tx.buildOf(j)
-	last := tx.lastFollowerWith(b.Commit, o.Plan)
-	if last == nil || tx.rollbackOf(j) != nil || !isOlderRun(b.Commit.run(), last.Commit.run()) {
+	newer := tx.newerFollower(j, jobsOfPlan(b, o.Plan.Jobs), tx.nextBuild)
+	if newer == nil {
 		return false
 	}
 
-	const format = "the run's commit %.10s is older than %.10s, which build %d follows with the same jobs; " +
-		"to roll back, run `narwhal retry %d --rollback`"
-	message := fmt.Sprintf(format, b.Commit.run().SHA, last.Commit.run().SHA, last.ID, b.ID)
-
-	end := o.discarded(CauseReplaced, notDeployed+message)
+	end := o.discarded(CauseReplaced, b.olderRunMessage(newer, fmt.Sprint(b.ID)))
 	tx.recordEnd(j, a, &end)
 	tx.changeCommit(b, sha)
 	tx.endJob(j, end)
 	return true
+}
+
+// refuseRepeatedJobs cancels each newly queued job of a late build if a build of newer work has it, and all jobs that
+// depend on it. The late build still runs because it has other jobs, which may deploy another service.
+func (tx *txn) refuseRepeatedJobs() {
+	for ; len(tx.afterRuns) > 0; tx.afterRuns = tx.afterRuns[1:] {
+		j, ok := tx.jobs.Get(tx.afterRuns[0].key())
+		if !ok || j.Status != Queued || j.Environment() != "" || !j.mayPublish() || !tx.hasReturned(tx.buildOf(j)) {
+			continue
+		}
+
+		if newer := tx.newerFollower(j, tx.withDependents(j), j.ID.Build); newer != nil {
+			message := tx.buildOf(j).olderRunMessage(newer, j.ID.String())
+			tx.endJob(new(*j), refusedOutcome(message))
+		}
+	}
+}
+
+// olderRunMessage explains why newer keeps b, or a job of it, from running. id is that of b or of the job.
+func (b *Build) olderRunMessage(newer *Build, id string) string {
+	own, other := b.Commit.run(), newer.Commit.run()
+	cause := fmt.Sprintf("the run's commit %.10s is older than %.10s, which build %d follows", own.SHA, other.SHA, newer.ID)
+	if !isOlderRun(own, other) {
+		cause = fmt.Sprintf("build %d is a later rollback to %.10s", newer.ID, other.SHA)
+	}
+	return fmt.Sprintf("%s%s with the same jobs; to deploy this commit anyway, run `narwhal retry %s --rollback`",
+		notDeployed, cause, id)
+}
+
+// hasReturned reports whether b, or the build that it retries, has left the head for the commit of its run.
+func (tx *txn) hasReturned(b *Build) bool {
+	plan, ok := tx.jobs.Get(JobID{Build: originOf(tx.builds.Get, b)}.key())
+	return ok && slices.ContainsFunc(plan.Attempts, func(a Attempt) bool { return a.Cause == CauseReplaced })
+}
+
+// withDependents returns j and the jobs that depend on it, also through others.
+func (tx *txn) withDependents(j *Job) []*Job {
+	rest := collect(&tx.jobs, j.ID.Build.key())
+	found := []*Job{j}
+	for i := 0; i < len(found); i++ {
+		rest = slices.DeleteFunc(rest, func(other *Job) bool {
+			depends := slices.Contains(other.Needs, found[i].ID.Seq)
+			if depends {
+				found = append(found, other.declared())
+			}
+			return depends
+		})
+	}
+	return found
 }
 
 // isOlderRun reports whether two runs are of one ref, and the commit of the first was pushed earlier. Each may be nil.
@@ -40,32 +86,62 @@ func isOlderRun(own, other *activity.Run) bool {
 	return own.PushedAt != 0 && own.PushedAt < other.PushedAt
 }
 
-// lastFollowerWith returns the newest build that has the jobs of a plan for c, and follows a passed run like that of c. It
-// returns nil if there is none since the push of that run.
-func (tx *txn) lastFollowerWith(c Commit, plan *pipeline.Pipeline) *Build {
-	own := c.run()
-	if own.PushedAt == 0 {
-		return nil
-	}
+// newerFollower returns a build below an ID that has the given jobs, and whose work j must not replace, or nil. As in an
+// environment, that is a rollback that was requested after j began, or a later push that j's rollback does not cover.
+func (tx *txn) newerFollower(j *Job, jobs []*Job, below BuildID) *Build {
+	b, rollback := tx.buildOf(j), tx.rollbackOf(j)
+	own := b.Commit.run()
 
-	it := tx.builds.Root().ReverseIterator()
-	for _, b, ok := it.Previous(); ok && b.ID > BuildID(own.PushedAt); _, b, ok = it.Previous() {
-		run := b.Commit.run()
-		if run == nil || b.Jobs == 1 || b.Commit.Repo != c.Repo || run.Conclusion != activity.Success {
+	for other := range tx.followersLike(b, below) {
+		if !tx.hasJobs(other, jobs) {
 			continue
 		}
 
-		isLikeOwn := run.Ref == own.Ref && run.Protected == own.Protected && slices.Equal(run.Chain, own.Chain)
-		if isLikeOwn && tx.hasJobsOf(b, plan) {
-			return b
+		run := other.Commit.run()
+		isCovered := rollback != nil && other.began().precedes(rollback.At)
+		if isOlderRun(own, run) && !isCovered {
+			return other
+		}
+
+		theirs := rollbackOf(tx.jobs.Get, other, &Job{})
+		switch {
+		case theirs == nil:
+		case run.SHA != own.SHA && tx.beginningOf(j).precedes(theirs.At):
+			return other
+		default: // it has replaced the earlier builds
+			return nil
 		}
 	}
 	return nil
 }
 
-// hasJobsOf reports whether b has run, or may still run, each job of a plan that may publish a service. A job that
-// depends on outputs counts only once they are known, because they may select another service.
-func (tx *txn) hasJobsOf(b *Build, plan *pipeline.Pipeline) bool {
+// followersLike yields the builds below an ID that have jobs and follow a passed run like that of b, the newest first. It
+// stops at the push of b's run.
+func (tx *txn) followersLike(b *Build, below BuildID) iter.Seq[*Build] {
+	own := b.Commit.run()
+	return func(yield func(*Build) bool) {
+		if own.PushedAt == 0 {
+			return
+		}
+
+		it := tx.builds.Root().ReverseIterator()
+		for _, other, ok := it.Previous(); ok && other.ID > BuildID(own.PushedAt); _, other, ok = it.Previous() {
+			run := other.Commit.run()
+			if run == nil || other.ID >= below || other.Jobs == 1 || other.Commit.Repo != b.Commit.Repo {
+				continue
+			}
+
+			isLike := run.Ref == own.Ref && run.Protected == own.Protected && slices.Equal(run.Chain, own.Chain)
+			if isLike && run.Conclusion == activity.Success && !yield(other) {
+				return
+			}
+		}
+	}
+}
+
+// hasJobs reports whether b has run, or may still run, each of the jobs that may publish a service. A job that depends on
+// outputs counts only once they are known, because they may select another service.
+func (tx *txn) hasJobs(b *Build, jobs []*Job) bool {
 	names := make(map[string]bool)
 	for _, j := range collect(&tx.jobs, b.ID.key()) {
 		isDecided := j.Kind == KindRun && j.Spec.Deferred == nil && j.Spec.Generate == nil
@@ -74,12 +150,7 @@ func (tx *txn) hasJobsOf(b *Build, plan *pipeline.Pipeline) bool {
 		}
 	}
 
-	for i := range plan.Jobs {
-		if j := (&Job{Spec: &plan.Jobs[i]}); j.mayPublish() && !names[j.Spec.Name] {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(jobs, func(j *Job) bool { return j.mayPublish() && !names[j.Spec.Name] })
 }
 
 // mayPublish reports whether j runs after a success, and is not just a report or clean-up that also follows a failure.

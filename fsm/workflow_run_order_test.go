@@ -118,3 +118,65 @@ func TestRetryOfARunAfterARollbackToIt(t *testing.T) {
 		env.wantJobs(b.ID, Queued)
 	}
 }
+
+func TestBuildAfterARunThatBeganBeforeARollback(t *testing.T) {
+	branch := linearBranch{"a", "b", "c"}
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		first := env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test)
+		env.passCreating(first)
+		env.passCreating(env.planFollower(branch[:1], f.other))
+
+		late := env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test)
+		env.planAsking(pushOfCommit("b", "c"), "workflow_run", f.test)
+		env.passCreating(env.planAsking(retryOfBuild(first, true), "workflow_run", f.test))
+		env.passCreating(env.planFollower(branch, f.other))
+
+		env.passCreating(late)
+		env.wantRefusedBuild(env.planFollower(branch, f.other))
+	}
+}
+
+func TestRollbackWhoseRunEndsAfterThatOfANewPush(t *testing.T) {
+	branch := linearBranch{"a", "b"}
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		first := env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test)
+		env.passCreating(first)
+		env.passCreating(env.planFollower(branch[:1], f.other))
+
+		rollback := env.planAsking(retryOfBuild(first, true), "workflow_run", f.test)
+		env.passCreating(env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test))
+		env.passCreating(env.planFollower(branch, f.other))
+
+		env.passCreating(rollback)
+		env.wantRefusedBuild(env.planFollower(branch, f.other))
+	}
+}
+
+// The newer build has skipped the second service, so the late one runs that and what it needs.
+func TestBuildAfterAnOlderRunDoesNotRepeatAJobOfTheNewerOne(t *testing.T) {
+	for _, f := range runFormats() {
+		named := func(name string, needs ...string) pipeline.Job {
+			return changed(f.other, func(j *pipeline.Job) { j.Name, j.Needs = "docs/"+name, needs })
+		}
+		changes, first, second := named("changes"), named("first", "docs/changes"), named("second", "docs/changes")
+
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		passOutOfOrder(env, f, changes, first, changed(second, func(j *pipeline.Job) { j.Skip = "its condition is false" }))
+
+		b := env.planFollower(linearBranch{"a", "b"}, changes, first, second)
+		env.passCreating(b)
+		env.wantJobs(b.ID, Passed, Canceled, Queued)
+
+		refused, _ := env.Job(JobID{Build: b.ID, Seq: 2})
+		if advice := fmt.Sprintf("`narwhal retry %s --rollback`", refused.ID); !strings.Contains(refused.Message, advice) {
+			t.Errorf("the message is %q, want %s", refused.Message, advice)
+		}
+
+		rollback := retryOfBuild(b, true)
+		rollback.AddBuild.RetryJob = refused.ID.Seq
+		env.must(rollback)
+		env.wantJobs(b.ID, Passed, Queued, Queued)
+	}
+}

@@ -137,7 +137,7 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 	for _, step := range steps {
 		uses, _ := jobspec.ParseUses(step.Uses)
 		_, isHosted := p.hosted(f, &step)
-		if uses.Repo != "" && !isHosted && !workflow.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
+		if uses.Repo != "" && !isHosted && !jobspec.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
 			lookups.Go(func() error {
 				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
 				return nil
@@ -198,7 +198,7 @@ func (p *pinner) pinStep(ctx context.Context, f frame, step *workflow.Step) erro
 		return p.walkLocal(ctx, f, step, uses.Path)
 	case uses.Self:
 		return p.pinSelf(ctx, f, step, uses.Path)
-	case workflow.IsCheckout(step.Uses) && p.planCheckout(ctx, f, step, uses):
+	case jobspec.IsCheckout(step.Uses) && p.planCheckout(ctx, f, step, uses):
 		return nil
 	}
 	return p.pinRemote(ctx, f, step, uses)

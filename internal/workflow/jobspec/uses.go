@@ -37,6 +37,12 @@ func ParseUses(text string) (Uses, error) {
 	return uses, nil
 }
 
+// IsCheckout reports whether a step uses actions/checkout, from any host and in any version.
+func IsCheckout(uses string) bool {
+	u, err := ParseUses(uses)
+	return err == nil && strings.EqualFold(u.Repo, "actions/checkout") && u.Path == ""
+}
+
 func parseUses(text string) (u Uses, err error) {
 	switch {
 	case strings.ContainsFunc(text, unicode.IsControl):

@@ -86,7 +86,7 @@ func checkUses(s *jobspec.ActionSettings, file, text string) error {
 	switch {
 	case uses.Docker != "":
 		return allowlist.CheckImage(s, uses.Docker)
-	case uses.Repo == "" || isHosted || workflow.IsCheckout(text) || dockerinputs.ActionOf(text) != "":
+	case uses.Repo == "" || isHosted || jobspec.IsCheckout(text) || dockerinputs.ActionOf(text) != "":
 		return nil
 	}
 

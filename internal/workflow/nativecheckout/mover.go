@@ -11,7 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
@@ -38,7 +38,7 @@ var knownInputs = strings.Fields(`repository ref token ssh-key ssh-known-hosts s
 
 // Run implements steps.Hooks.Native. It prefers a staged checkout, then the action, and then the job's git.
 func (m *Mover) Run(ctx context.Context, step *steps.NativeStep) (handled bool, err error) {
-	if !workflow.IsCheckout(step.Uses) {
+	if !jobspec.IsCheckout(step.Uses) {
 		return false, nil
 	}
 	m.mu.Lock()

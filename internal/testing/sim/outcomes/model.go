@@ -60,6 +60,7 @@ type model struct {
 	hasReadMain bool     // a valid file of appRepo's main branch was planned
 	ended       []*job   // since the last startWorkflowRuns
 	unplanned   []*build // of activities
+	enqueued    []*job   // since the last refuseOlder
 }
 
 type environment struct{ repo, name string }
@@ -96,6 +97,7 @@ type build struct {
 
 	jobs      []*job
 	unplanned status // the status of a build without jobs
+	returned  bool   // it has left the head for the commit of its run
 	canceled  bool
 	slots     []string // the top-level groups in which it holds a slot
 	upstream  *job     // the trigger that started it

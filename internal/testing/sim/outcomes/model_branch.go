@@ -32,6 +32,7 @@ type branchJob struct {
 // rerun describes a failure, or the deployment of an older commit.
 type rerun struct {
 	at              *build
+	job             *job
 	status          status // empty unless it is a failure
 	endedAt         int
 	changes         pending
@@ -199,7 +200,7 @@ func (s *branchState) recordRepair(r *rerun, b *build) {
 
 func (m *model) newRerun(s *branchState, j *job) *rerun {
 	e := s.jobs[j.name]
-	r := &rerun{at: j.build, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
+	r := &rerun{at: j.build, job: j, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
 	isGate := func(j *job) bool { return !j.isPlan() && (j.needsApproval() || j.def.Trigger) }
 	r.gated = isGate(j) || j.dependsOn(isGate)
 	if j.event == doPush {

@@ -44,6 +44,7 @@ func (m *model) needsRollback(j *job) bool {
 
 // refuseOlder refuses the queued jobs that need a rollback.
 func (m *model) refuseOlder() {
+	m.refuseRepeatedJobs()
 	for _, j := range m.openJobs() {
 		if j.status == queued && m.needsRollback(j) {
 			m.refuse(j)

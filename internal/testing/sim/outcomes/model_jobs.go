@@ -146,6 +146,7 @@ func (m *model) enqueue(j *job) {
 		return
 	}
 	j.status, j.released = queued, true
+	m.enqueued = append(m.enqueued, j)
 	if j.survivor && j.needsConfirmation() {
 		j.hold()
 	}

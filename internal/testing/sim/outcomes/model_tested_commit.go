@@ -4,9 +4,9 @@ package outcomes
 
 import "slices"
 
-// returnToRun gives a build that may deploy the commit of the run that it follows, or cancels it if that is outdated.
+// returnToRun gives a build that may deploy the commit of the run that it follows, or ends it if its commit is outdated or untested.
 func (m *model) returnToRun(b *build) {
-	if b.event != workflowRun || b.commit.broken || !m.followsTestOfRef(b) {
+	if b.event != workflowRun || b.commit.broken {
 		return
 	}
 
@@ -15,6 +15,15 @@ func (m *model) returnToRun(b *build) {
 		return
 	}
 
+	if m.followsTestOfRef(b) {
+		m.leaveHead(b)
+	}
+	if b.unplanned == "" && m.followsOtherCommit(b) && m.lacksPass(b) {
+		b.unplanned = errored
+	}
+}
+
+func (m *model) leaveHead(b *build) {
 	tested := b.activity.cause.commit
 	head, chosen := b.commit, b.commit
 	for c := head; c != tested; c = c.parent {
@@ -34,25 +43,86 @@ func (m *model) returnToRun(b *build) {
 	if m.repeatsNewerBuild(b) {
 		b.unplanned = canceled
 	}
-	b.commit = chosen
+	b.commit, b.returned = chosen, true
 	b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
 }
 
-// repeatsNewerBuild reports whether the last build with the jobs of b follows a newer run, and b is no rollback.
+// followsOtherCommit reports whether a passed run has led to b, and the chain began with a commit that is not of b's ref.
+func (m *model) followsOtherCommit(b *build) bool {
+	first := b.source.build
+	if len(b.activity.chain) > 1 && first.ref != b.ref {
+		return b.activity.result == "success" && first.commit != b.commit
+	}
+	return b.activity.result == "success" && b.activity.cause.commit != b.commit && !m.followsTestOfRef(b)
+}
+
+// lacksPass reports whether the first pipeline of b's chain has failed for a push to b's branch. After the run of a tag, it
+// must also have ended for b's commit.
+func (m *model) lacksPass(b *build) bool {
+	isTest := func(j *job) bool {
+		return j.event == doPush && (j.name == firstPlan || j.pipeline.runName() == b.activity.chain[0])
+	}
+	for _, e := range m.branch(b.ref).jobs {
+		if e.rerun != nil && e.rerun.status != "" && isTest(e.rerun.job) {
+			return true
+		}
+	}
+
+	pushes := slices.DeleteFunc(slices.Clone(m.builds), func(other *build) bool {
+		return other.event != doPush || other.ref != b.ref || other.commit != b.commit || other.offRef
+	})
+	needsEnd := b.source.build.ref.isTag()
+	last := lastResults(pushes, nil)
+	for _, j := range last {
+		if isTest(j) && (j.hasFailed() || needsEnd && j.status == canceled) {
+			return true
+		}
+	}
+
+	isOpen := func(j *job) bool { return isTest(j) && j.status.open() && !j.isBehindApproval() && last[j.name] == nil }
+	return needsEnd && slices.ContainsFunc(pushes, func(push *build) bool { return push.has(isOpen) })
+}
+
 func (m *model) repeatsNewerBuild(b *build) bool {
-	if b.planJob().rollbackAt() != 0 {
+	return m.repeats(b.planJob(), m.jobsOf(b), m.builds)
+}
+
+func (m *model) refuseRepeatedJobs() {
+	for ; len(m.enqueued) > 0; m.enqueued = m.enqueued[1:] {
+		if j := m.enqueued[0]; j.status == queued && m.repeatsNewerJob(j) {
+			j.refused = true
+			m.end(j, canceled, byRejection)
+		}
+	}
+}
+
+// repeatsNewerJob reports whether j is in a late build, and an earlier build has it and its dependents for newer work.
+func (m *model) repeatsNewerJob(j *job) bool {
+	if !j.origin().returned || j.kind != runsSteps || j.def.Environment != "" || !j.mayPublish() {
 		return false
 	}
 
-	jobs := m.jobsOf(b)
-	for _, other := range slices.Backward(m.builds) {
-		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(b.activity) {
+	isOwn := func(other *job) bool { return other == j }
+	jobs := slices.DeleteFunc(slices.Clone(j.jobs), func(other *job) bool { return !other.dependsOn(isOwn) })
+	return m.repeats(j, append(jobs, j), m.builds[:j.id-1])
+}
+
+// repeats reports whether one of the builds has all the jobs, for work that j must not replace.
+func (m *model) repeats(j *job, jobs []*job, builds []*build) bool {
+	for _, other := range slices.Backward(builds[j.activity.pushedAt:]) {
+		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(j.activity) || j.activity.pushedAt == 0 {
+			continue
+		}
+		if slices.ContainsFunc(jobs, func(own *job) bool { return own.mayPublish() && !other.hasDecided(own) }) {
 			continue
 		}
 
-		isMissing := func(j *job) bool { return j.mayPublish() && !other.hasDecided(j) }
-		if !slices.ContainsFunc(jobs, isMissing) {
-			return b.followsOlderRun(other)
+		theirs := other.planJob()
+		if j.followsOlderRun(other) && theirs.beganAt() >= j.rollbackAt() {
+			return true
+		}
+		if theirs.rollbackAt() != 0 {
+			return other.activity.cause.commit != j.activity.cause.commit && j.beganAt() < theirs.rollbackAt()
 		}
 	}
 	return false

@@ -61,7 +61,7 @@ func (j *job) action(out *draft.Step, in workflow.Step) {
 	if uses.Repo != "" && uses.Server == "" && j.flow.isIn(".forgejo") {
 		out.Uses = "https://data.forgejo.org/" + in.Uses
 	}
-	if workflow.IsCheckout(in.Uses) && j.flow.top.in.Event("pull_request") != nil {
+	if jobspec.IsCheckout(in.Uses) && j.flow.top.in.Event("pull_request") != nil {
 		j.out.Clone.Merge = true
 	}
 	if name, ok := artifactName(in); ok {

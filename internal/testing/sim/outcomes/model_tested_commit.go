@@ -69,7 +69,7 @@ func (m *model) lacksPass(b *build) bool {
 	}
 
 	pushes := slices.DeleteFunc(slices.Clone(m.builds), func(other *build) bool {
-		return other.event != doPush || other.ref != b.ref || other.commit != b.commit || other.offRef
+		return other.event != doPush || other.ref != b.ref || other.commit != b.commit || !other.isOfBranch() || other.offRef
 	})
 	needsEnd := b.source.build.ref.isTag()
 	last := lastResults(pushes, nil)

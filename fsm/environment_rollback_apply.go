@@ -205,9 +205,14 @@ func (tx *txn) recheckDeployments(repo string) {
 }
 
 // checkDeployments checks the queued and running deployments of the repositories in which an environment or a ref has
-// changed since the last call. Ending a job can start or end further deployments.
+// changed since the last call, and the jobs that were queued after a run. Ending a job can start or end further deployments.
 func (tx *txn) checkDeployments() {
-	for tx.refuseRepeatedJobs(); len(tx.dirtyRepos) > 0; tx.refuseRepeatedJobs() {
+	for len(tx.afterRuns)+len(tx.dirtyRepos) > 0 {
+		if len(tx.afterRuns) > 0 {
+			tx.refuseRepeatedJobs()
+			continue
+		}
+
 		repo := tx.dirtyRepos[0]
 		tx.dirtyRepos = tx.dirtyRepos[1:]
 		var ids []JobID

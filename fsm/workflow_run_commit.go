@@ -10,17 +10,19 @@ import (
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/skipmarker"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 // returnToRun discards a plan that may deploy a later commit than its run has tested, and queues the plan job j for the
-// tested commit, unless newer work has replaced that. It reports whether it discarded the plan.
+// tested commit. It refuses a plan for the final commit if that is outdated or untested. It reports whether it did either.
 func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
 	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
 		return false
 	}
-	if !tx.mayDeployAfterRun(b, o.Plan) {
+
+	jobs := jobsOfPlan(b, o.Plan.Jobs)
+	deploying := tx.jobsOfDeployingRuns(b, jobs)
+	if len(deploying) == 0 {
 		return false
 	}
 
@@ -29,15 +31,19 @@ func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
 		sha = tx.commitOfRun(b, o.History)
 	}
 	if sha == b.Commit.SHA {
-		return tx.refuseUntestedHead(j, a, o) || tx.retriesRefusal(b) && tx.refuseOlderRun(j, a, o, sha)
-	}
-	if tx.refuseOlderRun(j, a, o, sha) {
-		return true
+		return tx.refuseUntestedHead(j, a, o, deploying) || tx.refuseOlderRun(j, a, o, jobs)
 	}
 
 	const format = "%s has moved to %.12s, but this build may deploy, so it is of %.12s, from the run in build %d"
 	tx.planAgain(j, a, o, sha, fmt.Sprintf(format, b.Commit.Branch(), b.Commit.SHA, sha, b.Commit.run().Build))
 	return true
+}
+
+// refusePlan ends the plan job j without jobs. Its build keeps its commit, so that no retry gets another head.
+func (tx *txn) refusePlan(j *Job, a *Attempt, end Outcome) {
+	tx.recordEnd(j, a, &end)
+	tx.setRefState(tx.buildOf(j), RefCurrent)
+	tx.endJob(j, end)
 }
 
 // mayChangeCommit reports whether neither b nor the build that it retries has been planned.
@@ -73,20 +79,21 @@ func (tx *txn) followsTestOfRef(b *Build) bool {
 	})
 }
 
-// mayDeployAfterRun reports whether a job of b's plan may deploy, or may pass its files to a later run. The jobs of that
-// run are not known yet, so it may deploy.
-func (tx *txn) mayDeployAfterRun(b *Build, plan *pipeline.Pipeline) bool {
+// jobsOfDeployingRuns returns those of b's jobs whose workflow or pipeline may deploy, or may pass its files to a later run.
+// The jobs of that run are not known yet, so it may deploy.
+func (tx *txn) jobsOfDeployingRuns(b *Build, jobs []*Job) []*Job {
 	r, ok := tx.repos.Get(nameKey(b.Commit.Repo))
 	chain := b.Commit.run().Chain
 	mayContinue := ok && len(chain) < maxRunChain
 
-	for _, j := range jobsOfPlan(b, plan.Jobs) {
+	deploys := make(map[string]bool)
+	for _, j := range jobs {
 		isFollowed := mayContinue && !slices.Contains(chain, j.runName()) && r.asksForRunOf(j, b.Commit.Branch())
 		if j.Spec.Skip == "" && (j.mayDeploy() || isFollowed) {
-			return true
+			deploys[j.pipeline()] = true
 		}
 	}
-	return false
+	return slices.DeleteFunc(slices.Clone(jobs), func(j *Job) bool { return j.Spec.Skip != "" || !deploys[j.pipeline()] })
 }
 
 // asksForRunOf reports whether a file may ask for the end of j's run on a branch, which is "" for any.

@@ -72,7 +72,7 @@ func TestDeploymentAfterAnotherRefNeedsAHeadThatHasPassed(t *testing.T) {
 				if tt.refused {
 					env.wantUntestedHead(b)
 					env.must(retryOfBuild(b, false))
-					b = env.planFollower(branch, deploy)
+					b = env.planFollower(linearBranch{"a", "b", "c"}, deploy) // the message has named b
 				}
 
 				env.wantCommit(b, "b")
@@ -83,11 +83,74 @@ func TestDeploymentAfterAnotherRefNeedsAHeadThatHasPassed(t *testing.T) {
 }
 
 func TestFailureOfAnEarlierCommitCountsForAHeadWithoutTests(t *testing.T) {
+	skipped := pushOfCommit("b", "c")
+	skipped.AddBuild.Commit.Message = "Bump [skip ci]"
+	tag := request(EventTag, "refs/tags/v2", func(a *AddBuild) { a.Commit.SHA = "y" })
+
 	for _, f := range runFormats() {
-		env := passOtherRef(t, f, Failed, "refs/tags/v1")
-		deploy := withCheckout(f.deploy, jobspec.Checkout{Depth: 1})
-		env.wantUntestedHead(env.planFollower(linearBranch{"a", "b", "c [skip ci]"}, deploy))
+		for _, earlier := range []Status{Failed, Queued, Canceled, Passed} {
+			env := passOtherRef(t, f, earlier, "refs/tags/v1")
+			env.must(skipped)
+			env.passCreating(env.planAsking(tag, "workflow_run", f.test))
+
+			b := env.planFollower(linearBranch{"a", "b", "c [skip ci]"}, withCheckout(f.deploy, jobspec.Checkout{}))
+			if earlier == Passed {
+				env.wantJobs(b.ID, Queued)
+			} else {
+				env.wantUntestedHead(b)
+			}
+		}
 	}
+}
+
+func TestHeadWhoseWebhookIsLateHasNotPassed(t *testing.T) {
+	for _, f := range runFormats() {
+		env := passOtherRef(t, f, Passed, "refs/tags/v1")
+		env.wantUntestedHead(env.planFollower(linearBranch{"a", "b", "c"}, withCheckout(f.deploy, jobspec.Checkout{})))
+	}
+}
+
+// The workflow of releases does not run for main, so the others count. They do not if it has passed there.
+func TestFailureOfAnotherWorkflowOnTheHead(t *testing.T) {
+	tag := request(EventTag, "refs/tags/v1", func(a *AddBuild) { a.Commit.SHA = "x" })
+	for _, f := range runFormats() {
+		for _, jobs := range [][]pipeline.Job{{f.test}, {f.test, f.other}} {
+			env := newRollbackEnv(t, StateVersion).trustEnv
+			push := env.planAsking(pushOfCommit("a", "b"), "workflow_run", jobs...)
+			for i, result := range []Status{Failed, Passed}[:len(jobs)] {
+				env.run(JobID{Build: push.ID, Seq: uint32(i + 1)}, result)
+			}
+
+			env.passCreating(env.planAsking(tag, "workflow_run", f.other))
+			b := env.planFollower(linearBranch{"a", "b"}, withCheckout(f.deploy, jobspec.Checkout{}))
+			if len(jobs) == 1 {
+				env.wantUntestedHead(b)
+			} else {
+				env.wantJobs(b.ID, Queued)
+			}
+		}
+	}
+}
+
+func TestRunOfAnotherRefDoesNotUndoARollback(t *testing.T) {
+	branch := linearBranch{"a", "b", "c"}
+	tag := request(EventTag, "refs/tags/v1", func(a *AddBuild) { a.Commit.SHA = "x" })
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		first := deployTwice(env, branch, f)
+		env.passCreating(env.planAsking(retryOfBuild(first, true), "workflow_run", f.test))
+		env.passCreating(env.planFollower(branch, f.deploy))
+
+		env.passCreating(env.planAsking(tag, "workflow_run", f.test))
+		env.wantUntestedHead(env.planFollower(branch, withCheckout(f.deploy, jobspec.Checkout{})))
+	}
+}
+
+func TestCheckoutOfAnUnrelatedWorkflowStopsNoDeployment(t *testing.T) {
+	f := runFormats()["workflow"]
+	env := passOtherRef(t, f, Failed, "refs/tags/v1")
+	b := env.planFollower(linearBranch{"a", "b"}, f.deploy, withCheckout(workflowJob("report/comment"), jobspec.Checkout{}))
+	env.wantJobs(b.ID, Queued, Queued)
 }
 
 func TestFailedHeadStopsOnlyJobsThatGetItsFiles(t *testing.T) {
@@ -96,18 +159,23 @@ func TestFailedHeadStopsOnlyJobsThatGetItsFiles(t *testing.T) {
 		step := pipeline.Step{Runtime: &jobspec.Step{Uses: "actions/checkout@v4", With: with}}
 		return changed(f.deploy, func(j *pipeline.Job) { j.Steps = []pipeline.Step{step} })
 	}
+	withCommand := func(command string) pipeline.Job {
+		return changed(deploys, func(j *pipeline.Job) { j.Steps = []pipeline.Step{{Command: []string{command}}} })
+	}
 
 	for name, tt := range map[string]struct {
 		job     pipeline.Job
 		refused bool
 	}{
-		"the run's commit or artifacts": {f.deploy, false},
-		"the run's branch":              {withCheckout(f.deploy, jobspec.Checkout{Ref: "hotfix"}), false},
-		"the default branch":            {withCheckout(f.deploy, jobspec.Checkout{Ref: "main", OwnRef: true}), true},
-		"with a key":                    {withKey(map[string]string{"ssh-key": "k"}), true},
-		"a ref with a key":              {withKey(map[string]string{"ssh-key": "k", "ref": "x"}), false},
-		"no clone":                      {changed(deploys, func(j *pipeline.Job) { j.Clone.Skip = true }), false},
-		"no deployment":                 {withCheckout(workflowJob("cd/comment"), jobspec.Checkout{}), false},
+		"the run's commit or artifacts":   {f.deploy, false},
+		"the run's branch":                {withCheckout(f.deploy, jobspec.Checkout{Ref: "hotfix"}), false},
+		"the default branch":              {withCheckout(f.deploy, jobspec.Checkout{Ref: "main", OwnRef: true}), true},
+		"with a key":                      {withKey(map[string]string{"ssh-key": "k"}), true},
+		"a ref with a key":                {withKey(map[string]string{"ssh-key": "k", "ref": "x"}), false},
+		"no clone":                        {changed(deploys, func(j *pipeline.Job) { j.Clone.Skip = true }), false},
+		"a command with the run's commit": {withCommand(`git fetch origin "$NARWHAL_RUN_COMMIT" && git checkout FETCH_HEAD`), false},
+		"a message with the run's commit": {withCommand(`git fetch --tags; echo $NARWHAL_RUN_COMMIT`), true},
+		"no deployment":                   {withCheckout(workflowJob("cd/comment"), jobspec.Checkout{}), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			env := passOtherRef(t, f, Failed, "refs/tags/v1")

@@ -13,20 +13,14 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// refuseOlderRun cancels the plan job j if a build of newer work has all jobs of its plan, and reports whether it did. The
-// build then has the commit sha, so that no retry gets the head.
-func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, sha string) bool {
+// refuseOlderRun cancels the plan job j if a build of newer work has all jobs of its plan, and reports whether it did.
+func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 	b := tx.buildOf(j)
-	newer := tx.newerFollower(j, jobsOfPlan(b, o.Plan.Jobs), tx.nextBuild)
-	if newer == nil {
-		return false
+	newer := tx.newerFollower(j, jobs, tx.nextBuild)
+	if newer != nil {
+		tx.refusePlan(j, a, o.discarded(CauseReplaced, b.olderRunMessage(newer, fmt.Sprint(b.ID))))
 	}
-
-	end := o.discarded(CauseReplaced, b.olderRunMessage(newer, fmt.Sprint(b.ID)))
-	tx.recordEnd(j, a, &end)
-	tx.changeCommit(b, sha)
-	tx.endJob(j, end)
-	return true
+	return newer != nil
 }
 
 // refuseRepeatedJobs cancels each newly queued job of a late build if a build of newer work has it, and all jobs that
@@ -34,13 +28,13 @@ func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, sha string) bool {
 func (tx *txn) refuseRepeatedJobs() {
 	for ; len(tx.afterRuns) > 0; tx.afterRuns = tx.afterRuns[1:] {
 		j, ok := tx.jobs.Get(tx.afterRuns[0].key())
-		if !ok || j.Status != Queued || j.Environment() != "" || !j.mayPublish() || !tx.hasReturned(tx.buildOf(j)) {
+		if !ok || j.Status != Queued || j.Environment() != "" || !j.mayPublish() {
 			continue
 		}
 
-		if newer := tx.newerFollower(j, tx.withDependents(j), j.ID.Build); newer != nil {
-			message := tx.buildOf(j).olderRunMessage(newer, j.ID.String())
-			tx.endJob(new(*j), refusedOutcome(message))
+		b := tx.buildOf(j)
+		if newer := tx.newerFollower(j, tx.withDependents(j), b.ID); newer != nil && tx.ordersAllJobs(b) {
+			tx.endJob(new(*j), refusedOutcome(b.olderRunMessage(newer, j.ID.String())))
 		}
 	}
 }
@@ -56,8 +50,13 @@ func (b *Build) olderRunMessage(newer *Build, id string) string {
 		notDeployed, cause, id)
 }
 
-// hasReturned reports whether b, or the build that it retries, has left the head for the commit of its run.
-func (tx *txn) hasReturned(b *Build) bool {
+// ordersAllJobs reports whether b follows a run and may deploy. A retry counts only if its original has left the head for
+// the run's commit, which replaces an attempt of the plan job. Any other retry is like that of a push.
+func (tx *txn) ordersAllJobs(b *Build) bool {
+	if b.RetryOf == 0 {
+		return len(tx.jobsOfDeployingRuns(b, collect(&tx.jobs, b.ID.key())[1:])) > 0
+	}
+
 	plan, ok := tx.jobs.Get(JobID{Build: originOf(tx.builds.Get, b)}.key())
 	return ok && slices.ContainsFunc(plan.Attempts, func(a Attempt) bool { return a.Cause == CauseReplaced })
 }
@@ -103,16 +102,22 @@ func (tx *txn) newerFollower(j *Job, jobs []*Job, below BuildID) *Build {
 			return other
 		}
 
-		theirs := rollbackOf(tx.jobs.Get, other, &Job{})
-		switch {
-		case theirs == nil:
-		case run.SHA != own.SHA && tx.beginningOf(j).precedes(theirs.At):
-			return other
-		default: // it has replaced the earlier builds
-			return nil
+		if theirs := other.ownRollback(); theirs != nil {
+			if run.SHA != own.SHA && tx.beginningOf(j).precedes(theirs.At) {
+				return other
+			}
+			break // it has replaced the earlier builds
 		}
 	}
 	return nil
+}
+
+// ownRollback returns the rollback that all jobs of b belong to, or nil.
+func (b *Build) ownRollback() *Rollback {
+	if b.Rollback == nil && b.Source != nil {
+		return b.Source.Rollback
+	}
+	return b.Rollback
 }
 
 // followersLike yields the builds below an ID that have jobs and follow a passed run like that of b, the newest first. It
@@ -120,7 +125,7 @@ func (tx *txn) newerFollower(j *Job, jobs []*Job, below BuildID) *Build {
 func (tx *txn) followersLike(b *Build, below BuildID) iter.Seq[*Build] {
 	own := b.Commit.run()
 	return func(yield func(*Build) bool) {
-		if own.PushedAt == 0 {
+		if own.PushedAt == 0 || own.Conclusion != activity.Success {
 			return
 		}
 
@@ -145,7 +150,8 @@ func (tx *txn) hasJobs(b *Build, jobs []*Job) bool {
 	names := make(map[string]bool)
 	for _, j := range collect(&tx.jobs, b.ID.key()) {
 		isDecided := j.Kind == KindRun && j.Spec.Deferred == nil && j.Spec.Generate == nil
-		if isDecided && j.Status != Skipped && j.Status != Canceled {
+		isOutsideRollback := j.TakenFrom != nil && b.Rollback != nil
+		if isDecided && !isOutsideRollback && j.Status != Skipped && j.Status != Canceled {
 			names[j.Name] = true
 		}
 	}
@@ -162,10 +168,4 @@ func (j *Job) mayPublish() bool {
 		afterFailure = w.RunsIf&jobspec.Failed != 0
 	}
 	return j.Spec.Skip == "" && afterSuccess && (!afterFailure || j.mayDeploy())
-}
-
-// retriesRefusal reports whether b retries a build that follows a passed run, and was canceled before it had jobs.
-func (tx *txn) retriesRefusal(b *Build) bool {
-	retried, ok := tx.builds.Get(b.RetryOf.key())
-	return ok && retried.Jobs == 1 && retried.Status == Canceled && b.Commit.run().Conclusion == activity.Success
 }

@@ -128,12 +128,14 @@ func TestBuildAfterARunThatBeganBeforeARollback(t *testing.T) {
 		env.passCreating(env.planFollower(branch[:1], f.other))
 
 		late := env.planAsking(pushOfCommit("a", "b"), "workflow_run", f.test)
-		env.planAsking(pushOfCommit("b", "c"), "workflow_run", f.test)
+		head := env.planAsking(pushOfCommit("b", "c"), "workflow_run", f.test)
 		env.passCreating(env.planAsking(retryOfBuild(first, true), "workflow_run", f.test))
 		env.passCreating(env.planFollower(branch, f.other))
 
-		env.passCreating(late)
-		env.wantRefusedBuild(env.planFollower(branch, f.other))
+		for _, run := range []*Build{late, head} {
+			env.passCreating(run)
+			env.wantRefusedBuild(env.planFollower(branch, f.other))
+		}
 	}
 }
 
@@ -178,5 +180,20 @@ func TestBuildAfterAnOlderRunDoesNotRepeatAJobOfTheNewerOne(t *testing.T) {
 		rollback.AddBuild.RetryJob = refused.ID.Seq
 		env.must(rollback)
 		env.wantJobs(b.ID, Passed, Queued, Queued)
+	}
+}
+
+// The head no longer has the job, so only the late build can deploy that service.
+func TestBuildAfterAnOlderRunIsComparedWithItsOwnJobs(t *testing.T) {
+	branch := linearBranch{"a", "b"}
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		passOutOfOrder(env, f, f.other)
+
+		ofHead := &pipeline.Pipeline{Jobs: []pipeline.Job{f.other}}
+		for late := env.newest(); env.newest().Commit.SHA != "a"; {
+			env.finishPlan(late.ID, Outcome{Plan: ofHead, History: branch.historyOf("b"), Ref: &RefCheck{Head: "b"}})
+		}
+		env.wantJobs(env.planFollower(branch, f.deploy).ID, Queued)
 	}
 }

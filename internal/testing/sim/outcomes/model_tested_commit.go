@@ -10,17 +10,22 @@ func (m *model) returnToRun(b *build) {
 		return
 	}
 
-	mayDeploy := func(j *job) bool { return !j.excluded && (j.mayDeploy() || m.isFollowed(j)) }
-	if !slices.ContainsFunc(m.jobsOf(b), mayDeploy) {
+	if !m.mayDeployIn(m.jobsOf(b)) {
 		return
 	}
 
 	if m.followsTestOfRef(b) {
 		m.leaveHead(b)
 	}
-	if b.unplanned == "" && m.followsOtherCommit(b) && m.lacksPass(b) {
+	if m.followsOtherCommit(b) && m.isUnready(b) {
 		b.unplanned = errored
+	} else if m.repeatsNewerBuild(b) {
+		b.unplanned = canceled
 	}
+}
+
+func (m *model) mayDeployIn(jobs []*job) bool {
+	return slices.ContainsFunc(jobs, func(j *job) bool { return !j.excluded && (j.mayDeploy() || m.isFollowed(j)) })
 }
 
 func (m *model) leaveHead(b *build) {
@@ -40,9 +45,6 @@ func (m *model) leaveHead(b *build) {
 		return
 	}
 
-	if m.repeatsNewerBuild(b) {
-		b.unplanned = canceled
-	}
 	b.commit, b.returned = chosen, true
 	b.headAt = max(m.lastPush(b.ref, chosen), m.lastPush(b.ref, tested)) // the webhook of chosen may be lost
 }
@@ -56,31 +58,81 @@ func (m *model) followsOtherCommit(b *build) bool {
 	return b.activity.result == "success" && b.activity.cause.commit != b.commit && !m.followsTestOfRef(b)
 }
 
-// lacksPass reports whether the first pipeline of b's chain has failed for a push to b's branch. After the run of a tag, it
-// must also have ended for b's commit.
-func (m *model) lacksPass(b *build) bool {
-	isTest := func(j *job) bool {
-		return j.event == doPush && (j.name == firstPlan || j.pipeline.runName() == b.activity.chain[0])
+// isUnready reports whether the tests of b's commit have failed. After the run of a tag, they must also have ended, and no
+// rollback may have left the commit.
+func (m *model) isUnready(b *build) bool {
+	tests := m.testsOf(b, func(j *job) bool { return j.pipeline.runName() == b.activity.chain[0] })
+	if len(tests) == 0 {
+		tests = m.testsOf(b, func(*job) bool { return true })
 	}
+
+	if slices.Contains(tests, failed) {
+		return true
+	}
+	if !b.source.build.ref.isTag() {
+		return false
+	}
+
+	push := m.lastPush(b.ref, b.commit)
+	if push == 0 {
+		return len(m.pushes[b.ref]) > 0
+	}
+
+	hasLeft := func(d *job) bool {
+		return d.event == workflowRun && d.commit != b.commit && m.builds[push-1].createdAt < d.times().rolledBack
+	}
+	isRolledBack := func(name string) bool { return slices.ContainsFunc(m.deployments(environment{appRepo, name}), hasLeft) }
+	return slices.Contains(tests, queued) || slices.ContainsFunc([]string{staging, production, legacy}, isRolledBack)
+}
+
+// testsOf returns the selected results of b's branch, and of the last push up to b's commit that has some. Each is failed,
+// queued if it is missing, or passed.
+func (m *model) testsOf(b *build, selected func(*job) bool) (tests []status) {
+	isTest := func(j *job) bool { return j.event == doPush && (j.name == firstPlan || selected(j)) }
+	for _, push := range slices.Backward(m.pushes[b.ref]) {
+		if len(tests) == 0 && push.id <= m.lastPush(b.ref, b.commit) {
+			tests = m.testsOfPush(push, isTest)
+		}
+	}
+
 	for _, e := range m.branch(b.ref).jobs {
 		if e.rerun != nil && e.rerun.status != "" && isTest(e.rerun.job) {
-			return true
+			tests = append(tests, failed)
 		}
 	}
+	return tests
+}
 
-	pushes := slices.DeleteFunc(slices.Clone(m.builds), func(other *build) bool {
-		return other.event != doPush || other.ref != b.ref || other.commit != b.commit || !other.isOfBranch() || other.offRef
+func (m *model) testsOfPush(push *build, isTest func(*job) bool) (tests []status) {
+	builds := slices.DeleteFunc(slices.Clone(m.builds), func(b *build) bool {
+		return b.event != doPush || b.ref != push.ref || b.commit != push.commit || !b.isOfBranch() || b.offRef
 	})
-	needsEnd := b.source.build.ref.isTag()
-	last := lastResults(pushes, nil)
+
+	last := lastResults(builds, nil)
 	for _, j := range last {
-		if isTest(j) && (j.hasFailed() || needsEnd && j.status == canceled) {
-			return true
+		switch {
+		case !isTest(j):
+		case j.hasFailed():
+			tests = append(tests, failed)
+		case j.status == canceled:
+			tests = append(tests, queued)
+		case j.name != firstPlan:
+			tests = append(tests, passed)
 		}
 	}
 
-	isOpen := func(j *job) bool { return isTest(j) && j.status.open() && !j.isBehindApproval() && last[j.name] == nil }
-	return needsEnd && slices.ContainsFunc(pushes, func(push *build) bool { return push.has(isOpen) })
+	for _, b := range builds {
+		for _, j := range b.jobs {
+			switch {
+			case !isTest(j) || last[j.name] != nil || j.status == skipped || j.status == passed:
+			case j.status.open() && !j.isBehindApproval():
+				tests = append(tests, queued)
+			default:
+				tests = append(tests, passed)
+			}
+		}
+	}
+	return tests
 }
 
 func (m *model) repeatsNewerBuild(b *build) bool {
@@ -98,7 +150,10 @@ func (m *model) refuseRepeatedJobs() {
 
 // repeatsNewerJob reports whether j is in a late build, and an earlier build has it and its dependents for newer work.
 func (m *model) repeatsNewerJob(j *job) bool {
-	if !j.origin().returned || j.kind != runsSteps || j.def.Environment != "" || !j.mayPublish() {
+	if j.event != workflowRun || j.kind != runsSteps || j.def.Environment != "" || !j.mayPublish() {
+		return false
+	}
+	if j.retryOf == nil && !m.mayDeployIn(j.jobs) || j.retryOf != nil && !j.origin().returned && j.origin().unplanned != canceled {
 		return false
 	}
 
@@ -109,8 +164,12 @@ func (m *model) repeatsNewerJob(j *job) bool {
 
 // repeats reports whether one of the builds has all the jobs, for work that j must not replace.
 func (m *model) repeats(j *job, jobs []*job, builds []*build) bool {
+	if j.activity.pushedAt == 0 || j.activity.result != "success" {
+		return false
+	}
+
 	for _, other := range slices.Backward(builds[j.activity.pushedAt:]) {
-		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(j.activity) || j.activity.pushedAt == 0 {
+		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(j.activity) {
 			continue
 		}
 		if slices.ContainsFunc(jobs, func(own *job) bool { return own.mayPublish() && !other.hasDecided(own) }) {
@@ -141,7 +200,8 @@ func (j *job) mayPublish() bool {
 // hasDecided reports whether b has run a job like j, or may still run it whatever other jobs write.
 func (b *build) hasDecided(j *job) bool {
 	own := b.job(j.declared + j.suffix)
-	return own != nil && own.def.Generate == nil && own.status != skipped && own.status != canceled
+	isOutsideRollback := own != nil && own.taken && b.rollback != 0
+	return own != nil && !isOutsideRollback && own.def.Generate == nil && own.status != skipped && own.status != canceled
 }
 
 // followsTestOfRef reports whether b's run has passed on b's ref, or on the commit that was its head at that time.

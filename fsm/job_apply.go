@@ -144,7 +144,7 @@ func (tx *txn) finishAttempt(c *FinishAttempt) error {
 			tx.endMoved(j, a, c.Outcome)
 			return nil
 		}
-		if !tx.followHead(j, a, c.Outcome) && !tx.returnToRun(j, a, c.Outcome) {
+		if !tx.followHead(j, a, c.Outcome) && !tx.discardPlanAfterRun(j, a, c.Outcome) {
 			tx.endAttempt(j, a, c.Outcome)
 		}
 	case a.Status != c.Outcome.Status || a.Cause != c.Outcome.Cause:

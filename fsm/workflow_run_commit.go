@@ -12,9 +12,9 @@ import (
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
-// returnToRun discards a plan that may deploy a later commit than its run has tested, and queues the plan job j for the
-// tested commit. It refuses a plan for the final commit if that is outdated or untested. It reports whether it did either.
-func (tx *txn) returnToRun(j *Job, a *Attempt, o Outcome) bool {
+// discardPlanAfterRun discards a plan that may deploy a later commit than its run has tested, and queues the plan job j for
+// the tested commit. It refuses a plan whose final commit is outdated or untested. It reports whether it did either.
+func (tx *txn) discardPlanAfterRun(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
 	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
 		return false

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
@@ -19,7 +20,8 @@ import (
 func (tx *txn) refuseUntestedHead(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 	b := tx.buildOf(j)
 	ref, ok := tx.otherTestedRef(b)
-	user := slices.IndexFunc(jobs, (*Job).getsFilesOfBuild)
+	hasOtherCommit := b.Commit.run().SHA != b.Commit.SHA // a later link follows a run of its own commit
+	user := slices.IndexFunc(jobs, func(j *Job) bool { return j.checksOutBuild() && (!hasOtherCommit || !j.checksOutRun()) })
 	if !ok || user < 0 {
 		return false
 	}
@@ -33,9 +35,14 @@ func (tx *txn) refuseUntestedHead(j *Job, a *Attempt, o Outcome, jobs []*Job) bo
 		return false
 	}
 
-	const format = "the run has tested %s, but job %q gets %.10s of %s, and %s. Check out the run's commit, or retry its " +
-		"build when the branch has passed. To use %.10[3]s anyway, run `narwhal retry %[6]d`"
-	message := fmt.Sprintf(format, ref, jobs[user].Name, b.Commit.SHA, b.Commit.Branch(), cause, b.ID)
+	advice := "use its artifacts without a checkout"
+	if hasOtherCommit {
+		advice = "check out the run's commit in that job"
+	}
+
+	const format = "job %q may check out %.10s of %s, which is not ready: %s. To deploy %s instead, %s. " +
+		"To use %.10[2]s, whether it has passed or not, run `narwhal retry %[7]d`"
+	message := fmt.Sprintf(format, jobs[user].Name, b.Commit.SHA, b.Commit.Branch(), cause, ref, advice, b.ID)
 
 	end := o.discarded(CauseDenied, notDeployed+message)
 	end.Status = Errored
@@ -56,18 +63,21 @@ func (tx *txn) otherTestedRef(b *Build) (ref string, ok bool) {
 	return run.Ref, run.SHA != c.SHA && !tx.followsTestOfRef(b)
 }
 
-// gitWithRunCommit matches a command with which a job of narwhal.yml gets the commit of its run.
-var gitWithRunCommit = lazyregexp.New(`\bgit\s+(\S+\s+)*?(fetch|checkout|switch|reset)\b[^\n;&|]*\bNARWHAL_RUN_COMMIT\b`)
+// checkoutOfRun matches the commands with which a job of narwhal.yml gets the files of its run's commit.
+var checkoutOfRun = lazyregexp.New(`\bgit\b[^\n;&|]* (checkout|switch|reset) [^\n;&|]*\bNARWHAL_RUN_COMMIT\b|` +
+	`\bfetch\b[^\n;&|]*\bNARWHAL_RUN_COMMIT\b(?s:.*)\b(checkout|switch|reset)\b[^\n;&|]*\bFETCH_HEAD\b`)
 
-// getsFilesOfBuild reports whether j checks out its build's commit. A ref that only the running job knows counts as that.
-func (j *Job) getsFilesOfBuild() bool {
+func (j *Job) checksOutRun() bool {
+	return slices.ContainsFunc(j.Spec.Steps, func(step pipeline.Step) bool {
+		return checkoutOfRun.MatchString(strings.Join(step.Command, "\n") + step.Runtime.Source())
+	})
+}
+
+// checksOutBuild reports whether j gets the files of its build's commit. A ref that only the running job knows counts too.
+func (j *Job) checksOutBuild() bool {
 	w := j.workflow()
 	if w == nil {
-		leavesCommit := func(step pipeline.Step) bool {
-			return slices.ContainsFunc(step.Command, gitWithRunCommit.MatchString) ||
-				gitWithRunCommit.MatchString(step.Runtime.Source())
-		}
-		return !j.Spec.Clone.Skip && !slices.ContainsFunc(j.Spec.Steps, leavesCommit)
+		return !j.Spec.Clone.Skip
 	}
 
 	isStaged := func(c jobspec.Checkout) bool { return c.Ref == "" || c.OwnRef }
@@ -83,11 +93,11 @@ func (tx *txn) objectionToHead(c *Commit, isStrict bool) string {
 	for _, r := range tx.testsOfHead(c) {
 		switch {
 		case r.hasFailed():
-			return fmt.Sprintf("job %s has failed", r.Job)
+			return fmt.Sprintf("job %s (%s) has failed", r.Job, r.Name)
 		case isStrict && r.Status == Queued:
-			return fmt.Sprintf("job %s has not ended", r.Job)
+			return fmt.Sprintf("job %s (%s) has not ended", r.Job, r.Name)
 		case isStrict && r.Status == Canceled && !r.Optional:
-			return fmt.Sprintf("job %s was canceled", r.Job)
+			return fmt.Sprintf("job %s (%s) was canceled", r.Job, r.Name)
 		}
 	}
 

@@ -174,6 +174,8 @@ func TestFailedHeadStopsOnlyJobsThatGetItsFiles(t *testing.T) {
 		"a ref with a key":                {withKey(map[string]string{"ssh-key": "k", "ref": "x"}), false},
 		"no clone":                        {changed(deploys, func(j *pipeline.Job) { j.Clone.Skip = true }), false},
 		"a command with the run's commit": {withCommand(`git fetch origin "$NARWHAL_RUN_COMMIT" && git checkout FETCH_HEAD`), false},
+		"a fetch of the run's commit":     {withCommand(`git fetch origin "$NARWHAL_RUN_COMMIT"; git log FETCH_HEAD`), true},
+		"a checkout of the run's commit":  {withCommand("git fetch origin\ngit -C . checkout -q $NARWHAL_RUN_COMMIT"), false},
 		"a message with the run's commit": {withCommand(`git fetch --tags; echo $NARWHAL_RUN_COMMIT`), true},
 		"no deployment":                   {withCheckout(workflowJob("cd/comment"), jobspec.Checkout{}), false},
 	} {
@@ -197,7 +199,12 @@ func TestChainAfterAnotherRefNeedsAHeadThatHasPassed(t *testing.T) {
 		env.passCreating(env.askAfter(pushOfCommit("b", "c"), f.test, "docs"))
 		env.passCreating(pack)
 
-		ship := env.planFollower(linearBranch{"a", "b", "c"}, withCheckout(f.deploy, jobspec.Checkout{Depth: 1}))
+		deploy := withCheckout(f.deploy, jobspec.Checkout{Depth: 1})
+		deploy.Steps = []pipeline.Step{{Command: []string{"git checkout $NARWHAL_RUN_COMMIT"}}} // that is b here
+		ship := env.planFollower(linearBranch{"a", "b", "c"}, deploy)
 		env.wantUntestedHead(ship)
+		if strings.Contains(ship.Message, "the run's commit") {
+			t.Errorf("the message advises a checkout that gets the same commit: %s", ship.Message)
+		}
 	}
 }

@@ -51,7 +51,7 @@ func (b *Build) olderRunMessage(newer *Build, id string) string {
 }
 
 // ordersAllJobs reports whether b follows a run and may deploy. A retry counts only if its original has left the head for
-// the run's commit, which replaces an attempt of the plan job. Any other retry is like that of a push.
+// the run's commit or was late: both replace an attempt of the plan job. Any other retry is like that of a push.
 func (tx *txn) ordersAllJobs(b *Build) bool {
 	if b.RetryOf == 0 {
 		return len(tx.jobsOfDeployingRuns(b, collect(&tx.jobs, b.ID.key())[1:])) > 0

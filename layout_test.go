@@ -205,7 +205,7 @@ var mayImport = map[string]string{
 	"internal/workflow/dockerinputs": "internal/workflow/expr internal/workflow/jobspec",
 	"internal/workflow/nativedocker": `archive internal/job/imagebuild internal/workflow/dockerinputs internal/workflow/expr
 		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline`,
-	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig internal/workflow
+	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
 	"internal/lib/filehole":  "",
 	"internal/lib/filetree":  "",

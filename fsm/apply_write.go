@@ -21,7 +21,7 @@ func (tx *txn) queue(j *Job) {
 	if j.Environment() != "" && tx.version >= stateversion.SafeDefaults && !slices.Contains(tx.dirtyRepos, j.Repo) {
 		tx.recheckDeployments(j.Repo) // it may be a rollback, or precede a queued one
 	}
-	if j.Kind == KindRun && tx.buildOf(j).Commit.run() != nil {
+	if j.Kind == KindRun && tx.version >= stateversion.SafeDefaults && tx.buildOf(j).Commit.run() != nil {
 		tx.afterRuns = append(tx.afterRuns, j.ID)
 	}
 

@@ -90,6 +90,9 @@ func isOlderRun(own, other *activity.Run) bool {
 func (tx *txn) newerFollower(j *Job, jobs []*Job, below BuildID) *Build {
 	b, rollback := tx.buildOf(j), tx.rollbackOf(j)
 	own := b.Commit.run()
+	if own.SHA != b.Commit.SHA && !tx.followsTestOfRef(b) { // b has the head, whatever the run has tested
+		return nil
+	}
 
 	for other := range tx.followersLike(b, below) {
 		if !tx.hasJobs(other, jobs) {

@@ -197,3 +197,21 @@ func TestBuildAfterAnOlderRunIsComparedWithItsOwnJobs(t *testing.T) {
 		env.wantJobs(env.planFollower(branch, f.deploy).ID, Queued)
 	}
 }
+
+// The run of another ref leaves the build at the head, so its files are not older.
+func TestBuildOfTheHeadAfterAnOlderRunIsNotLate(t *testing.T) {
+	pushOfTopic := func(previous, sha string) Command {
+		return request(EventPush, "refs/heads/topic", func(a *AddBuild) { a.Commit.Previous, a.Commit.SHA = previous, sha })
+	}
+
+	for _, f := range runFormats() {
+		env := newRollbackEnv(t, StateVersion).trustEnv
+		env.passCreating(env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test))
+		older := env.planAsking(pushOfTopic("a", "x"), "workflow_run", f.test)
+
+		for _, run := range []*Build{env.planAsking(pushOfTopic("x", "y"), "workflow_run", f.test), older} {
+			env.passCreating(run)
+			env.wantJobs(env.planFollower(linearBranch{"a"}, f.other).ID, Queued)
+		}
+	}
+}

@@ -167,6 +167,9 @@ func (m *model) repeats(j *job, jobs []*job, builds []*build) bool {
 	if j.activity.pushedAt == 0 || j.activity.result != "success" {
 		return false
 	}
+	if j.activity.cause.commit != j.commit && !m.followsTestOfRef(j.build) {
+		return false
+	}
 
 	for _, other := range slices.Backward(builds[j.activity.pushedAt:]) {
 		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(j.activity) {

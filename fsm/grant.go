@@ -55,6 +55,7 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 	if g.Refusal = cmp.Or(p.refusal(b, j), p.botRefusal(b, j)); g.Refusal != "" {
 		return g
 	}
+	g.Engine = s.hasEngine(b, j)
 	s.grantScopes(&g, b, j)
 	g.Includes = p.actionRepos(b, j)
 	p.grantIdentity(&g, b, j)

@@ -178,6 +178,8 @@ type Work struct {
 	Refusal string `json:"refusal,omitempty"`
 	// Reservation is the entry of the node's ReservedFor that admits the job. A reserved node starts no job without one.
 	Reservation string `json:"reservation,omitempty"`
+	// Engine gives the job a private Docker engine. A container with Host.Docker keeps the host's engine.
+	Engine bool `json:"engine,omitempty"`
 	// UnreservedMemory is the part of Spec.Resources.Memory, the job's limit, that is not reserved for it.
 	UnreservedMemory int64 `json:"unreserved_memory,omitempty"`
 	// NewestBuild is the highest build ID at the time of the assignment. A git fetch that starts after the

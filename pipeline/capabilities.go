@@ -11,7 +11,7 @@ import (
 
 // AllCapabilities returns every capability.
 func AllCapabilities() []Capability {
-	return []Capability{CapImageBuild, CapDocker, CapPrivileged, CapVolumes, CapDevices, CapGPUs}
+	return []Capability{CapImageBuild, CapEngine, CapDocker, CapPrivileged, CapVolumes, CapDevices, CapGPUs}
 }
 
 // ParseCapability returns the capability with the given name.

@@ -45,6 +45,7 @@ type Capability string
 // The capabilities.
 const (
 	CapImageBuild Capability = "image-build"
+	CapEngine     Capability = "engine" // a private Docker engine; jobs do not ask for it
 	CapDocker     Capability = "docker"
 	CapPrivileged Capability = "privileged"
 	CapVolumes    Capability = "volumes"

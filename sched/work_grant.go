@@ -19,6 +19,7 @@ func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	w.Commit.Fork = fsm.TrustLevel(g.Level) == fsm.TrustFork
 	w.Refusal = g.Refusal
 	w.Reservation = g.Reservation
+	w.Engine = g.Engine
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope
 	w.Secrets, w.PluginSecrets, w.WithheldSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets, g.WithheldSecrets

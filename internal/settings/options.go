@@ -18,6 +18,7 @@ var (
 	}
 	capabilityOptions = []Option{
 		{string(pipeline.CapImageBuild), "Image builds"},
+		{string(pipeline.CapEngine), "Private Docker engine"},
 		{string(pipeline.CapDocker), "Docker socket"},
 		{string(pipeline.CapPrivileged), "Privileged mode"},
 		{string(pipeline.CapVolumes), "Host volumes"},

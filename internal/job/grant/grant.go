@@ -22,6 +22,8 @@ type Grant struct {
 	// Notices holds the lines that the job's log has about some of those.
 	Notices []string
 
+	// Engine is true if the job has a private Docker engine.
+	Engine bool
 	// NoEngine and NoBuilder are the rules that withhold the capabilities docker and image-build, or empty. They are set
 	// for a plan job and for a job with actions, whose steps do not declare these capabilities.
 	NoEngine, NoBuilder string

@@ -154,7 +154,9 @@ var mayImport = map[string]string{
 
 	"internal/workflow/steps": `fsm internal/job/credential internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline
-		internal/job/imagebuild`,
+		internal/job/imagebuild internal/workflow/runnerprofile`,
+
+	"internal/workflow/runnerprofile": "",
 
 	"internal/workflow/event": `fsm internal/forge/activity internal/workflow internal/workflow/expr
 		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
@@ -248,7 +250,7 @@ var mayImport = map[string]string{
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
 		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
-		internal/lib/cgroupmem internal/job/reportfinder
+		internal/lib/cgroupmem internal/job/reportfinder internal/workflow/runnerprofile
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
@@ -256,6 +258,7 @@ var mayImport = map[string]string{
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
+		internal/workflow/runnerprofile
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr
 		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache

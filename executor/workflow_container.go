@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/executor/internal/nodejs"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/runnerprofile"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -57,6 +59,11 @@ func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 		return nil
 	}
 	job.ToolCache = toolcache.StandardDir
+	if replacesRunner(t.Work.Spec) {
+		job.Profile = &runnerprofile.Spec{
+			Workspace: spec.Dir, Temp: job.Temp, Actions: filepath.Join(job.Root, jobspec.ActionsDir), ToolCache: job.ToolCache,
+		}
+	}
 	fallback := ":" + filepath.Join(containerJobDir, fallbackDir)
 	job.ImageEnv = []string{"USER=root", "PATH=" + image.path + fallback}
 	if i := slices.IndexFunc(spec.Env, func(entry string) bool { return strings.HasPrefix(entry, "PATH=") }); i >= 0 {

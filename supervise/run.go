@@ -233,6 +233,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if info, err := os.Stat(r.task.Dir); err != nil || !info.IsDir() {
 		return internalError("the working directory %s does not exist", r.task.Dir)
 	}
+	r.applyRunnerProfile()
 	if res := r.becomeJobUser(); !passed(res) {
 		return res
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/runnerprofile"
 )
 
 // Job is the supervisor's description of a workflow's job. It is passed as JSON, and holds no secrets. Its paths are
@@ -52,6 +53,8 @@ type Job struct {
 	Docker    Docker     `json:"docker,omitzero"`
 	// ImageEnv overrides the variables of the job's image, in the job's container only. The job's variables override it.
 	ImageEnv []string `json:"image_env,omitempty"`
+	// Profile is nil unless the job's container stands for GitHub's virtual machine.
+	Profile *runnerprofile.Spec `json:"profile,omitempty"`
 
 	// Cgroups holds the directories of the cgroups that each process joins, if the job has no container.
 	Cgroups []string `json:"cgroups,omitempty"`

@@ -1,0 +1,35 @@
+package runnerprofile
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// create creates a file and its directory. It keeps a file that the image has.
+func create(path, text string, mode fs.FileMode) error {
+	if exists(path) {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)) // Chmod overrides the umask
+}
+
+// link creates a symbolic link and its directory. It keeps a file that the image has.
+func link(target, path string) error {
+	if exists(path) {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return os.Symlink(target, path)
+}

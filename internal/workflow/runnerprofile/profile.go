@@ -1,0 +1,127 @@
+// Package runnerprofile gives the container of a workflow's job the settings of GitHub's virtual machine: its variables,
+// directories and limits, and the configuration of apt and pip. The table "The job's machine" in docs/workflows.md
+// lists them. They follow the scripts in images/ubuntu/scripts/build of actions/runner-images.
+//
+// Invariant: Apply runs inside the container, starts no process and uses no network. The container needs no special
+// setting, so a warm one serves.
+//
+// Start reading at Apply.
+package runnerprofile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// Spec describes the job whose container gets the profile. Its paths are absolute.
+type Spec struct {
+	Workspace string `json:"workspace"`
+	Temp      string `json:"temp"`
+	Actions   string `json:"actions"`
+	ToolCache string `json:"tool_cache"`
+}
+
+// Home is the home directory on GitHub's machine.
+const Home = "/home/runner"
+
+// localBin comes before /usr/bin in the usual PATH, and in that of a real sudo.
+const localBin = "/usr/local/bin"
+
+// homeBins has the directories in HOME that are first in PATH.
+var homeBins = []string{".local/bin", ".cargo/bin", ".config/composer/vendor/bin", ".dotnet/tools"}
+
+// homeDirs has the directories that exist in HOME.
+var homeDirs = []string{".cache", ".config", ".local", ".local/bin"}
+
+// softLimits has the soft limits of the steps, by resource.
+var softLimits = map[int]uint64{syscall.RLIMIT_NOFILE: 65536, syscall.RLIMIT_STACK: 16 << 20}
+
+// Apply sets up this container, and sets the limits of this process for its children. It needs root. getenv reads the
+// steps' variables, and the result has those that override them. After an error, the other parts are still applied.
+func Apply(spec *Spec, getenv func(string) string) (env []string, err error) {
+	home := cmp.Or(getenv("HOME"), "/root")
+
+	err = errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), linkWork(spec))
+	return variables(spec, home, getenv), err
+}
+
+// variables returns the profile's variables. The image's own values take precedence over the defaults.
+func variables(spec *Spec, home string, getenv func(string) string) []string {
+	var path []string
+	for _, dir := range homeBins {
+		path = append(path, filepath.Join(home, dir))
+	}
+	env := []string{"HOME=" + home, "PATH=" + strings.Join(append(path, getenv("PATH")), ":")}
+
+	defaults := [][2]string{
+		{"AGENT_TOOLSDIRECTORY", spec.ToolCache},
+		{"DEBIAN_FRONTEND", "noninteractive"},
+		{"LANG", "C.UTF-8"},
+		{"PIP_BREAK_SYSTEM_PACKAGES", "1"},
+		{"XDG_CONFIG_HOME", filepath.Join(home, ".config")},
+	}
+	for _, variable := range defaults {
+		if getenv(variable[0]) == "" {
+			env = append(env, variable[0]+"="+variable[1])
+		}
+	}
+	return env
+}
+
+// setLimits sets each soft limit, or uses the hard limit if that is lower.
+func setLimits() error {
+	for resource, soft := range softLimits {
+		var limit syscall.Rlimit
+		if err := syscall.Getrlimit(resource, &limit); err != nil {
+			return fmt.Errorf("read a resource limit: %w", err)
+		}
+
+		// This call also keeps Go from giving child processes the limit on open files that this one started with.
+		limit.Cur = min(soft, limit.Max)
+		if err := syscall.Setrlimit(resource, &limit); err != nil {
+			return fmt.Errorf("set a resource limit: %w", err)
+		}
+	}
+	return nil
+}
+
+// createHome fills the steps' home directory, and creates Home.
+//
+// Root keeps its own home directory: images install tools there, and ssh and Java ignore HOME. Home then has a link to
+// each of its entries, for workflows that name a path such as /home/runner/.cache.
+func createHome(home string) error {
+	for _, dir := range homeDirs {
+		if err := os.MkdirAll(filepath.Join(home, dir), 0o755); err != nil {
+			return err
+		}
+	}
+	if filepath.Clean(home) == Home {
+		return nil
+	}
+
+	entries, err := os.ReadDir(home)
+	for _, entry := range entries {
+		if entry.Name() != workDir {
+			err = errors.Join(err, link(filepath.Join(home, entry.Name()), filepath.Join(Home, entry.Name())))
+		}
+	}
+	return err
+}
+
+// workDir is the directory in Home that has the job's directories on GitHub's machine.
+const workDir = "work"
+
+// linkWork makes /home/runner/work/REPO/REPO lead to the workspace, and likewise for the job's other directories.
+func linkWork(spec *Spec) error {
+	work := filepath.Join(Home, workDir)
+	return errors.Join(
+		link(filepath.Dir(spec.Workspace), filepath.Join(work, filepath.Base(spec.Workspace))),
+		link(spec.Temp, filepath.Join(work, "_temp")),
+		link(spec.Actions, filepath.Join(work, "_actions")),
+	)
+}

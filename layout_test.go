@@ -42,7 +42,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/help":     "",
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
-		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/imagebuild internal/lib/backoff
+		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/registry internal/lib/backoff
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
 		internal/storage/cacheindex internal/workflow/payload
@@ -206,7 +206,7 @@ var mayImport = map[string]string{
 		internal/workflow/dockerinputs internal/workflow/runson`,
 	"internal/workflow/dockerinputs": "internal/workflow/expr internal/workflow/jobspec",
 	"internal/workflow/nativedocker": `archive internal/job/imagebuild internal/workflow/dockerinputs internal/workflow/expr
-		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline`,
+		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline internal/job/registry`,
 	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
 	"internal/lib/filehole":  "",
@@ -251,6 +251,7 @@ var mayImport = map[string]string{
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
 		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
 		internal/lib/cgroupmem internal/job/reportfinder internal/workflow/runnerprofile
+		internal/job/pullcache internal/job/registry
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
@@ -279,7 +280,9 @@ var mayImport = map[string]string{
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
-	"internal/job/imagebuild": "internal/lib/tlstrust pipeline",
+	"internal/job/imagebuild": "internal/job/registry internal/lib/tlstrust pipeline",
+	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
+	"internal/job/registry":   "internal/lib/tlstrust",
 	"internal/imageshare":     "fsm internal/lib/backoff",
 	"internal/job/checkpoint": "",
 	"internal/job/coverage":   "fsm internal/job/reportformat internal/lib/textfile internal/lib/xmlfile",

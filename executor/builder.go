@@ -17,7 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
-	"github.com/codepr/narwhal/internal/lib/tlstrust"
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -43,7 +43,7 @@ func (c BuilderConfig) Validate() error {
 		return fmt.Errorf("--builder-image: %w", err)
 	}
 	for _, host := range c.InsecureRegistries {
-		if !imagebuild.IsRegistry(host) {
+		if !registry.IsHost(host) {
 			return fmt.Errorf("--insecure-registry %q: want the registry part of an image name, such as registry.example:5000", host)
 		}
 	}
@@ -58,9 +58,9 @@ func (c BuilderConfig) profile(engine Engine) string {
 	return imagebuild.SelectProfile(c.AppArmor, engine.appArmor, os.DirFS("/sys"))
 }
 
-func (c BuilderConfig) mirrors() (all []imagebuild.Mirror, err error) {
+func (c BuilderConfig) mirrors() (all []registry.Mirror, err error) {
 	for _, text := range c.RegistryMirrors {
-		mirror, err := imagebuild.ParseMirror(text)
+		mirror, err := registry.ParseMirror(text)
 		if err != nil {
 			return nil, fmt.Errorf("--registry-mirror: %w", err)
 		}
@@ -186,20 +186,7 @@ func (d *Docker) asBuilder(c *containerSpec, t Task, config *imagebuild.Config, 
 
 // buildConfig returns the parts of a builder's configuration that do not depend on the build.
 func (d *Docker) buildConfig(t Task) *imagebuild.Config {
-	extraRoots, _ := os.ReadFile(d.builderConfig().RootsFile) // usually not set
-	config := &imagebuild.Config{
-		Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
-		Insecure: d.builderConfig().InsecureRegistries, Roots: tlstrust.Join(tlstrust.SystemRoots(), extraRoots, []byte(t.Work.CABundle)),
-	}
-	config.Mirrors, _ = d.builderConfig().mirrors() // Validate reports the error
-	for host, c := range t.Registries {
-		if c.Username == IdentityTokenUser {
-			config.Logins[host] = imagebuild.Login{IdentityToken: c.Password}
-		} else {
-			config.Logins[host] = imagebuild.Login{Username: c.Username, Password: c.Password}
-		}
-	}
-	return config
+	return &imagebuild.Config{Access: d.registryAccess(t)}
 }
 
 // confineBuilder extends a container's settings so that buildah can create a user namespace. Mapping root into it needs

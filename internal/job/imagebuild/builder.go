@@ -21,6 +21,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -44,16 +45,8 @@ const ChangedFile = ".changed"
 // change the tags that the credentials are used for.
 type Config struct {
 	Build pipeline.ImageBuild `json:"build"`
-	// Logins holds credentials by registry host.
-	Logins map[string]Login `json:"logins,omitempty"`
-	// SignIn is the command that adds credentials for a registry, for messages.
-	SignIn string `json:"sign_in,omitempty"`
-	// Insecure lists the registries that may be reached over plain HTTP.
-	Insecure []string `json:"insecure,omitempty"`
-	// Mirrors lists the registries to ask first for base images, in order.
-	Mirrors []Mirror `json:"mirrors,omitempty"`
-	// Roots holds PEM certificates to trust in addition to those of the builder image.
-	Roots []byte `json:"roots,omitempty"`
+	// The builder also trusts the roots of its image.
+	registry.Access
 
 	// OnRequest replaces Build with a Request for each run. The job then chooses the tags, so Logins are only for pulls.
 	OnRequest bool `json:"on_request,omitempty"`
@@ -61,14 +54,7 @@ type Config struct {
 	Launcher []string `json:"launcher,omitempty"`
 
 	request    Request
-	pullLogins map[string]Login
-}
-
-// Login holds the credentials for a registry: a user name and a password, or an identity token.
-type Login struct {
-	Username      string `json:"username,omitempty"`
-	Password      string `json:"password,omitempty"`
-	IdentityToken string `json:"identity_token,omitempty"`
+	pullLogins map[string]registry.Login
 }
 
 // Builder runs one build step, possibly several times.
@@ -125,7 +111,7 @@ func (b *Builder) Run(ctx context.Context, step Step) (Result, error) {
 		return Result{}, err
 	}
 	registries := newRegistries(&b.cfg, step.Getenv)
-	defer registries.close()
+	defer registries.Close()
 	if spec.Push {
 		if err := registries.checkPush(ctx, spec.Tags); err != nil {
 			return Result{}, err

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"testing/fstest"
+
+	"github.com/codepr/narwhal/internal/job/registry"
 )
 
 func TestNamespaceAdvice(t *testing.T) {
@@ -46,7 +48,7 @@ func startWith(t *testing.T, cfg *Config) (url, dir string) {
 	}
 	t.Cleanup(layers.close)
 	remote := newRegistries(cfg, noVariables)
-	t.Cleanup(remote.close)
+	t.Cleanup(remote.Close)
 	local, err := startLocalRegistry(layers, &proxy{registries: remote, logf: t.Logf})
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +116,9 @@ func (r *tokenRegistry) seen() []string {
 }
 
 func (r *tokenRegistry) config(insecure ...string) *Config {
-	return &Config{Logins: map[string]Login{r.host: {Username: "ci", Password: "hunter2"}}, Insecure: insecure}
+	return &Config{Access: registry.Access{
+		Logins: map[string]registry.Login{r.host: {Username: "ci", Password: "hunter2"}}, Insecure: insecure,
+	}}
 }
 
 func TestProxyOnlyReads(t *testing.T) {

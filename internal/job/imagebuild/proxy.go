@@ -1,8 +1,6 @@
 package imagebuild
 
 import (
-	"encoding/json"
-	"io"
 	"maps"
 	"net/http"
 	"path"
@@ -10,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/name"
+
+	"github.com/codepr/narwhal/internal/job/registry"
 )
 
 // proxiedHosts returns the registries that buildah cannot reach by itself.
@@ -33,27 +33,21 @@ type proxy struct {
 func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	repository, kind, reference, ok := p.parse(r.PathValue("host"), r.PathValue("path"))
 	if !ok {
-		writeError(w, http.StatusNotFound, "UNSUPPORTED", "not a manifest or a blob")
+		registry.WriteError(w, http.StatusNotFound, "UNSUPPORTED", "not a manifest or a blob")
 		return
 	}
 	header := http.Header{"Accept": r.Header["Accept"], "Range": r.Header["Range"]}
-	resp, err := p.registries.get(r.Context(), r.Method, repository, kind+"/"+reference, header)
+	login := p.registries.login(repository, false)
+	resp, err := p.registries.Get(r.Context(), r.Method, repository, login, kind+"/"+reference, header)
 	if err != nil {
-		err = p.registries.explain(repository.Registry, false, err)
+		err = p.registries.explain(repository, false, err)
 		if kind == "manifests" && r.Context().Err() == nil {
 			p.logf("cannot pull %s: %v", repository, err)
 		}
-		writeError(w, statusOf(err), "UNKNOWN", err.Error())
+		registry.WriteError(w, registry.StatusOf(err), "UNKNOWN", err.Error())
 		return
 	}
-	defer func() { _ = resp.Body.Close() }()
-	for _, key := range []string{"Content-Type", "Content-Length", "Content-Range", "Docker-Content-Digest"} {
-		w.Header()[key] = resp.Header[key]
-	}
-	w.WriteHeader(resp.StatusCode)
-	if _, err := io.Copy(w, resp.Body); err != nil {
-		panic(http.ErrAbortHandler) // a truncated response must not look complete
-	}
+	registry.Relay(w, resp)
 }
 
 // parse splits a path of the form REPOSITORY/KIND/REFERENCE, where KIND is manifests or blobs.
@@ -62,16 +56,10 @@ func (p *proxy) parse(hostPath, rest string) (repository name.Repository, kind, 
 	i := slices.IndexFunc(hosts, func(host string) bool { return pathOfHost(host) == hostPath })
 	dir, reference := path.Split(rest)
 	repositoryPath, kind := path.Split(strings.TrimSuffix(dir, "/"))
-	if i < 0 || kind != "manifests" && kind != "blobs" || path.Clean("/"+rest) != "/"+rest || repositoryPath == "" {
+	isPlainPath := path.Clean("/"+rest) == "/"+rest && !strings.Contains(rest, "?")
+	if i < 0 || kind != "manifests" && kind != "blobs" || !isPlainPath || repositoryPath == "" {
 		return repository, "", "", false
 	}
-	registry, err := name.NewRegistry(hosts[i], p.registries.options(hosts[i])...)
-	return registry.Repo(strings.TrimSuffix(repositoryPath, "/")), kind, reference, err == nil
-}
-
-// writeError writes an error response of the OCI distribution protocol.
-func writeError(w http.ResponseWriter, status int, code, message string) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string][]map[string]string{"errors": {{"code": code, "message": message}}})
+	repository, err := p.registries.Repository(hosts[i], strings.TrimSuffix(repositoryPath, "/"))
+	return repository, kind, reference, err == nil
 }

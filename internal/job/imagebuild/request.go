@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -23,7 +24,7 @@ type Request struct {
 	IndexAnnotations map[string]string `json:"index_annotations,omitempty"`
 
 	// Logins holds the job's own credentials, by registry host. Only these can push.
-	Logins map[string]Login `json:"logins,omitempty"`
+	Logins map[string]registry.Login `json:"logins,omitempty"`
 	// Local lists registries on the job's loopback, in addition to those in the tags and in Logins.
 	Local []string `json:"local,omitempty"`
 	// Cache names the directory in LayersDir that has the layers. It is empty with Build.NoCache.
@@ -46,9 +47,9 @@ func (b *Builder) For(r *Request) (*Builder, error) {
 		return nil, configErrorf("the build has no tag to push to")
 	}
 	cfg := b.cfg
-	cfg.Build, cfg.request, cfg.Logins, cfg.pullLogins = r.Build, *r, r.Logins, make(map[string]Login)
+	cfg.Build, cfg.request, cfg.Logins, cfg.pullLogins = r.Build, *r, r.Logins, make(map[string]registry.Login)
 	for host, login := range b.cfg.Logins {
-		if !isLoopback(host) { // the job decides what listens there
+		if !registry.IsLoopback(host) { // the job decides what listens there
 			cfg.pullLogins[host] = login
 		}
 	}
@@ -69,11 +70,11 @@ func (r *Request) loopbackHosts() []string {
 		host, _, _ := strings.Cut(tag, "/")
 		hosts = append(hosts, host)
 	}
-	return slices.DeleteFunc(hosts, func(host string) bool { return !isLoopback(host) || !IsRegistry(host) })
+	return slices.DeleteFunc(hosts, func(host string) bool { return !registry.IsLoopback(host) || !registry.IsHost(host) })
 }
 
 // login returns the credentials for a registry.
-func (c *Config) login(host string, push bool) (Login, bool) {
+func (c *Config) login(host string, push bool) (registry.Login, bool) {
 	login, ok := c.Logins[host]
 	if !ok && !push {
 		login, ok = c.pullLogins[host]

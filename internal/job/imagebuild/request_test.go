@@ -10,23 +10,25 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 func TestRequestCannotPushWithStoredLogins(t *testing.T) {
-	stored, own := Login{Username: "stored"}, Login{Username: "own"}
-	b := &Builder{Config{OnRequest: true, Logins: map[string]Login{"a.example": stored, "b.example": stored, "localhost:5000": stored}}}
+	stored, own := registry.Login{Username: "stored"}, registry.Login{Username: "own"}
+	b := &Builder{Config{OnRequest: true}}
+	b.cfg.Logins = map[string]registry.Login{"a.example": stored, "b.example": stored, "localhost:5000": stored}
 	got, err := b.For(&Request{
 		Build: pipeline.ImageBuild{Context: "a", File: "b", Tags: []string{"localhost:5000/a:1", "a.example/a:1"}, NoCache: true},
-		Local: []string{"c.example"}, Logins: map[string]Login{"b.example": own},
+		Local: []string{"c.example"}, Logins: map[string]registry.Login{"b.example": own},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for host, want := range map[string][2]Login{"a.example": {stored, {}}, "b.example": {own, own}, "localhost:5000": {}} {
+	for host, want := range map[string][2]registry.Login{"a.example": {stored, {}}, "b.example": {own, own}, "localhost:5000": {}} {
 		pull, _ := got.cfg.login(host, false)
 		push, _ := got.cfg.login(host, true)
-		if [2]Login{pull, push} != want {
+		if [2]registry.Login{pull, push} != want {
 			t.Errorf("%s: pulls with %v and pushes with %v", host, pull, push)
 		}
 	}

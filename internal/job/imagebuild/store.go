@@ -14,6 +14,8 @@ import (
 	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"github.com/codepr/narwhal/internal/job/registry"
 )
 
 // maxJSONSize limits the size of a manifest or an image's configuration.
@@ -86,9 +88,9 @@ func (s *store) register(mux *http.ServeMux) {
 		mux.HandleFunc(method+" /v2/"+storePath+"/{repository}"+path, func(w http.ResponseWriter, r *http.Request) {
 			switch err := handler(w, r); {
 			case errors.Is(err, fs.ErrNotExist):
-				writeError(w, http.StatusNotFound, "MANIFEST_UNKNOWN", "not found")
+				registry.WriteError(w, http.StatusNotFound, "MANIFEST_UNKNOWN", "not found")
 			case err != nil:
-				writeError(w, http.StatusBadRequest, "UNKNOWN", err.Error())
+				registry.WriteError(w, http.StatusBadRequest, "UNKNOWN", err.Error())
 			}
 		})
 	}

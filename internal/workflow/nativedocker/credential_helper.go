@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -90,7 +91,7 @@ func (r *Runner) addHelperLogins(ctx context.Context, step *steps.NativeStep, re
 			return ctx.Err()
 		case err != nil:
 			step.Printf("warning: %s has no login for %s: %v", program, host, err)
-		case login != imagebuild.Login{}:
+		case login != registry.Login{}:
 			request.Logins[host] = login
 		}
 	}
@@ -99,17 +100,17 @@ func (r *Runner) addHelperLogins(ctx context.Context, step *steps.NativeStep, re
 
 // registryOf returns the host of an image's registry.
 func registryOf(image string) string {
-	if host, _, ok := strings.Cut(image, "/"); ok && imagebuild.IsRegistry(host) {
+	if host, _, ok := strings.Cut(image, "/"); ok && registry.IsHost(host) {
 		return dockerinputs.Host(host)
 	}
 	return dockerHub
 }
 
 // askHelper runs a helper in the job's container. The login is zero if the helper has none for the address.
-func (r *Runner) askHelper(ctx context.Context, step *steps.NativeStep, program, address string) (imagebuild.Login, error) {
+func (r *Runner) askHelper(ctx context.Context, step *steps.NativeStep, program, address string) (registry.Login, error) {
 	out, err := os.CreateTemp(r.Job.Temp, "_login")
 	if err != nil {
-		return imagebuild.Login{}, err
+		return registry.Login{}, err
 	}
 	defer func() { _ = os.Remove(out.Name()) }() // or else with the job's directory
 	_ = out.Close()                              // nothing is buffered
@@ -118,23 +119,23 @@ func (r *Runner) askHelper(ctx context.Context, step *steps.NativeStep, program,
 	_, runErr := step.Build(ctx, steps.Process{Argv: argv, Env: step.Env})
 	data, err := os.ReadFile(out.Name())
 	if string(bytes.TrimSpace(data)) == noLoginMessage {
-		return imagebuild.Login{}, nil
+		return registry.Login{}, nil
 	}
 	if err = cmp.Or(runErr, err); err != nil {
-		return imagebuild.Login{}, err
+		return registry.Login{}, err
 	}
 
 	var response struct{ Username, Secret string }
 	if json.Unmarshal(data, &response) != nil { // the error could quote the secret
-		return imagebuild.Login{}, errors.New("its output is not JSON")
+		return registry.Login{}, errors.New("its output is not JSON")
 	}
 	if response.Secret == "" {
-		return imagebuild.Login{}, nil
+		return registry.Login{}, nil
 	}
 
 	r.maskLogin(response.Username, response.Secret)
 	if response.Username == identityTokenUser {
-		return imagebuild.Login{IdentityToken: response.Secret}, nil
+		return registry.Login{IdentityToken: response.Secret}, nil
 	}
-	return imagebuild.Login{Username: response.Username, Password: response.Secret}, nil
+	return registry.Login{Username: response.Username, Password: response.Secret}, nil
 }

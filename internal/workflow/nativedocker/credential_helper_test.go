@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -26,7 +27,7 @@ var helperFiles = map[string]string{
 }
 
 // push performs build-push-action with a configuration of Docker. It returns the builder's logins, and the masked log.
-func push(t *testing.T, config, tag string) (logins map[string]imagebuild.Login, log string, masked []string) {
+func push(t *testing.T, config, tag string) (logins map[string]registry.Login, log string, masked []string) {
 	dir, temp := t.TempDir(), t.TempDir()
 	files := maps.Clone(helperFiles)
 	files["config.json"] = config
@@ -71,8 +72,8 @@ func push(t *testing.T, config, tag string) (logins map[string]imagebuild.Login,
 }
 
 func TestCredentialHelpers(t *testing.T) {
-	type logins = map[string]imagebuild.Login
-	echo := func(address string) imagebuild.Login { return imagebuild.Login{Username: address, Password: "hunter2"} }
+	type logins = map[string]registry.Login
+	echo := func(address string) registry.Login { return registry.Login{Username: address, Password: "hunter2"} }
 
 	for _, c := range []struct {
 		config, tag string

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -65,12 +65,12 @@ func (r *Runner) update(f configFile, change func(auths map[string]auth)) error 
 }
 
 // logins returns the credentials by registry host.
-func (f configFile) logins() (map[string]imagebuild.Login, error) {
+func (f configFile) logins() (map[string]registry.Login, error) {
 	_, auths, err := f.read()
-	logins := make(map[string]imagebuild.Login)
+	logins := make(map[string]registry.Login)
 	for address, a := range auths {
 		if user, password, ok := strings.Cut(string(a.Auth), ":"); ok || a.IdentityToken != "" {
-			logins[dockerinputs.Host(address)] = imagebuild.Login{Username: user, Password: password, IdentityToken: a.IdentityToken}
+			logins[dockerinputs.Host(address)] = registry.Login{Username: user, Password: password, IdentityToken: a.IdentityToken}
 		}
 	}
 	return logins, err

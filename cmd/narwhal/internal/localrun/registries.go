@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/localrun/dockerconfig"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/registry"
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/sched"
@@ -77,7 +77,7 @@ func buildRegistries(root string, job *pipeline.Job, mirrors []string) []string 
 		}
 	}
 	for _, text := range mirrors {
-		if mirror, err := imagebuild.ParseMirror(text); err == nil && slices.Contains(hosts, mirror.Registry) {
+		if mirror, err := registry.ParseMirror(text); err == nil && slices.Contains(hosts, mirror.Registry) {
 			host, _, _ := strings.Cut(mirror.Location, "/")
 			hosts = append(hosts, host)
 		}

@@ -1,4 +1,4 @@
-package imagebuild
+package registry
 
 import (
 	"strings"
@@ -24,30 +24,5 @@ func TestParseMirror(t *testing.T) {
 		if _, err := ParseMirror(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
-	}
-}
-
-func TestRegistriesConf(t *testing.T) {
-	cfg := &Config{
-		Logins:  map[string]Login{"docker.io": {}, "private.example:5000": {}},
-		Mirrors: []Mirror{{"docker.io", "public.example"}, {"ghcr.io", "public.example/ghcr"}, {"docker.io", "private.example:5000/hub"}},
-	}
-	const want = `prefix = "docker.io"
-location = "local:1/pull/docker.io"
-insecure = true
-[[registry.mirror]]
-location = "public.example"
-[[registry.mirror]]
-location = "local:1/pull/private.example_5000/hub"
-insecure = true
-[[registry]]
-prefix = "ghcr.io"
-location = "ghcr.io"
-[[registry.mirror]]
-location = "public.example/ghcr"
-[[registry]]
-`
-	if got := cfg.registriesConf("local:1"); !strings.Contains(got, want) {
-		t.Errorf("got\n%s\nwant it to contain\n%s", got, want)
 	}
 }

@@ -33,6 +33,7 @@ RestartPreventExitStatus=78
 KillMode=mixed
 Delegate=yes
 TasksMax=infinity
+LimitNOFILE=65536
 OOMScoreAdjust=-900
 
 [Install]

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,8 +26,8 @@ type ProcessConfig struct {
 	// Attempts is the parent of the attempts' directories. Sweep reads the journals there to find the processes that
 	// an earlier narwhal started.
 	Attempts string
-	// Env is the only part of the host's environment that steps see, as KEY=VALUE entries. It defaults to a standard
-	// PATH.
+	// Env is the only part of the host's environment that steps see, as KEY=VALUE entries. PATH defaults to the
+	// standard directories.
 	Env []string
 	// Home is the HOME of all attempts, unless Env has one. By default, each attempt gets an empty directory.
 	Home string
@@ -73,8 +74,8 @@ var _ Executor = (*Process)(nil)
 // NewProcess returns a process executor. Call Close to stop its attempts. Without root, it enforces limits only after
 // PrepareProcess.
 func NewProcess(cfg ProcessConfig, log *slog.Logger) *Process {
-	if len(cfg.Env) == 0 {
-		cfg.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	if !slices.ContainsFunc(cfg.Env, func(entry string) bool { return strings.HasPrefix(entry, "PATH=") }) {
+		cfg.Env = append([]string{"PATH=" + defaultPath}, cfg.Env...)
 	}
 	if cfg.Nice == 0 {
 		cfg.Nice = 5

@@ -25,6 +25,7 @@ type nodeFlags struct {
 	jobNetworks         string
 	poolsFile           string
 	labels              []string // key=value
+	jobEnv              []string
 	allow               flags.Allow
 	voterOnly, noVoter  bool
 	sizes               sizeFlags
@@ -125,6 +126,7 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 		"run only plan jobs, which read pipeline files, and leave all steps to other nodes and to workers")
 	c.allow.Register(f)
 	addJobHomeFlag(f, &c.Worker.Executor.Home)
+	addJobEnvFlag(f, &c.jobEnv)
 	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
 	f.StringVar(&c.sizes.memory, "memory", "",
 		"memory `size` to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")

@@ -221,6 +221,9 @@ func (c *nodeFlags) checkExecutor() error {
 			c.Worker.Executor.MaxProcesses, minProcesses)
 	}
 
+	if c.Worker.Executor.Env, err = readJobEnv(c.jobEnv, c.Worker.Executor.Kind); err != nil {
+		return err
+	}
 	c.Worker.Executor.Home, err = createJobHome(c.Worker.Executor.Home, c.Worker.Executor.Kind)
 	return err
 }

@@ -33,6 +33,7 @@ type runOptions struct {
 	source      flags.Source
 	allow       flags.Allow
 	secretFiles []string
+	jobEnv      []string
 	color       string // auto, always or never
 	verbose     bool
 }
@@ -91,6 +92,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	o.allow.Register(f)
 	f.StringVar(&o.Executor, "executor", "docker", "how steps run: docker, or process (no isolation)")
 	addJobHomeFlag(f, &o.JobHome)
+	addJobEnvFlag(f, &o.jobEnv)
 	f.StringVar(&o.DockerSocket, "docker-socket", "",
 		"`path` of the Docker socket; the engine must be local, so ssh:// and TLS are rejected (default: "+
 			"DOCKER_HOST, then DOCKER_CONTEXT, then the current Docker context)")
@@ -174,6 +176,12 @@ func (o *runOptions) complete() (err error) {
 		return exit.Misuse("--executor %q: want docker or process", o.Executor)
 	}
 	if o.JobHome, err = createJobHome(o.JobHome, o.Executor); err != nil {
+		return exit.Misuse("%w", err)
+	}
+	if o.Executor == worker.Process && os.Getenv("PATH") != "" { // the steps find the tools that the user's shell finds
+		o.jobEnv = append(o.jobEnv, "PATH")
+	}
+	if o.JobEnv, err = readJobEnv(o.jobEnv, o.Executor); err != nil {
 		return exit.Misuse("%w", err)
 	}
 	if o.Allow, err = o.allow.Parse(o.Executor); err != nil {

@@ -36,7 +36,7 @@ type workerFlags struct {
 
 // sharedWorkerFlags lists the flags of a node that a worker also has, by section.
 var sharedWorkerFlags = []struct{ title, names string }{
-	{"Job flags", "executor allow job-home cpu memory disk stop-grace log-limit"},
+	{"Job flags", "executor allow job-home job-env cpu memory disk stop-grace log-limit"},
 	{"Docker flags", `docker-socket copy-binary pull package-cache builder-image builder-apparmor insecure-registry
 		registry-mirror warm job-networks new-namespaces job-processes keep-failed`},
 	{"Git flags", "submodule-host git-credentials-file"},

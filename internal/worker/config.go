@@ -38,10 +38,11 @@ type Config struct {
 
 // ExecutorConfig selects and configures the executor.
 type ExecutorConfig struct {
-	Kind         string // Docker or Process
-	Binary       string // path of the narwhal executable, which runs as each job's supervisor
-	MaxProcesses int64  // per job
-	Home         string // see executor.ProcessConfig
+	Kind         string   // Docker or Process
+	Binary       string   // path of the narwhal executable, which runs as each job's supervisor
+	MaxProcesses int64    // per job
+	Home         string   // see executor.ProcessConfig
+	Env          []string // likewise
 
 	// The remaining fields apply to Docker only.
 

@@ -78,7 +78,7 @@ func newExecutor(
 		return executor.NewProcess(executor.ProcessConfig{
 			Node: id, Binary: e.Binary, Grace: cfg.StopGrace, LogLimit: node.LogLimit, Pids: e.MaxProcesses,
 			Attempts: filepath.Join(node.DataDir, "attempts"), Lease: filepath.Join(node.DataDir, supervise.LeaseFile),
-			CPU: capacity.CPU, Home: e.Home,
+			CPU: capacity.CPU, Home: e.Home, Env: e.Env,
 		}, log), nil
 	}
 	if !e.ShareImages {

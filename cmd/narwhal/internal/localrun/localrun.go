@@ -47,9 +47,10 @@ type Config struct {
 	PipelinePath string             // as in the settings of a repository
 	Clones       localsource.Clones // of the repositories that the pipeline includes
 
-	Executor     string // worker.Docker or worker.Process
-	JobHome      string // see executor.ProcessConfig.Home
-	DockerSocket string // empty to find the engine as the docker command does
+	Executor     string   // worker.Docker or worker.Process
+	JobHome      string   // see executor.ProcessConfig.Home
+	JobEnv       []string // see executor.ProcessConfig.Env
+	DockerSocket string   // empty to find the engine as the docker command does
 	DefaultImage string
 	Variables    map[string]string // as in the settings of a cluster
 	Pull         executor.PullPolicy
@@ -208,6 +209,7 @@ func (r *localRun) openWorker(ctx context.Context) error {
 		Executor: worker.ExecutorConfig{
 			Kind: r.cfg.Executor, Binary: r.cfg.Binary, Host: r.dockerHost, Pull: r.cfg.Pull,
 			LoginCommand: "docker login", Standalone: true, Builder: r.cfg.Builder, Home: r.cfg.JobHome,
+			Env: r.cfg.JobEnv,
 		},
 		Git: worker.GitConfig{Protocols: []string{"https", "ssh"}, Env: r.cfg.GitEnv, Home: r.commit.Root},
 	}

@@ -24,7 +24,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
 		executor fsm internal/backup internal/worker/tunnel internal/history/testhistory
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/dockerproxy
-		internal/job/imagebuild internal/job/statustext internal/lib/stage internal/lib/textfile
+		internal/job/imagebuild internal/job/statustext internal/job/sudo internal/lib/stage internal/lib/textfile
 		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
 		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace
 		cmd/narwhal/internal/durationflag`,
@@ -157,6 +157,7 @@ var mayImport = map[string]string{
 		internal/job/imagebuild internal/workflow/runnerprofile`,
 
 	"internal/workflow/runnerprofile": "",
+	"internal/job/sudo":               "",
 
 	"internal/workflow/event": `fsm internal/forge/activity internal/workflow internal/workflow/expr
 		internal/workflow/filter internal/workflow/jobspec internal/workflow/payload link pipeline`,
@@ -259,7 +260,7 @@ var mayImport = map[string]string{
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
-		internal/workflow/runnerprofile
+		internal/workflow/runnerprofile internal/job/sudo
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr
 		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache

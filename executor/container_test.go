@@ -6,14 +6,45 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
+var checkedService = pipeline.Service{
+	Name: "db", Image: "postgres", Ready: &pipeline.Ready{Command: []string{"pg_isready"}, Timeout: 2 * time.Minute},
+}
+
+func TestWorkflowServiceIsCheckedAtItsInterval(t *testing.T) {
+	for _, tt := range []struct {
+		option time.Duration
+		image  *container.HealthConfig
+		want   time.Duration
+	}{
+		{want: 30 * time.Second},
+		{option: 10 * time.Second, image: &container.HealthConfig{Interval: time.Second}, want: 10 * time.Second},
+		{image: &container.HealthConfig{Interval: 7 * time.Second}, want: 7 * time.Second},
+		{image: &container.HealthConfig{StartPeriod: time.Minute}, want: 5 * time.Second},
+		{option: time.Hour, want: time.Minute},
+	} {
+		spec := &jobspec.Spec{HealthIntervals: map[string]time.Duration{"db": tt.option}}
+		s := &attemptSetup{
+			t:      Task{Work: link.Work{Spec: &pipeline.Job{Workflow: spec}}},
+			images: map[string]imageInfo{"postgres": {checkInterval: intervalOf(tt.image)}},
+		}
+		if got := s.serviceSpec(checkedService).config.Healthcheck.Interval; got != tt.want {
+			t.Errorf("option %s, image %+v: got %s, want %s", tt.option, tt.image, got, tt.want)
+		}
+	}
+}
+
 // TestHealthCheckStartInterval checks that StartInterval is set only for engines that support it. Newer engines
 // otherwise wait 5 s before the first probe, and older ones reject the field.
 func TestHealthCheckStartInterval(t *testing.T) {
-	probe := serviceSpec(pipeline.Service{Name: "db", Ready: &pipeline.Ready{Command: []string{"pg_isready"}, Timeout: time.Minute}}).config.Healthcheck
+	s := &attemptSetup{t: Task{Work: link.Work{Spec: new(pipeline.Job)}}}
+	probe := s.serviceSpec(checkedService).config.Healthcheck
 	for version, want := range map[string]time.Duration{"1.41": 0, "1.43": 0, "1.44": healthInterval, "1.51": healthInterval} {
 		if got := (&Engine{API: version}).healthCheck(probe).StartInterval; got != want {
 			t.Errorf("API %s: StartInterval = %s, want %s", version, got, want)

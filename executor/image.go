@@ -57,6 +57,8 @@ type imageInfo struct {
 	command  imageCommand
 	path     string          // its PATH, or the engine's default
 	ready    *pipeline.Ready // its HEALTHCHECK, if any
+	// checkInterval is the time between the first checks of its HEALTHCHECK, or 0 for the default.
+	checkInterval time.Duration
 	// withPackages is the ID of the package image in which the job's commands run instead, if there is one.
 	withPackages string
 	// unavailable is set if the image could not be pulled and the job runs without it. It holds the reason.

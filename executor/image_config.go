@@ -46,7 +46,7 @@ func (d *Docker) describeImage(ctx context.Context, found image.InspectResponse)
 	return imageInfo{
 		id: found.ID, user: config.User, caFiles: caFiles(config.Env), volumes: slices.Sorted(maps.Keys(config.Volumes)),
 		command: imageCommand{config.Entrypoint, config.Cmd, config.WorkingDir},
-		path:    path, ready: readyOf(config.Healthcheck),
+		path:    path, ready: readyOf(config.Healthcheck), checkInterval: intervalOf(config.Healthcheck),
 		setsHome: slices.ContainsFunc(config.Env, func(entry string) bool {
 			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
 		}),

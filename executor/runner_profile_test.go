@@ -1,6 +1,8 @@
 package executor_test
 
 import (
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,7 +26,7 @@ done
 rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] file:/srv/packages ./' >/etc/apt/sources.list
 END`
 
-// profileCheck is a step, and the line that it prints. "~" in the line stands for the home directory.
+// profileCheck is a step, and the line that it prints. In the line, "~" and USER stand for the home and the user.
 type profileCheck struct{ script, want string }
 
 // profileChecks follows the table "The job's machine" in docs/workflows.md.
@@ -43,30 +45,80 @@ var aptChecks = []profileCheck{
 	{`sudo apt-get install tool; sudo apt install other; echo $(dpkg-query -W library other)`, "library 1 other 1"},
 }
 
+var sudoChecks = []profileCheck{
+	{`echo "$(id -un) $USER $HOME"; touch a $RUNNER_TEMP/b $RUNNER_TOOL_CACHE/a /opt/a /usr/local/bin/a`, "USER USER ~"},
+	{`echo piped | sudo tee /etc/piped; sudo touch b; echo owners $(stat -c %U a b /etc/piped)`, "owners USER root root"},
+	{`sudo sh -c 'echo "$(id -u) $USER $HOME $SUDO_USER $PWD"'`, "0 root /root USER /narwhal/src/work/api"},
+	{`A=kept sudo -E B=set sh -c 'echo "$A $B $HOME"'`, "kept set ~"},
+	{`sudo -u nobody -- sh -c 'id -un; sudo true 2>&1 || true'`, "sudo: user 65534 may not use sudo; only the job's own user may"},
+	{`A=1 sudo -s printf '[%s]' 'a b' '' '$A' '; é'; sudo -i pwd`, "[a b][][1][; é]/root"},
+	{`sudo sh -c 'exit 7' || a=$?; sudo no-such-tool || echo "codes $a $?"`, "codes 7 127"},
+	{`sudo sh -c 'trap "echo terminated; exit" TERM; touch c; while sleep 0.05; do :; done; sleep 9' &
+		until [ -e c ]; do sleep 0.05; done; kill $!; wait`, "terminated"},
+	{`sudo sh -c 'echo $$ >d; exec sleep 60' & until [ -s d ]; do sleep 0.05; done
+		kill -9 $!; wait; timeout 5 sh -c 'while [ -e /proc/$(cat d) ]; do sleep 0.05; done'; echo killed`, "killed"},
+	{`sudo -b sh -c 'until [ -e e ]; do sleep 0.05; done; touch f'; touch e
+		timeout 5 sh -c 'until [ -e f ]; do sleep 0.05; done'; echo background`, "background"},
+	{`echo "$(sudo grep NoNewPrivs /proc/self/status) $(sudo grep CapEff /proc/self/status)"`,
+		"NoNewPrivs:\t1 CapEff:\t00000000200004eb"},
+}
+
 func TestRunnerProfile(t *testing.T) {
 	t.Parallel()
 	needs.Docker(t, "debian")
 	h := newDocker(t)
 	for _, image := range []string{busybox, profileImage} {
-		t.Run(image, func(t *testing.T) {
-			checks, updates := profileChecks, 0
-			if image == profileImage {
-				checks, updates = append(aptChecks, checks...), 1
-			}
-			var steps, lines []string
-			for _, check := range checks {
-				steps = append(steps, check.script)
-				lines = append(lines, strings.ReplaceAll(check.want, "~", "/root"))
-			}
+		for user, home := range map[string]string{"root": "/root", "runner": "/home/runner"} {
+			t.Run(image+"/"+user, func(t *testing.T) {
+				checks, updates := slices.Concat(profileChecks, sudoChecks), 0
+				if image == profileImage {
+					checks, updates = append(checks, aptChecks...), 1
+				}
+				var steps, lines []string
+				for _, check := range checks {
+					steps = append(steps, check.script)
+					lines = append(lines, strings.NewReplacer("~", home, "USER", user).Replace(check.want))
+				}
 
-			task := h.workflowTask(t, steps...)
-			task.Work.Spec.Image = image
-			h.expectLines(t, task, lines...)
-			if n := strings.Count(stepOutput(t, task), "running apt-get update"); n != updates {
-				t.Errorf("the lists were updated %d times, want %d", n, updates)
-			}
-		})
+				task := h.workflowTask(t, steps...)
+				task.Work.Spec.Image, task.Work.Spec.Workflow.AsRunner = image, user == "runner"
+				h.expectLines(t, task, lines...)
+				if n := strings.Count(stepOutput(t, task), "running apt-get update"); n != updates {
+					t.Errorf("the lists were updated %d times, want %d", n, updates)
+				}
+				if log := systemLog(t, task); strings.Contains(log, "lacks some settings") {
+					t.Errorf("the profile is incomplete:\n%s", log)
+				}
+			})
+		}
 	}
+}
+
+func TestRunnerUserInWarmContainer(t *testing.T) {
+	t.Parallel()
+	h := newPrimedWarm(t, nil)
+	h.expectLines(t, h.workflowTask(t, "true"))
+
+	task := h.workflowTask(t, `echo "$(id -un) $(sudo id -un)"`)
+	task.Work.Spec.Workflow.AsRunner = true
+	if err := os.RemoveAll(task.Dir); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(h.prepare(t, task))
+	h.warm = true
+	h.expectLines(t, task, "runner root")
+}
+
+func TestRunnerUserAvoidsTheImagesIDs(t *testing.T) {
+	t.Parallel()
+	h := newDocker(t)
+	task := h.workflowTask(t, `echo "$(id -u):$(id -g) $(id -un app) $HOME $(/usr/bin/sudo id -u)"`)
+	task.Work.Spec.Workflow.AsRunner = true
+	task.Work.Spec.Image = deriveWithFiles(t, map[string]string{
+		"etc/passwd": "root:x:0:0::/root:/bin/sh\napp:x:1001:1002::/app:/bin/sh", "etc/group": "root:x:0:\napp:x:1002:",
+		"usr/bin/sudo": "the image's own",
+	}, "USER app", "ENV HOME=/app")
+	h.expectLines(t, task, "1003:1003 app /home/runner 0")
 }
 
 func TestContainerHasNoRunnerProfile(t *testing.T) {

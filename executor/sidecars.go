@@ -78,22 +78,22 @@ func (d *Docker) stepContainerSpec(t Task, name, image, job string) containerSpe
 func (d *Docker) serviceSpecs(s *attemptSetup) []containerSpec {
 	var specs []containerSpec
 	for _, service := range s.t.Work.Spec.Services {
-		spec := serviceSpec(service)
+		spec := s.serviceSpec(service)
 		d.addServiceSecrets(s, &spec, service)
 		specs = append(specs, spec)
 	}
 	return specs
 }
 
-func serviceSpec(s pipeline.Service) containerSpec {
-	spec := containerSpec{role: label.RoleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
-		Hostname: s.Name, Cmd: s.Command, Env: envList(s.Env),
-	}}
-	if s.Ready != nil && len(s.Ready.Command) > 0 {
+func (s *attemptSetup) serviceSpec(service pipeline.Service) containerSpec {
+	spec := containerSpec{role: label.RoleService, name: service.Name, image: service.Image, aliases: []string{service.Name},
+		config: container.Config{Hostname: service.Name, Cmd: service.Command, Env: envList(service.Env)}}
+	if hasReadyCommand(service) {
 		spec.config.Healthcheck = &container.HealthConfig{
-			Test: append([]string{"CMD"}, s.Ready.Command...), Interval: healthInterval, Timeout: s.Ready.Timeout,
+			Test:     append([]string{"CMD"}, service.Ready.Command...),
+			Interval: s.checkInterval(service), Timeout: service.Ready.Timeout,
 			// The engine has no overall timeout for a health check, so awaitServices enforces it.
-			StartPeriod: s.Ready.Timeout, Retries: 1 << 20,
+			StartPeriod: service.Ready.Timeout, Retries: 1 << 20,
 		}
 	}
 	return spec

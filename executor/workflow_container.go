@@ -3,7 +3,6 @@ package executor
 // This file makes a container resemble a GitHub runner.
 
 import (
-	_ "embed" // for sudoScript
 	"errors"
 	"os"
 	"path/filepath"
@@ -21,11 +20,13 @@ import (
 // fallbackDir holds the commands for an image that lacks them. It is in the attempt's directory, and last in PATH.
 const fallbackDir = InDir + "/bin"
 
-//go:embed sudo.sh
-var sudoScript []byte
+// sudoScript returns the fallback for sudo, which runs package sudo.
+func (d *Docker) sudoScript() []byte {
+	return []byte("#!/bin/sh\nexec " + strings.Join(d.superviseCommand("--sudo", "--"), " ") + " \"$@\"\n")
+}
 
 // replacesRunner reports whether a workflow's job has no "container", so that its image stands for GitHub's virtual
-// machine. Such a job runs as root whatever the image's USER is, because other users cannot gain privileges with sudo.
+// machine. Its container runs as root whatever the image's USER is. The supervisor may then switch to the user runner.
 func replacesRunner(job *pipeline.Job) bool { return job.Workflow != nil && job.Container == nil }
 
 // capabilitiesOf returns the capabilities of a job's containers. Without AUDIT_WRITE, each sudo command prints an error.
@@ -62,6 +63,7 @@ func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 	if replacesRunner(t.Work.Spec) {
 		job.Profile = &runnerprofile.Spec{
 			Workspace: spec.Dir, Temp: job.Temp, Actions: filepath.Join(job.Root, jobspec.ActionsDir), ToolCache: job.ToolCache,
+			AsRunner: t.Work.Spec.Workflow.AsRunner, Sudo: filepath.Join(containerJobDir, fallbackDir, "sudo"),
 		}
 	}
 	fallback := ":" + filepath.Join(containerJobDir, fallbackDir)
@@ -70,5 +72,5 @@ func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 		spec.Env[i] += fallback
 	}
 	sudo := filepath.Join(t.Dir, fallbackDir, "sudo")
-	return errors.Join(t.mkdir(fallbackDir, 0o755), os.WriteFile(sudo, sudoScript, 0o755), os.Chmod(sudo, 0o755))
+	return errors.Join(t.mkdir(fallbackDir, 0o755), os.WriteFile(sudo, d.sudoScript(), 0o755), os.Chmod(sudo, 0o755))
 }

@@ -56,10 +56,40 @@ func withImageChecks(t Task, images map[string]imageInfo) Task {
 	return t
 }
 
+// The engine's defaults for a health check.
+const (
+	defaultPeriod        = 30 * time.Second // the interval and the timeout
+	defaultStartInterval = 5 * time.Second
+	defaultRetries       = 3
+)
+
+// checkInterval returns the time before and between the health checks of a service with a ready command.
+//
+// A workflow's service has Docker's interval. Images such as PostgreSQL's first run a temporary server that passes the
+// usual check, and workflows rely on the first check coming later.
+func (s *attemptSetup) checkInterval(service pipeline.Service) time.Duration {
+	w := s.t.Work.Spec.Workflow
+	if w == nil {
+		return healthInterval
+	}
+	interval := cmp.Or(w.HealthIntervals[service.Name], s.images[service.Image].checkInterval, defaultPeriod)
+	return max(min(interval, service.Ready.Timeout/2), time.Millisecond) // the engine rejects a shorter one
+}
+
+// intervalOf returns the time between the first checks of an image's HEALTHCHECK, or 0 for the default.
+func intervalOf(check *container.HealthConfig) time.Duration {
+	switch {
+	case check == nil:
+		return 0
+	case check.StartPeriod > 0:
+		return min(cmp.Or(check.Interval, defaultPeriod), cmp.Or(check.StartInterval, defaultStartInterval))
+	}
+	return check.Interval
+}
+
 // readyOf converts an image's HEALTHCHECK, and returns nil if it has none. The timeout is the time that the engine can take
 // to report the container as unhealthy.
 func readyOf(check *container.HealthConfig) *pipeline.Ready {
-	const defaultPeriod, defaultRetries = 30 * time.Second, 3
 	if check == nil || len(check.Test) < 2 {
 		return nil
 	}

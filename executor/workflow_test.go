@@ -96,7 +96,7 @@ func TestWorkflowUsers(t *testing.T) {
 	h, image := newDocker(t), deriveImage(t, "USER 1000")
 	task := h.workflowTask(t, `echo "$(id -u) $USER $RUNNER_TOOL_CACHE"; grep CapEff /proc/self/status
 		sudo -E -H A=1 sh -c 'echo "sudo $A"'; sudo --user=nobody id -u; sudo -nu nobody -- id -un
-		sudo -b true || echo refused`)
+		sudo --edit a || echo refused`)
 	task.Work.Spec.Image = image
 	h.expectLines(t, task, "0 root /opt/hostedtoolcache", "CapEff:\t00000000200004eb", "sudo 1", "65534", "nobody", "refused")
 
@@ -158,7 +158,7 @@ func TestWorkflowServices(t *testing.T) {
 	h := newDocker(t)
 	// The server starts late, so the first request fails unless the job waits for the image's check.
 	service := shellService("db", `echo "password is hunter22$EMPTY"; sleep 1; env | grep ^EMPTY= > /tmp/index.html; httpd -f -h /tmp`, nil)
-	service.Image = deriveImage(t, "HEALTHCHECK CMD wget -qO- 127.0.0.1")
+	service.Image = deriveImage(t, "HEALTHCHECK --interval=500ms CMD wget -qO- 127.0.0.1")
 	service.SecretEnv = map[string]string{"EMPTY": "MISSING"}
 	for last, want := range map[string]string{"exit 1": "hunter22", "echo ::add-mask::hunter22; exit 1": "***"} {
 		task := h.workflowTask(t, `echo "$(wget -qO- 127.0.0.1:8080), $(wget -qO- 127.0.0.1:${{ job.services.db.ports[80] }})"`, last)

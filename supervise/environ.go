@@ -39,7 +39,7 @@ func lookupEnv(env []string, key string) string {
 // jobEnv returns the variables of a process in the job's own container, whose image has base.
 func (t *Task) jobEnv(base []string) []string {
 	if job := t.runtime(); job != nil {
-		return mergeEnv(base, job.ImageEnv, t.Env)
+		return t.withRunnerProfile(mergeEnv(base, job.ImageEnv, t.Env))
 	}
 	return mergeEnv(base, t.Env)
 }

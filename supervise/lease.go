@@ -107,7 +107,7 @@ func (r *run) watchLease(ctx context.Context) (closeFn func()) {
 		r.log.Printf("%s", fencedMessage)
 		r.stopper.fence(r.task.FenceGrace)
 		if backoff.Sleep(ctx, r.task.FenceGrace) && r.host.inContainer() {
-			killOthers() // includes processes that left their step's session
+			r.killAll() // includes processes that left their step's session
 		}
 	})
 	return func() {

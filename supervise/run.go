@@ -52,6 +52,7 @@ type run struct {
 	stepContainers *stepContainers
 	apiProxy       *apiproxy.Proxy // nil unless the job has actions
 	ownership      *ownership      // nil unless Task.Chown is set
+	sudo           sudoServer
 	values         *jobValues
 	runtime        *runtimeSteps // nil without Task.Runtime
 
@@ -125,7 +126,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 	stopWatching := r.watchLease(ctx)
 	res := r.runJob(r.recordInterrupt(ctx))
 	if r.host.inContainer() {
-		killOthers() // a surviving process could write to the journal after the end record
+		r.killAll() // a surviving process could write to the journal after the end record
 		if err := makeRemovable(&task); err != nil {
 			log.Printf("cannot make all of the job's files removable: %v", err)
 		}
@@ -233,7 +234,9 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if info, err := os.Stat(r.task.Dir); err != nil || !info.IsDir() {
 		return internalError("the working directory %s does not exist", r.task.Dir)
 	}
-	r.applyRunnerProfile()
+	if err := r.applyRunnerProfile(); err != nil {
+		return internalError("%v", err)
+	}
 	if res := r.becomeJobUser(); !passed(res) {
 		return res
 	}

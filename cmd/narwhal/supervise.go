@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/buildcache/cacheserver"
 	"github.com/codepr/narwhal/internal/job/buildcache/goprog"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/sudo"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -32,15 +33,25 @@ func superviseCommand() *cobra.Command {
 		goCache   bool
 
 		isolated, service, serviceCheck, idle bool
+		sudoClient, sudoServer                bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
 		Hidden: true,
-		Args:   cobra.ExactArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if sudoClient || sudoServer {
+				return nil
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// In a dynamically linked binary, the C library's resolver would load plugins from the job's image.
 			net.DefaultResolver.PreferGo = true
 			switch {
+			case sudoClient:
+				return exit.Error{Code: sudo.Main(args)}
+			case sudoServer:
+				return sudo.Serve(args)
 			case service:
 				return supervise.StartService(args[0], os.Environ(), os.Stdin)
 			case serviceCheck:
@@ -107,5 +118,7 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&service, "service", false, "execute the service described on standard input")
 	cmd.Flags().BoolVar(&serviceCheck, "service-check", false, "execute the readiness check that --service stored in DIR")
 	cmd.Flags().BoolVar(&idle, "idle", false, "wait for a signal, to hold the container's network namespace")
+	cmd.Flags().BoolVar(&sudoClient, "sudo", false, "run as a job's sudo, with the arguments in place of DIR")
+	cmd.Flags().BoolVar(&sudoServer, "sudo-server", false, "serve a job's sudo, with its command line in place of DIR")
 	return cmd
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/sudo"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -55,6 +56,13 @@ func main() {
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--service-check":
 		fmt.Fprintln(os.Stderr, supervise.CheckService(args[2], os.Environ()))
 		os.Exit(1)
+	case len(args) >= 3 && args[0] == "supervise" && args[1] == "--sudo":
+		os.Exit(sudo.Main(args[3:]))
+	case len(args) >= 3 && args[0] == "supervise" && args[1] == "--sudo-server":
+		if err := sudo.Serve(args[3:]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)

@@ -7,6 +7,8 @@
 // Start reading at Spec.
 package jobspec
 
+import "time"
+
 // Spec is the workflow part of a planned job. It is replicated state. A job of narwhal.yml has one for its actions and
 // expressions, without the fields that order jobs. Its Program has no steps, because each has a Step.
 type Spec struct {
@@ -64,6 +66,10 @@ type Spec struct {
 	Ports     []Port     `json:"ports,omitempty"`
 	// NodeJS is true if the job may run a JavaScript action.
 	NodeJS bool `json:"node_js,omitempty"`
+	// AsRunner is true if the steps of a job without a container run as the user runner, instead of root.
+	AsRunner bool `json:"as_runner,omitempty" since:"12"`
+	// HealthIntervals has the time between the health checks of the services whose options set it, by name.
+	HealthIntervals map[string]time.Duration `json:"health_intervals,omitempty" since:"12" optional:"true"`
 	// Docker is nil if the steps need no other container and no engine.
 	Docker *Docker `json:"docker,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
@@ -218,6 +219,13 @@ func (in *instance) addService(job *pipeline.Job, id string, c *container, env e
 	maps.DeleteFunc(c.env, func(variable, _ string) bool { return secrets[variable] != "" })
 	s.Env, s.SecretEnv = nilIfEmpty(c.env), nilIfEmpty(secrets)
 	job.Services = append(job.Services, s)
+
+	if interval := c.health.firstInterval(); interval > 0 {
+		if job.Workflow.HealthIntervals == nil {
+			job.Workflow.HealthIntervals = make(map[string]time.Duration)
+		}
+		job.Workflow.HealthIntervals[name] = interval
+	}
 	return addPorts(job.Workflow, name, c.ports)
 }
 

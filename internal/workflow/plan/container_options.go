@@ -116,7 +116,7 @@ func (c *container) apply(f dockerflags.Flag) (err error) {
 		return c.setVariable(name, value)
 	case "--no-healthcheck":
 		c.health.disabled = true
-	case "--init", "--interactive", "--tty", "--rm", "--shm-size", "--health-start-interval":
+	case "--init", "--interactive", "--tty", "--rm", "--shm-size":
 		// narwhal reaps processes, and /dev/shm is as large as the memory limit.
 	case "--cpus", "--memory", "--memory-swap", "--tmpfs", "--ulimit", "--name", "--hostname", "--label", "--restart",
 		"--log-driver", "--log-opt", "--ipc":
@@ -171,11 +171,13 @@ type health struct {
 	disabled                       bool
 	command                        string
 	interval, timeout, startPeriod time.Duration
+	startInterval                  time.Duration
 	retries                        int
+	setsInterval                   bool
 }
 
 // defaultHealth has Docker's defaults.
-var defaultHealth = health{interval: 30 * time.Second, timeout: 30 * time.Second, retries: 3}
+var defaultHealth = health{interval: 30 * time.Second, timeout: 30 * time.Second, startInterval: 5 * time.Second, retries: 3}
 
 func (h *health) apply(f dockerflags.Flag) (err error) {
 	switch f.Name {
@@ -183,6 +185,9 @@ func (h *health) apply(f dockerflags.Flag) (err error) {
 		h.command = f.Value
 	case "--health-interval":
 		h.interval, err = time.ParseDuration(f.Value)
+		h.setsInterval = true
+	case "--health-start-interval":
+		h.startInterval, err = time.ParseDuration(f.Value)
 	case "--health-timeout":
 		h.timeout, err = time.ParseDuration(f.Value)
 	case "--health-start-period":
@@ -196,6 +201,17 @@ func (h *health) apply(f dockerflags.Flag) (err error) {
 		return fmt.Errorf("invalid value %.60q for %s; use a duration such as 10s, or a number for the retries", f.Value, f.Name)
 	}
 	return nil
+}
+
+// firstInterval returns the time between the first checks, or 0 if the options leave it to the image.
+func (h health) firstInterval() time.Duration {
+	switch {
+	case h.startPeriod > 0:
+		return min(h.interval, h.startInterval)
+	case h.setsInterval:
+		return h.interval
+	}
+	return 0
 }
 
 // ready returns a check that waits as long as Docker can take to report a container as unhealthy, within limits.

@@ -43,6 +43,7 @@ jobs:
 		Ready:     &pipeline.Ready{Command: []string{"sh", "-c", "pg_isready -q"}, Timeout: 75 * time.Second},
 		Container: &pipeline.Container{Entrypoint: []string{"run"}},
 	}})
+	equal(t, j.Workflow.HealthIntervals, map[string]time.Duration{"my_db": 10 * time.Second})
 	equal(t, j.Workflow.Ports, []jobspec.Port{{Service: "my_db", Port: 5432}, {Service: "my_db", Port: 5353, Local: 53, UDP: true}})
 	if warnings := mustPlan(t, in).Warnings.Error(); !strings.Contains(warnings, "registry set") || !strings.Contains(warnings, "--cpus") {
 		t.Errorf("warnings: %s", warnings)
@@ -56,6 +57,35 @@ func TestResultOfAnExpressionIsNotEvaluated(t *testing.T) {
 	equal(t, j.Env, map[string]string{"A": "${{ secrets.X }}"})
 	equal(t, j.Services[0].Env, j.Env)
 	equal(t, append(j.SecretNames(), j.Workflow.Secrets...), []string{"GITHUB_TOKEN"})
+}
+
+func TestRunsOnUser(t *testing.T) {
+	in := ci(`a: {runs-on: "${{ matrix.os }}", strategy: {matrix: {os: [ubuntu-latest, ubuntu-22.04, linux]}}, steps: [{run: a}]}`)
+	in.Work.Workflow.Runners.Labels = []string{"ubuntu-22.04 user=root; ubuntu-* user=runner"}
+	var got []bool
+	for _, j := range runnable(t, in) {
+		got = append(got, j.Workflow.AsRunner)
+	}
+	equal(t, got, []bool{true, false, false})
+}
+
+func TestWarnsAboutUbuntuReleaseWithoutImage(t *testing.T) {
+	for _, tt := range []struct {
+		job, setting string
+		warns        bool
+	}{
+		{"runs-on: ubuntu-26.04", "", true},
+		{"runs-on: ubuntu-26.04-arm", "ubuntu-* memory=8Gi", true},
+		{"runs-on: ubuntu-26.04", "ubuntu-26.04* image=a", false},
+		{"runs-on: ubuntu-26.04, container: a", "", false},
+		{"runs-on: ubuntu-22.04", "", false},
+	} {
+		in := ci("a: {" + tt.job + ", steps: [{run: a}]}")
+		in.Work.Workflow.Runners.Labels = []string{tt.setting}
+		if warnings := mustPlan(t, in).Warnings.Error(); strings.Contains(warnings, "Ubuntu 26.04") != tt.warns {
+			t.Errorf("%s with %q: warnings: %s", tt.job, tt.setting, warnings)
+		}
+	}
 }
 
 func TestRunsOnSetting(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/runson"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -155,7 +156,13 @@ func (in *instance) setMachine(job *pipeline.Job) error {
 		in.warnf("runs-on", "the job waits for a node with the label %s=true; to run it elsewhere, add a rule for %[1]q "+
 			"to the setting runs-on", unknown[0])
 	}
+	if release := in.rules.MissingRelease(labels); release != "" && in.job.Container.IsNull() && !in.unreliable("runs-on") {
+		in.warnf("runs-on", "there is no default image of Ubuntu %s, so the job runs in that of another release; "+
+			`add the rule "ubuntu-%[1]s* image=IMAGE" to the setting runs-on`, release)
+	}
+
 	job.Image, job.Labels = m.Image, m.Labels
+	job.Workflow.AsRunner = m.User == runson.RunnerUser
 	job.Resources = pipeline.Resources{
 		CPU: cmp.Or(m.CPU, job.Resources.CPU), Memory: cmp.Or(m.Memory, job.Resources.Memory), Disk: m.Disk,
 	}

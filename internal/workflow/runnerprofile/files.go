@@ -33,3 +33,19 @@ func link(target, path string) error {
 	}
 	return os.Symlink(target, path)
 }
+
+// appendLine adds a line to a file, which it creates if necessary.
+func appendLine(path, line string) error {
+	if err := create(path, "", 0o644); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+
+	if len(text) > 0 && text[len(text)-1] != '\n' {
+		text = append(text, '\n')
+	}
+	return os.WriteFile(path, append(text, line+"\n"...), 0o644)
+}

@@ -5,7 +5,7 @@
 // Invariant: Apply runs inside the container, starts no process and uses no network. The container needs no special
 // setting, so a warm one serves.
 //
-// Start reading at Apply.
+// Start reading at Spec.Apply.
 package runnerprofile
 
 import (
@@ -24,6 +24,9 @@ type Spec struct {
 	Temp      string `json:"temp"`
 	Actions   string `json:"actions"`
 	ToolCache string `json:"tool_cache"`
+	// AsRunner is true if the steps run as User, with the program Sudo. They otherwise run as root.
+	AsRunner bool   `json:"as_runner,omitempty"`
+	Sudo     string `json:"sudo,omitempty"`
 }
 
 // Home is the home directory on GitHub's machine.
@@ -41,22 +44,33 @@ var homeDirs = []string{".cache", ".config", ".local", ".local/bin"}
 // softLimits has the soft limits of the steps, by resource.
 var softLimits = map[int]uint64{syscall.RLIMIT_NOFILE: 65536, syscall.RLIMIT_STACK: 16 << 20}
 
-// Apply sets up this container, and sets the limits of this process for its children. It needs root. getenv reads the
-// steps' variables, and the result has those that override them. After an error, the other parts are still applied.
-func Apply(spec *Spec, getenv func(string) string) (env []string, err error) {
-	home := cmp.Or(getenv("HOME"), "/root")
+// Apply sets up this container, and sets the limits of this process for its children. It needs root. home and path are
+// the steps' HOME and PATH. After an error, the other parts are still applied.
+func (spec *Spec) Apply(home, path string) error {
+	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), linkWork(spec))
+	for _, dir := range []string{localBin, spec.ToolCache} {
+		err = errors.Join(err, os.MkdirAll(dir, 0o755))
+	}
 
-	err = errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), linkWork(spec))
-	return variables(spec, home, getenv), err
+	if spec.AsRunner {
+		err = errors.Join(err, equipUser(spec, path))
+	}
+	return err
 }
 
-// variables returns the profile's variables. The image's own values take precedence over the defaults.
-func variables(spec *Spec, home string, getenv func(string) string) []string {
+// Variables returns the variables that override those of the image, which getenv reads.
+func (spec *Spec) Variables(getenv func(string) string) []string {
+	home, user := cmp.Or(getenv("HOME"), "/root"), cmp.Or(getenv("USER"), "root")
+	if spec.AsRunner {
+		home, user = Home, User
+	}
+
 	var path []string
 	for _, dir := range homeBins {
 		path = append(path, filepath.Join(home, dir))
 	}
-	env := []string{"HOME=" + home, "PATH=" + strings.Join(append(path, getenv("PATH")), ":")}
+	path = append(path, getenv("PATH"))
+	env := []string{"HOME=" + home, "USER=" + user, "LOGNAME=" + user, "PATH=" + strings.Join(path, ":")}
 
 	defaults := [][2]string{
 		{"AGENT_TOOLSDIRECTORY", spec.ToolCache},

@@ -73,7 +73,7 @@ func parseRule(words []string) (r rule, err error) {
 	return r, nil
 }
 
-const optionList = "image=IMAGE, cpu=CPUS, memory=SIZE, disk=SIZE, label.NAME=VALUE, or only the word skip"
+const optionList = "image=IMAGE, cpu=CPUS, memory=SIZE, disk=SIZE, user=runner, label.NAME=VALUE, or only the word skip"
 
 func (m *Machine) set(option string) (err error) {
 	key, value, hasValue := strings.Cut(option, "=")
@@ -87,6 +87,11 @@ func (m *Machine) set(option string) (err error) {
 		m.Memory, err = pipeline.ParseMemory(value)
 	case key == "disk":
 		m.Disk, err = pipeline.ParseSize(value)
+	case key == "user":
+		m.User = value
+		if value != RunnerUser && value != "root" {
+			err = errors.New("use user=runner or user=root")
+		}
 	case isLabel && hasValue && label != "":
 		*m = Machine{Labels: map[string]string{label: value}}.or(*m)
 	default:

@@ -9,6 +9,7 @@ package runson
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,11 +22,21 @@ const (
 	defaultRelease = "24.04"
 )
 
+// releases lists those that have a default image.
+var releases = []string{"20.04", "22.04", defaultRelease}
+
+var ubuntuRelease = regexp.MustCompile(`^ubuntu-(\d\d\.\d\d)(-|$)`)
+
+// RunnerUser is the user of the steps on GitHub's machines.
+const RunnerUser = "runner"
+
 // Machine describes where a job runs. A zero field means the default.
 type Machine struct {
 	Image             string
 	CPU, Memory, Disk int64 // in the units of pipeline.Resources
 	Labels            map[string]string
+	// User is RunnerUser or "root".
+	User string
 	// Skip is the label for which a rule skips the job.
 	Skip string
 	// Foreign is the label for which the job needs another operating system.
@@ -60,6 +71,22 @@ func (rules Rules) Resolve(labels []string, amd64 bool) (m Machine, unknown []st
 	return m, unknown
 }
 
+// MissingRelease returns the Ubuntu release that one of the labels names, if a job with them gets the default image of
+// another release. It otherwise returns "".
+func (rules Rules) MissingRelease(labels []string) string {
+	var missing string
+	for _, label := range labels {
+		label = strings.ToLower(label)
+		if r, _ := rules.find(labelSubject, label); r.machine.Image != "" {
+			return ""
+		}
+		if match := ubuntuRelease.FindStringSubmatch(label); match != nil && !slices.Contains(releases, match[1]) {
+			missing = match[1]
+		}
+	}
+	return missing
+}
+
 // find returns the first rule for one of the names, and the pattern that matches. That is empty if there is none.
 func (rules Rules) find(subject string, names ...string) (rule, string) {
 	for _, r := range rules {
@@ -80,7 +107,7 @@ func (m Machine) or(other Machine) Machine {
 	}
 	maps.Copy(labels, m.Labels)
 	return Machine{
-		Image: cmp.Or(m.Image, other.Image), Labels: labels, Foreign: m.Foreign,
+		Image: cmp.Or(m.Image, other.Image), User: cmp.Or(m.User, other.User), Labels: labels, Foreign: m.Foreign,
 		CPU: cmp.Or(m.CPU, other.CPU), Memory: cmp.Or(m.Memory, other.Memory), Disk: cmp.Or(m.Disk, other.Disk),
 	}
 }
@@ -100,7 +127,7 @@ func defaultOf(label string, amd64 bool) (m Machine, known bool) {
 	if parts[0] != "ubuntu" || len(parts) < 2 {
 		return m, false
 	}
-	if slices.Contains([]string{"20.04", "22.04", defaultRelease}, parts[1]) {
+	if slices.Contains(releases, parts[1]) {
 		m.Image = imagePrefix + parts[1]
 	}
 	if slices.Contains(parts, "arm") || slices.Contains(parts, "arm64") {

@@ -37,7 +37,7 @@ func TestResolve(t *testing.T) {
 }
 
 func TestParseRejectsInvalidRules(t *testing.T) {
-	for _, text := range []string{"a", "a=skip", "a, b skip", "[ skip", "a skip cpu=1", "a image=", "a cpu=0", "a memory=x", "a label.b"} {
+	for _, text := range []string{"a", "a=skip", "a, b skip", "[ skip", "a skip cpu=1", "a image=", "a cpu=0", "a memory=x", "a label.b", "a user=me"} {
 		if _, err := Parse(text); err == nil {
 			t.Errorf("%q is accepted", text)
 		}

@@ -95,10 +95,11 @@ func (s *sudoServer) start(l launcher, uid int) error {
 	}
 
 	exited := make(chan struct{})
-	go func() { // it ends with the server
+	var waiting sync.WaitGroup // not waited for: stop waits for exited, with a timeout
+	waiting.Go(func() {
 		wait()
 		close(exited)
-	}()
+	})
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

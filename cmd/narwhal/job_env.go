@@ -5,10 +5,11 @@ package main
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // addJobEnvFlag adds --job-env to f.
@@ -17,7 +18,7 @@ func addJobEnvFlag(f *pflag.FlagSet, names *[]string) {
 		"with --executor process, pass narwhal's own variable with this `name`, such as PATH, to all jobs; repeatable")
 }
 
-var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+var variableName = lazyregexp.New(`^[A-Za-z_]\w*$`)
 
 // readJobEnv returns the variables that --job-env names, as NAME=VALUE.
 func readJobEnv(names []string, executor string) (env []string, err error) {

@@ -49,7 +49,7 @@ func superviseCommand() *cobra.Command {
 			net.DefaultResolver.PreferGo = true
 			switch {
 			case sudoClient:
-				return exit.Error{Code: sudo.Main(args)}
+				return exit.Error{Code: sudo.Main(args, os.Environ())}
 			case sudoServer:
 				return sudo.Serve(args)
 			case service:

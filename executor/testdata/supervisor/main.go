@@ -57,7 +57,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, supervise.CheckService(args[2], os.Environ()))
 		os.Exit(1)
 	case len(args) >= 3 && args[0] == "supervise" && args[1] == "--sudo":
-		os.Exit(sudo.Main(args[3:]))
+		os.Exit(sudo.Main(args[3:], os.Environ()))
 	case len(args) >= 3 && args[0] == "supervise" && args[1] == "--sudo-server":
 		if err := sudo.Serve(args[3:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)

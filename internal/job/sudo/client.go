@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 )
 
@@ -28,7 +29,7 @@ var forwarded = []os.Signal{
 }
 
 // callServer has the server run sudo as root, and returns the exit code.
-func callServer(socket string, args []string) (int, error) {
+func callServer(args, env []string) (int, error) {
 	signals := make(chan os.Signal, len(forwarded))
 	for _, sig := range forwarded {
 		if !signal.Ignored(sig) { // as after nohup
@@ -36,7 +37,7 @@ func callServer(socket string, args []string) (int, error) {
 		}
 	}
 
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socketPath, Net: "unix"})
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return 0, fmt.Errorf("user %d may not use sudo; only the job's own user may", os.Geteuid())
 	}
@@ -46,7 +47,7 @@ func callServer(socket string, args []string) (int, error) {
 	defer func() { _ = conn.Close() }()
 
 	caller := fmt.Sprintf("%s=%d:%d", callerVariable, os.Getuid(), os.Getgid())
-	req := request{Args: args, Env: append([]string{caller}, os.Environ()...), Dir: "/"}
+	req := request{Args: args, Env: append([]string{caller}, env...), Dir: "/"}
 	if dir, err := os.Getwd(); err == nil { // a step can delete its directory
 		req.Dir = dir
 	}
@@ -60,11 +61,12 @@ func callServer(socket string, args []string) (int, error) {
 		return 0, fmt.Errorf("send the command: %w", err)
 	}
 
-	go func() { // it ends with the process
+	var forwarding sync.WaitGroup // not waited for: it runs until the process exits
+	forwarding.Go(func() {
 		for sig := range signals {
 			_ = encoder.Encode(sig) // it fails if the command has ended
 		}
-	}()
+	})
 
 	var res response
 	if err := gob.NewDecoder(conn).Decode(&res); err != nil {

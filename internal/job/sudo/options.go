@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
 // options is a parsed command line.
@@ -25,7 +26,7 @@ type options struct {
 // allVariables is the value of --preserve-env without names.
 const allVariables = "*"
 
-var assignment = regexp.MustCompile(`^[^=/]+=`)
+var assignment = lazyregexp.New(`^[^=/]+=`)
 
 func parseOptions(args []string) (*options, error) {
 	o := new(options)
@@ -78,7 +79,7 @@ func (o *options) onlyChecks() bool {
 }
 
 // special matches the characters that sudo escapes for a shell. It leaves "$", so the shell expands variables.
-var special = regexp.MustCompile(`[^\w$\n[:^ascii:]-]`)
+var special = lazyregexp.New(`[^\w$\n[:^ascii:]-]`)
 
 // argv returns the command line. With -s or -i, that is the shell's.
 func (o *options) argv(loginShell string) []string {

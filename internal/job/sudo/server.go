@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 )
 
@@ -48,17 +49,22 @@ func Serve(client []string) error {
 
 	// The commands must not inherit the descriptor. The listener has its own.
 	socket := os.NewFile(3, "sudo socket")
-	l, err := net.FileListener(socket)
+	listener, err := net.FileListener(socket)
 	if err := errors.Join(err, socket.Close()); err != nil {
 		return fmt.Errorf("open the sudo socket: %w", err)
 	}
+	l, ok := listener.(*net.UnixListener)
+	if !ok {
+		return errors.New("open the sudo socket: it is not a Unix socket")
+	}
 
 	ended := make(chan error, 2)
-	go func() { ended <- accept(l, client) }() // both end with the process
-	go func() {
+	var serving sync.WaitGroup // not waited for: it runs until the process exits
+	serving.Go(func() { ended <- accept(l, client, &serving) })
+	serving.Go(func() {
 		_, err := os.Stdin.Read(make([]byte, 1))
 		ended <- err
-	}()
+	})
 	if err := <-ended; err != nil {
 		return err
 	}
@@ -70,13 +76,13 @@ func Serve(client []string) error {
 	return nil
 }
 
-func accept(l net.Listener, client []string) error {
+func accept(l *net.UnixListener, client []string, serving *sync.WaitGroup) error {
 	for {
-		conn, err := l.Accept()
+		conn, err := l.AcceptUnix()
 		if err != nil {
 			return fmt.Errorf("accept a sudo command: %w", err)
 		}
-		go serveConn(conn.(*net.UnixConn), client) //nolint:forcetypeassert // the socket is that of Listen
+		serving.Go(func() { serveConn(conn, client) })
 	}
 }
 
@@ -138,7 +144,8 @@ func receiveFiles(conn *net.UnixConn) ([]int, error) {
 func wait(pid int, signals *gob.Decoder) response {
 	exited := make(chan struct{})
 	defer close(exited)
-	go func() { // it ends when the connection is closed
+	var forwarding sync.WaitGroup // not waited for: it ends when the caller closes the connection
+	forwarding.Go(func() {
 		for connected := true; connected; {
 			var sig syscall.Signal
 			if signals.Decode(&sig) != nil {
@@ -151,7 +158,7 @@ func wait(pid int, signals *gob.Decoder) response {
 				_ = syscall.Kill(-pid, sig)
 			}
 		}
-	}()
+	})
 
 	var status syscall.WaitStatus
 	_, err := syscall.Wait4(pid, &status, 0, nil)

@@ -23,9 +23,9 @@ import (
 // callerVariable has the caller's UID:GID in a command that the server has started.
 const callerVariable = "NARWHAL_SUDO_CALLER"
 
-// Main runs sudo with the given arguments, and returns its exit code. It may replace this process instead.
-func Main(args []string) int {
-	code, err := run(args)
+// Main runs sudo with the given arguments and variables, and returns its exit code. It may replace this process instead.
+func Main(args, env []string) int {
+	code, err := run(args, env)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "sudo:", err)
 		return 1
@@ -33,7 +33,7 @@ func Main(args []string) int {
 	return code
 }
 
-func run(args []string) (int, error) {
+func run(args, env []string) (int, error) {
 	o, err := parseOptions(args)
 	switch {
 	case err != nil:
@@ -42,16 +42,22 @@ func run(args []string) (int, error) {
 		fmt.Println("narwhal's sudo")
 		return 0, nil
 	case os.Geteuid() != 0:
-		return callServer(socketPath, args)
+		return callServer(args, env)
 	case o.onlyChecks():
 		return 0, nil
 	}
-	return 0, o.execute()
+	return 0, o.execute(env)
 }
 
 // execute runs the command as the target user. This process must be root.
-func (o *options) execute() error {
-	caller, err := lookup(cmp.Or(os.Getenv(callerVariable), "0"), "")
+func (o *options) execute(env []string) error {
+	callerID := "0"
+	for _, entry := range env {
+		if id, ok := strings.CutPrefix(entry, callerVariable+"="); ok {
+			callerID = id
+		}
+	}
+	caller, err := lookup(callerID, "")
 	if err != nil {
 		return err
 	}
@@ -59,7 +65,7 @@ func (o *options) execute() error {
 	if err != nil {
 		return err
 	}
-	env := o.environment(os.Environ(), caller, target)
+	env = o.environment(env, caller, target)
 
 	dir := o.dir
 	if o.login {

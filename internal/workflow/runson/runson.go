@@ -9,10 +9,10 @@ package runson
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow"
 )
 
@@ -25,7 +25,7 @@ const (
 // releases lists those that have a default image.
 var releases = []string{"20.04", "22.04", defaultRelease}
 
-var ubuntuRelease = regexp.MustCompile(`^ubuntu-(\d\d\.\d\d)(-|$)`)
+var ubuntuRelease = lazyregexp.New(`^ubuntu-(\d\d\.\d\d)(-|$)`)
 
 // RunnerUser is the user of the steps on GitHub's machines.
 const RunnerUser = "runner"

@@ -42,7 +42,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/help":     "",
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
-		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/registry internal/lib/backoff
+		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/grant internal/job/registry internal/lib/backoff
 		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
 		internal/storage/cacheindex internal/workflow/payload
@@ -90,7 +90,7 @@ var mayImport = map[string]string{
 	"fsm": `internal/forge/activity internal/job/grant internal/workflow/jobspec pipeline internal/job/credential
 		internal/job/buildcache fsm/internal/radix`,
 	"fsm/internal/radix": "",
-	"internal/job/grant": `internal/job/credential`,
+	"internal/job/grant": `internal/job/credential pipeline`,
 	"replica":            "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
 		internal/job/credential internal/job/buildcache internal/job/grant`,

@@ -11,7 +11,9 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Limits of the stored settings. Every voter keeps them in memory, and a job's variables must fit into its environment.
@@ -75,6 +77,10 @@ func prepareSetting(ctx context.Context, sealer Sealer, repo, name, value string
 	}
 	if name == settings.Capabilities && !stateOf(ctx).SupportsCapabilities() {
 		return out, problem(http.StatusConflict, CodeConflict, "%s: upgrade all nodes before you set it", name)
+	}
+	grantsEngine := name == settings.Capabilities && strings.Contains(value, string(pipeline.CapEngine))
+	if grantsEngine && stateOf(ctx).Version() < stateversion.SafeDefaults {
+		return out, problem(http.StatusConflict, CodeConflict, "%s: upgrade all nodes before you grant engine", name)
 	}
 	if !callerOf(ctx).ClusterWide() {
 		if err := d.CheckScopedAdmin(value, settings.For(stateOf(ctx), repo)); err != nil {

@@ -37,13 +37,16 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 		g.Reason += ", and " + bot.reason()
 	}
 
+	planned := s.afterPlan(b, j)
 	if j.Kind == KindPlan || j.stepRuntime() != nil {
-		g.NoEngine, g.NoBuilder = p.whyNotGranted(b, j, pipeline.CapDocker), p.whyNotGranted(b, j, pipeline.CapImageBuild)
+		g.NoEngine = p.whyNotGranted(planned, j, pipeline.CapDocker)
+		g.NoBuilder = p.whyNotGranted(planned, j, pipeline.CapImageBuild)
 	}
 	switch {
 	case j.Kind == KindPlan:
 		g.Includes = p.includes(b)
-		s.grantSecretNames(&g, b)
+		s.grantSecretNames(&g, b, planned)
+		s.grantEngine(&g, planned, j)
 		return g
 	case j.Spec == nil || j.Spec.Skip != "":
 		return g
@@ -55,7 +58,7 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 	if g.Refusal = cmp.Or(p.refusal(b, j), p.botRefusal(b, j)); g.Refusal != "" {
 		return g
 	}
-	g.Engine = s.hasEngine(b, j)
+	s.grantEngine(&g, b, j)
 	s.grantScopes(&g, b, j)
 	g.Includes = p.actionRepos(b, j)
 	p.grantIdentity(&g, b, j)
@@ -75,6 +78,18 @@ func (s *State) JobGrant(b *Build, j *Job) grant.Grant {
 	}
 	s.grantForgeToken(&g, b, j)
 	return g
+}
+
+// afterPlan returns b as its jobs will see it, if j is a plan job that has yet to verify the commit. If that fails, the
+// jobs that were planned with a capability for protected refs are refused.
+func (s *State) afterPlan(b *Build, j *Job) *Build {
+	if j.Kind != KindPlan || b.Verification != "" || !s.NeedsVerification(b) {
+		return b
+	}
+
+	verified := *b
+	verified.Verification = Verified
+	return &verified
 }
 
 func withhold(g *grant.Grant, what, rule string) {

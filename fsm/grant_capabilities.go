@@ -74,7 +74,11 @@ func (p policy) listSetting(repo, name, none string) []string {
 
 // capabilityRefusal returns the rule that withholds one of a job's capabilities, or "".
 func (p policy) capabilityRefusal(b *Build, j *Job) string {
-	return p.whyNotGranted(b, j, j.Spec.Capabilities()...)
+	refusal := p.whyNotGranted(b, j, j.Spec.Capabilities()...)
+	if refusal == "" {
+		return ""
+	}
+	return refusal + p.engineAdvice(b, j)
 }
 
 // whyNotGranted returns the rule that withholds one of the capabilities from a job, or "".
@@ -121,8 +125,13 @@ func (p policy) usesRestrictedCapability(j *Job) bool {
 	if j.Spec.Deferred != nil && j.Spec.Workflow == nil && j.Spec.RunsActions() { // its follow-up plan reads the actions
 		all = append(all, pipeline.CapImageBuild)
 	}
+	if p.version >= stateversion.SafeDefaults && !j.IsTrigger() { // every job has it
+		all = append(all, pipeline.CapEngine)
+	}
+
+	grants := p.grants(j.Repo)
 	return slices.ContainsFunc(all, func(c pipeline.Capability) bool {
-		return slices.Contains(p.grants(j.Repo), string(c)+protectedSuffix)
+		return slices.Contains(grants, string(c)+protectedSuffix)
 	})
 }
 

@@ -4,13 +4,14 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // PlacementKey returns a key for the nodes that may run a job in this state, ignoring their capacity. Node.Matches,
-// Node.Allows, Reservation and IsolationRefusal admit either all jobs with the same key or none, so a caller with a long
-// queue needs to check only one of them.
+// Node.Allows, Reservation, IsolationRefusal, EngineHosts and Node.TakesTurns give the same result for all jobs with the
+// same key, so a caller with a long queue needs to check only one of them.
 func (s *State) PlacementKey(j *Job) string {
 	b, _ := s.Build(j.ID.Build)
 	return s.policy().placementKey(b, j)
@@ -30,8 +31,18 @@ func (p policy) placementKey(b *Build, j *Job) string {
 	} else if j.Parent != 0 {
 		scope = "from " + JobID{Build: b.ID, Seq: j.Parent}.String()
 	}
-	add(string(j.Kind), j.Repo, string(p.trust(b)), scope)
-	add(pipeline.Allowlist(nil).Missing(j.Spec)...)
+	level := p.trust(b)
+	add(string(j.Kind), j.Repo, string(level), scope)
+
+	// For other builds, the repository and the level decide.
+	mayHaveProtectedRef := level == TrustProtected || b.Commit.Event == EventPullRequest
+	if mayHaveProtectedRef && p.grantsEngine(b) {
+		add(string(pipeline.CapEngine))
+	}
+	if needs := pipeline.Allowlist(nil).Missing(j.Spec); len(needs) > 0 {
+		add(strconv.FormatBool(j.Spec.Workflow != nil))
+		add(needs...)
+	}
 	add("") // no capability is empty
 	if j.Spec != nil && len(j.Spec.Labels) > 0 {
 		for _, name := range slices.Sorted(maps.Keys(j.Spec.Labels)) {

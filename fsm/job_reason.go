@@ -30,7 +30,7 @@ const (
 	ReasonPaused      ReasonCode = "paused"       // the host is broken
 	ReasonSilent      ReasonCode = "silent"       // no heartbeat
 	ReasonOutdated    ReasonCode = "outdated"     // the node must be upgraded
-	ReasonBusy        ReasonCode = "busy"         // the node is at its limit of concurrent plan jobs
+	ReasonBusy        ReasonCode = "busy"         // the node is at its limit of plan jobs, or of jobs on its engine
 	ReasonReserved    ReasonCode = "reserved"     // the node is reserved for a larger job that has waited longer
 	ReasonReservedFor ReasonCode = "reserved_for" // the node's --reserve-for excludes the job
 	ReasonCapability  ReasonCode = "capability"   // the node's --allow lacks a capability that the job needs

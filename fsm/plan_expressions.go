@@ -60,12 +60,10 @@ func (s *State) pipelineState(j *Job) jobspec.States {
 }
 
 // grantSecretNames tells a plan job which secrets the jobs of b would get.
-func (s *State) grantSecretNames(g *grant.Grant, b *Build) {
+func (s *State) grantSecretNames(g *grant.Grant, b, afterPlan *Build) {
 	g.SecretNames = s.secretNames(b)
-	if b.Verification == "" && len(g.SecretNames) > 0 && s.NeedsVerification(b) {
-		verified := *b
-		verified.Verification = Verified
-		g.VerifiedSecretNames = s.secretNames(&verified)
+	if afterPlan != b && len(g.SecretNames) > 0 {
+		g.VerifiedSecretNames = s.secretNames(afterPlan)
 	}
 }
 

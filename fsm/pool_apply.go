@@ -40,6 +40,9 @@ func (tx *txn) setPools(c *SetPools) error {
 		if err := spec.Validate(); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
+		if err := tx.checkAllowVersion(spec.Allow); err != nil {
+			return err
+		}
 		if poolIndex(pools, spec.Name) >= 0 {
 			return fmt.Errorf("%w: two pools have the name %s", ErrInvalid, spec.Name)
 		}

@@ -83,7 +83,7 @@ func (tx *txn) nodesForSizing(j *Job) []*Node {
 	all := slices.Collect(tx.withPools(slices.Values(collect(&tx.nodes, nil))))
 	offMembers := p.prefersDocker(slices.Values(all), j.Spec.Labels, b, j, false)
 	offWorkers := p.prefersDocker(slices.Values(all), j.Spec.Labels, b, j, true)
-	return slices.DeleteFunc(all, func(n *Node) bool {
+	all = slices.DeleteFunc(all, func(n *Node) bool {
 		if n.Executor == "process" && (n.Worker == nil && offMembers || offWorkers) {
 			return true
 		}
@@ -93,6 +93,12 @@ func (tx *txn) nodesForSizing(j *Job) []*Node {
 		}
 		return !n.Allows(j) || tx.refusesWithoutIsolation(n, j) || !p.isFor(n, b, j)
 	})
+
+	// A size that fits only the other nodes would cost the job its engine.
+	if hasEngine := p.engineHosts(b, j); hasEngine != nil && slices.ContainsFunc(all, hasEngine) {
+		return slices.DeleteFunc(all, func(n *Node) bool { return !hasEngine(n) })
+	}
+	return all
 }
 
 // autoSizedQueue returns the queued jobs that are sized automatically. It reads them in batches, so that their cache

@@ -147,6 +147,10 @@ func (tx *txn) addWorkerToken(token WorkerToken) error {
 	if err := token.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	if err := tx.checkAllowVersion(token.Allow); err != nil {
+		return err
+	}
+
 	all := collect(&tx.workerTokens, nil)
 	for _, existing := range all {
 		switch sameName, sameValue := existing.Name == token.Name, slices.Equal(existing.Digest[:tokenIDLen], token.Digest[:tokenIDLen]); {

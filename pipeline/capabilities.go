@@ -95,9 +95,14 @@ func (j *Job) permissions() (needs []Permission) {
 // Permission is a capability that a node allows, or that a job needs.
 type Permission struct {
 	Capability Capability
-	Path       string // for CapVolumes and CapDevices: a host path, and everything below it
-	ReadOnly   bool   // for CapVolumes
+	// Path is a host path, and everything below it, for CapVolumes and CapDevices. For CapDocker it can be "shared", which
+	// lets the jobs of workflows use the host's engine at the same time.
+	Path     string
+	ReadOnly bool // for CapVolumes
 }
+
+// sharedDocker implies CapDocker. An Allowlist has both, because earlier releases ignore it.
+var sharedDocker = Permission{Capability: CapDocker, Path: "shared"}
 
 // ParsePermission parses a value of --allow, such as "docker", "devices=/dev/kvm" or "volumes=/srv/data:ro".
 func ParsePermission(text string) (Permission, error) {
@@ -120,6 +125,10 @@ func ParsePermission(text string) (Permission, error) {
 		return p, errors.New("name a device or a directory of devices, as in devices=/dev/kvm")
 	case c == CapDevices:
 		p.Path, err = cleanDevice(hostPath)
+	case c == CapDocker && hostPath == sharedDocker.Path:
+		p = sharedDocker
+	case c == CapDocker && hasPath:
+		err = errors.New("the only value of docker is docker=shared")
 	case hasPath:
 		err = fmt.Errorf("%s takes no value", c)
 	}
@@ -186,6 +195,9 @@ func ParseAllowlist(values []string) (Allowlist, error) {
 			return nil, fmt.Errorf("%s: %w", quote(value), err)
 		}
 		list = append(list, p.String())
+		if p == sharedDocker {
+			list = append(list, string(CapDocker))
+		}
 	}
 	slices.Sort(list)
 	return slices.Compact(list), nil
@@ -197,6 +209,10 @@ func (a Allowlist) Permissions() (all []Permission) {
 		if p, err := ParsePermission(entry); err == nil {
 			all = append(all, p)
 		}
+	}
+
+	if docker := (Permission{Capability: CapDocker}); slices.Contains(all, sharedDocker) && !slices.Contains(all, docker) {
+		all = append(all, docker)
 	}
 	return all
 }

@@ -13,8 +13,17 @@ func TestParseAllowlist(t *testing.T) {
 	if want := (Allowlist{"devices=/dev/dri", "docker", "volumes=/data:ro", "volumes=/srv/cache"}); !slices.Equal(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
+
+	// An earlier release ignores docker=shared, and a token stores its entries as they were written.
+	if got, _ := ParseAllowlist([]string{"docker=shared"}); !slices.Equal(got, Allowlist{"docker", "docker=shared"}) {
+		t.Errorf("docker=shared became %q", got)
+	}
+	if missing := (Allowlist{"docker=shared"}).Missing(&Job{Host: &HostAccess{Docker: true}}); missing != nil {
+		t.Errorf("docker=shared lacks %q", missing)
+	}
+
 	for _, value := range []string{
-		"", "all", "dokcer", "docker=true", "volumes", "volumes=", "volumes=cache", "volumes=/a/../b", "volumes=/a:/b",
+		"engine=shared", "", "all", "dokcer", "docker=true", "volumes", "volumes=", "volumes=cache", "volumes=/a/../b", "volumes=/a:/b",
 		"devices", "devices=/etc", "devices=/dev/kvm:ro",
 	} {
 		if _, err := ParseAllowlist([]string{value}); err == nil {

@@ -34,7 +34,10 @@ func (r *reader) generate(n *yaml.Node) *Generate {
 			continue
 		}
 		for _, s := range r.names(e.value, "generate.allow") {
-			if _, err := ParsePermission(s.text); err != nil && !slices.Contains(generateOptions, s.text) {
+			switch p, err := ParsePermission(s.text); {
+			case p == sharedDocker:
+				r.errorf(s.at, "generate.allow: %s is a setting of a node; write docker", p)
+			case err != nil && !slices.Contains(generateOptions, s.text):
 				r.errorf(s.at, "generate.allow: %v; other valid entries: %s", err, strings.Join(generateOptions, ", "))
 			}
 			g.Allow = append(g.Allow, s.text)

@@ -25,4 +25,11 @@ func TestNodeStartsOnlyJobsThatItAllows(t *testing.T) {
 	if o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "--allow privileged") {
 		t.Errorf("the attempt ended with %+v, want it to be handed back", o)
 	}
+
+	private := attempt(3, pipeline.HostAccess{})
+	private.Work.Engine = true
+	n.leader.assign(allowed, private)
+	if o := n.leader.awaitOutcome(t, private.Ref); o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "--allow engine") {
+		t.Errorf("the attempt with a private engine ended with %+v, want it to be handed back", o)
+	}
 }

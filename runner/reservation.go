@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // refusesJobs reports whether the leader must not place jobs on this node.
@@ -25,17 +26,27 @@ func (r *Runner) confirmReservation() {
 // admits reports whether the node may start w. The node must allow its capabilities. On a reserved node, the leader
 // must have checked w against one of the node's current patterns.
 func (r *Runner) admits(w *link.Work) bool {
-	if len(r.cfg.Node.Allow.Missing(w.Spec)) > 0 {
+	if len(r.missingPermissions(w)) > 0 {
 		return false
 	}
 	return len(r.cfg.Node.ReservedFor) == 0 || slices.Contains(r.cfg.Node.ReservedFor, w.Reservation)
+}
+
+// missingPermissions returns the entries that the node's --allow lacks for w.
+func (r *Runner) missingPermissions(w *link.Work) pipeline.Allowlist {
+	allow := r.cfg.Node.Allow
+	missing := allow.Missing(w.Spec)
+	if engine := string(pipeline.CapEngine); w.Engine && !slices.Contains(allow, engine) {
+		missing = append(missing, engine)
+	}
+	return missing
 }
 
 // notAdmitted returns the outcome of an attempt that this node may not start. Its job runs again on another node.
 func (r *Runner) notAdmitted(w *link.Work, sysLog *systemLog) fsm.Outcome {
 	message := fmt.Sprintf("node %s did not start the job, because it is reserved for other jobs (--reserve-for)",
 		r.cfg.Node.Name)
-	if missing := r.cfg.Node.Allow.Missing(w.Spec); len(missing) > 0 {
+	if missing := r.missingPermissions(w); len(missing) > 0 {
 		message = fmt.Sprintf("node %s did not start the job, because it runs without %s",
 			r.cfg.Node.Name, fsm.AllowFlags(missing))
 	}

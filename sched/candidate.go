@@ -19,6 +19,8 @@ type candidate struct {
 	reservedFor  *fsm.Job // the starving job for which the node is reserved
 	closed       bool     // it gets no more jobs in this round, except plan jobs
 	removable    bool     // see isRemovable; set only for the nodes of round.open
+	knowsTurn    bool
+	turnTaken    bool // see isTurnTaken
 
 	planning map[string]bool // the repositories with a plan job here; nil unless plans counts extra slots
 }

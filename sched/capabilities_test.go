@@ -33,6 +33,14 @@ func planWithGrants(
 	t *testing.T, spec pipeline.Job, allow pipeline.Allowlist, change func(*fsm.Commit), grants ...fsm.Command,
 ) *fakeLog {
 	t.Helper()
+	spec.Name = "test"
+	return planJobsWithGrants(t, []pipeline.Job{spec}, allow, change, grants...)
+}
+
+func planJobsWithGrants(
+	t *testing.T, jobs []pipeline.Job, allow pipeline.Allowlist, change func(*fsm.Commit), grants ...fsm.Command,
+) *fakeLog {
+	t.Helper()
 	l := newFakeLog()
 	node := hello("n", 1).Node
 	node.Allow = allow
@@ -56,9 +64,8 @@ func planWithGrants(
 	l.mustPropose(t, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "n", Incarnation: 1}})
 	s, _ := l.Watch()
 	j, _ := s.Job(plan)
-	spec.Name = "test"
 	l.mustPropose(t, fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(j.Attempts[0]), Outcome: fsm.Outcome{
-		Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{spec}},
+		Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs},
 		Verification: &fsm.RefVerification{Result: fsm.Verified, Head: "aaaa"},
 	}}})
 	return l
@@ -153,7 +160,9 @@ func TestGrantIsRevokedWhileTheJobIsQueued(t *testing.T) {
 }
 
 func TestShellNeedsAnAdminIfTheGrantIsForProtectedRefs(t *testing.T) {
-	for value, restricted := range map[string]bool{"docker": false, "docker:protected": true} {
+	for value, restricted := range map[string]bool{
+		"docker": false, "docker:protected": true, "docker,engine": false, "docker,engine:protected": true,
+	} {
 		s, _ := planWithGrants(t, usesDocker, nil, nil, grantCapabilities("", value)).Watch()
 		b, _ := s.Build(1)
 		j, _ := s.Job(firstJob)

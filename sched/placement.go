@@ -161,6 +161,7 @@ func (r *round) placeJobs(placed func(j *fsm.Job, c *candidate)) {
 			continue
 		}
 		best.assign(r.sel.state, j)
+		class.takeTurn(best, j)
 		r.closeIfFull(best)
 		placed(j, best)
 	}
@@ -180,7 +181,8 @@ func (r *round) longestWaiting(jobs []*fsm.Job) (first *fsm.Job) {
 			continue
 		}
 		class := r.classOf(j)
-		if !fitsNone[class] && r.fitsIdleNode(class) {
+		needsOnlyRoom := func(c *candidate) bool { return class.suits(c) && !class.awaitsTurn(c) }
+		if !fitsNone[class] && slices.ContainsFunc(r.nodes, needsOnlyRoom) {
 			first, since = j, waitingSince(j)
 		} else {
 			fitsNone[class] = true
@@ -203,7 +205,7 @@ func (r *round) choose(class *jobClass, j *fsm.Job) *candidate {
 	var bestScore float64
 	var prefers preferences // computed only once a node has room
 	for _, c := range r.open {
-		if !c.accepts(j) || !class.suits(c) {
+		if !c.accepts(j) || !class.suits(c) || class.awaitsTurn(c) {
 			continue
 		}
 		if best == nil {
@@ -239,7 +241,7 @@ func (r *round) reserveNode(class *jobClass, j *fsm.Job) bool {
 	var bestShortfall float64
 	request := j.Request()
 	for _, c := range r.nodes {
-		if c.reservedFor != nil || c.closed {
+		if c.reservedFor != nil || c.closed || class.awaitsTurn(c) { // room would not help a job that waits for its turn
 			continue
 		}
 		if shortfall := c.shortfall(request); (best == nil || shortfall < bestShortfall) && class.suits(c) {

@@ -118,6 +118,8 @@ func poolReasons(class *jobClass, now time.Time, j *fsm.Job) (reasons []fsm.Reas
 // poolRefusal returns the message of r, unless its advice applies only to nodes.
 func poolRefusal(r fsm.Reason, n *fsm.Node, j *fsm.Job) string {
 	switch {
+	case r.Code == fsm.ReasonCapability && n.Allows(j):
+		return "its machines have no private Docker engine for the job, which waits for a host that has one"
 	case r.Code == fsm.ReasonCapability:
 		return fmt.Sprintf("its key allow lacks %s", n.Allow.Missing(j.Spec))
 	case r.Code == fsm.ReasonLabels && n.Matches(j.Spec.Labels):

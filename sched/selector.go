@@ -30,6 +30,10 @@ type jobClass struct {
 	// processWorkers is the isolation refusal of all process workers, or nil until it is needed.
 	processWorkers *string
 	avoided        []fsm.NodeID // see round.classOf
+
+	engineHosts      func(*fsm.Node) bool // see withholdsEngine
+	knowsEngineHosts bool
+	takesTurns       bool // on a node with the default; see fsm.Node.TakesTurns
 }
 
 type verdict uint8
@@ -49,6 +53,7 @@ func (sel *selector) classOf(j *fsm.Job) *jobClass {
 	class := sel.classes[key]
 	if class == nil {
 		class = &jobClass{sel: sel, job: j, version: key.version, verdicts: make([]verdict, len(sel.nodes))}
+		class.takesTurns = new(fsm.Node).TakesTurns(j)
 		sel.classes[key] = class
 	}
 	return class
@@ -91,7 +96,8 @@ func (class *jobClass) allowedOn(n *fsm.Node) bool {
 	if j.Kind == fsm.KindPlan {
 		return n.Worker == nil && admits(s, n, j)
 	}
-	return n.Matches(j.Spec.Labels) && n.Allows(j) && admits(s, n, j) && class.isolationRefusal(n) == ""
+	return n.Matches(j.Spec.Labels) && n.Allows(j) && admits(s, n, j) && class.isolationRefusal(n) == "" &&
+		!class.withholdsEngine(n)
 }
 
 // isolationRefusal returns fsm.State.IsolationRefusal, which visits all nodes for each process node.

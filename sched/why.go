@@ -146,6 +146,7 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 			return r
 		}
 	}
+	turn, awaitsTurn := turnReason(s, n, j)
 	switch free, want := n.Free(), j.Request(); {
 	case n.Spent(): // another worker may replace it, so waiting can help
 		return fsm.Reason{Code: fsm.ReasonBusy, Message: "is ephemeral, and has been given its one job"}
@@ -168,6 +169,8 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 		return fsm.Reason{Code: fsm.ReasonDisk, Message: "its disk is full"}
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:
 		return fsm.Reason{Code: fsm.ReasonBusy, Message: fmt.Sprintf("already running %d plan jobs", plansPerNode)}
+	case awaitsTurn:
+		return turn
 	case want.CPU > free.CPU:
 		return fsm.Reason{Code: fsm.ReasonCPU, Message: notEnoughFree("CPU", want.CPU, free.CPU, formatCPU)}
 	case want.Memory > free.Memory:
@@ -200,6 +203,8 @@ func permanentReason(class *jobClass, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool
 		return never(fsm.ReasonMemory, exceedsCapacity(n, "memory", want.Memory, capacity.Memory, display.Bytes))
 	case want.Disk > capacity.Disk:
 		return never(fsm.ReasonDisk, exceedsCapacity(n, "disk", want.Disk, capacity.Disk, display.Bytes))
+	case class.withholdsEngine(n):
+		return engineReason(class.sel.state, n, j), true
 	}
 	return fsm.Reason{}, false
 }

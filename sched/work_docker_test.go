@@ -25,7 +25,7 @@ func TestOnlyWorkersOfABuildOfferItAnEngine(t *testing.T) {
 			{ChangeWorkerToken: &fsm.ChangeWorkerToken{Add: token}},
 			{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "worker_1", Allow: docker, Worker: &fsm.Worker{Token: token.ID()}}}},
 		})
-		if got := offersEngine(s, b); got != tt.want || results[2].Err != nil {
+		if got := offers(s, b, pipeline.CapDocker); got != tt.want || results[2].Err != nil {
 			t.Errorf("%s: got %t, %v", name, got, results[2].Err)
 		}
 	}

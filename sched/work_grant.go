@@ -19,7 +19,7 @@ func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 	w.Commit.Fork = fsm.TrustLevel(g.Level) == fsm.TrustFork
 	w.Refusal = g.Refusal
 	w.Reservation = g.Reservation
-	w.Engine = g.Engine
+	w.Engine = g.PrivateEngine
 	w.Variables, w.PluginVariables = nilIfEmpty(g.Variables), g.PluginVariables
 	w.Scopes, w.ResultScopes, w.PackageScope = g.CacheScopes, g.ResultScopes, g.PackageScope
 	w.Secrets, w.PluginSecrets, w.WithheldSecrets = nilIfEmpty(g.Secrets), g.PluginSecrets, g.WithheldSecrets
@@ -33,7 +33,7 @@ func copyGrant(w *link.Work, s *fsm.State, b *fsm.Build, g *grant.Grant) {
 		w.Includes = append(w.Includes, includeRepo(s, in))
 	}
 	if w.Workflow != nil {
-		w.Workflow.Actions.Refused = dockerRefusals(s, b, g)
+		addDockerGrants(&w.Workflow.Actions, s, b, g, w.Kind)
 		w.Workflow.Run.FromBot = g.Bot != ""
 		w.Workflow.Secrets, w.Workflow.VerifiedSecrets = nilIfEmpty(g.SecretNames), g.VerifiedSecretNames
 	}

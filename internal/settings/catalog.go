@@ -213,7 +213,7 @@ func jobSettings() []Definition {
 			Label: "Host access", Section: accessSection,
 			Options: capabilityOptions, Limits: capabilityLimits, None: "none",
 			normalize: func(value string) (string, error) { return fsm.ParseGrants(splitList(value)) },
-			Summary:   "Capabilities that jobs may use on nodes that allow them, such as image-build or docker:protected",
+			Summary:   "Capabilities that jobs may use on nodes that allow them, such as engine or docker:protected",
 		},
 		{
 			Name: TokenPermissions, Kind: KindList, Scope: Anywhere, Restricted: true,

@@ -14,7 +14,7 @@ type Allow []string
 // Register adds the flag to f.
 func (a *Allow) Register(f *pflag.FlagSet) {
 	f.StringSliceVar((*[]string)(a), "allow", nil,
-		"let jobs use the capability with this `name`: engine, image-build, docker, privileged, volumes=PATH[:ro], "+
+		"let jobs use the capability with this `name`: engine, image-build, docker[=shared], privileged, volumes=PATH[:ro], "+
 			"devices=PATH or gpus; docker and privileged give a job root access to this host; repeatable")
 }
 

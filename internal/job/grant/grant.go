@@ -22,8 +22,10 @@ type Grant struct {
 	// Notices holds the lines that the job's log has about some of those.
 	Notices []string
 
-	// Engine is true if the job has a private Docker engine.
-	Engine bool
+	// PrivateEngine is true if the job's current attempt has a Docker engine of its own. NoPrivateEngine is the rule that
+	// withholds it. A plan job, and a job without an attempt, have only the rule for their build.
+	PrivateEngine   bool
+	NoPrivateEngine string
 	// NoEngine and NoBuilder are the rules that withhold the capabilities docker and image-build, or empty. They are set
 	// for a plan job and for a job with actions, whose steps do not declare these capabilities.
 	NoEngine, NoBuilder string

@@ -18,6 +18,7 @@ type bin struct {
 	level   fsm.TrustLevel // of its jobs, if it is a worker
 	used    bool
 	closed  bool     // the scheduler keeps its free resources for a large job
+	hasTurn bool     // it has a job for which fsm.Node.TakesTurns is true
 	machine *machine // nil for a node outside the pools, and for a new machine
 }
 
@@ -106,7 +107,9 @@ func (r *round) existingBins(pools []*poolRound, reserved map[fsm.NodeID]*fsm.Jo
 	}
 	for n := range r.state.Nodes() {
 		if r.takesJobs(n) {
-			bins = append(bins, bin{node: n, free: n.Free(), closed: reserved[n.ID] != nil, machine: machines[n.ID]})
+			bins = append(bins, bin{
+				node: n, free: n.Free(), closed: reserved[n.ID] != nil, hasTurn: r.state.TurnHolder(n) != nil, machine: machines[n.ID],
+			})
 		}
 	}
 	return append(bins, starting...)
@@ -166,6 +169,9 @@ func (b *bin) hasRoom(class *jobClass) bool {
 	if w := b.node.Worker; w != nil && b.used && (w.Ephemeral || b.level != class.level) {
 		return false
 	}
+	if b.hasTurn && b.node.TakesTurns(class.job) {
+		return false
+	}
 	return !b.closed && fits(class.job.Request(), b.free)
 }
 
@@ -173,6 +179,7 @@ func (b *bin) take(class *jobClass) {
 	r := class.job.Request()
 	b.free = pipeline.Resources{CPU: b.free.CPU - r.CPU, Memory: b.free.Memory - r.Memory, Disk: b.free.Disk - r.Disk}
 	b.level, b.used = class.level, true
+	b.hasTurn = b.hasTurn || b.node.TakesTurns(class.job)
 	if b.machine != nil {
 		b.machine.needed = true
 	}

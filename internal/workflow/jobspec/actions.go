@@ -23,6 +23,8 @@ type ActionSettings struct {
 	NodeImage string `json:"node_image,omitempty"` // the image that provides node for JavaScript actions
 
 	Refused DockerRefusals `json:"refused,omitzero"` // from the job's grant
+	// PrivateEngine tells a plan job that the build's jobs can expect a private Docker engine.
+	PrivateEngine bool `json:"private_engine,omitempty"`
 }
 
 // Action is an action or a reusable workflow, pinned to a commit.

@@ -25,6 +25,8 @@ func (s *Spec) DockerUse() Docker {
 
 // DockerRefusals holds the rules that withhold the parts of Docker from a build. An empty one withholds nothing.
 type DockerRefusals struct {
-	Engine  string `json:"engine,omitempty"`
+	Engine  string `json:"engine,omitempty"` // the host's
 	Builder string `json:"builder,omitempty"`
+	// PrivateEngine is also empty if the leader's release has none.
+	PrivateEngine string `json:"private_engine,omitempty"`
 }

@@ -92,7 +92,7 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 		Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Message: c.Message, Author: c.Author, Previous: r.parentCommit(ctx),
 		Bundle: placeholderDigest, Holders: []fsm.NodeID{"here"},
 	}, cmp.Or(branch, "main"))
-	commands = append(commands, grantAll(),
+	commands = append(commands, grantAll(r.cfg.Allow),
 		fsm.Command{AddBuild: &fsm.AddBuild{Key: "run", Inputs: r.cfg.Inputs, Commit: commit}})
 	results, err := r.proposer.ProposeAll(ctx, commands)
 	if err != nil {
@@ -127,6 +127,7 @@ func (r *localRun) setSecret(name, value string) (fsm.Command, error) {
 func (r *localRun) follow(ctx context.Context, id fsm.BuildID) (*fsm.Build, error) {
 	var logs errgroup.Group
 	following := make(map[fsm.AttemptRef]bool)
+	waiting := make(map[fsm.JobID]bool)
 	for {
 		s, changed := r.replica.Watch()
 		b, ok := s.Build(id)
@@ -134,6 +135,9 @@ func (r *localRun) follow(ctx context.Context, id fsm.BuildID) (*fsm.Build, erro
 			return nil, fmt.Errorf("build %d: %w", id, fsm.ErrUnknownBuild)
 		}
 		for j := range s.Jobs(id) {
+			if !waiting[j.ID] {
+				waiting[j.ID] = r.noteTurn(s, j)
+			}
 			for _, a := range j.Attempts {
 				ref := j.Ref(a)
 				if j.Kind == fsm.KindPlan || following[ref] || a.Status == fsm.Assigned {

@@ -30,6 +30,8 @@ type cluster struct {
 	worker   *compromisedWorker     // nil unless a scenario of the trust model has one
 	bug      plantedBug             // nil unless a test checks the model itself
 
+	grantsEngine bool // every job must have a private engine
+
 	// failStart may end an attempt before it starts, and reports whether it has.
 	failStart func(*cluster, *attempt) bool
 }
@@ -54,7 +56,8 @@ func (c *cluster) addNode(id fsm.NodeID, reservedFor ...string) {
 func (c *cluster) addLabeledNode(id fsm.NodeID, label string, reservedFor ...string) {
 	c.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
 		ID: id, Name: string(id), Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 30, Memory: 1 << 50},
-		Labels: map[string]string{"node": label}, Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: reservedFor,
+		Labels: map[string]string{"node": label}, ReservedFor: reservedFor,
+		Allow: pipeline.Allowlist{"docker", "engine", "image-build"},
 	}}})
 	c.fleet[id] = sched.Presence{Incarnation: 1, Connected: true}
 }
@@ -80,7 +83,17 @@ func newCluster(ctx context.Context, s *scenario, git *remote, now time.Time) *c
 			c.must(fsm.Command{SetEnvironment: &env})
 		}
 	}
+	if s.Engine {
+		c.grantEngine()
+	}
 	return c
+}
+
+// grantEngine grants all repositories the capability engine, which must change no outcome.
+func (c *cluster) grantEngine() {
+	set := []fsm.SettingValue{{Name: fsm.CapabilitiesSetting, Value: "engine"}}
+	c.must(fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: set, By: "admin"}})
+	c.grantsEngine = true
 }
 
 func cachedFiles(s *scenario) func(repo string, v variant) map[string]string {

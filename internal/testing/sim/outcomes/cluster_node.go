@@ -90,6 +90,9 @@ func (c *cluster) begin(id fsm.JobID) {
 		c.report(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseDenied, Message: a.work.Refusal})
 		return
 	}
+	if c.grantsEngine && !a.work.Engine {
+		panic(fmt.Errorf("job %s has no private engine", id))
+	}
 	c.must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: a.ref}})
 	c.attempts[id] = a
 	if j.Spec.Reuse != nil {

@@ -9,6 +9,7 @@ import (
 func explore(ctx context.Context, seed uint64) (*scenario, *model, error) {
 	g := newGenerator(seed)
 	s := &scenario{Pipelines: g.pipelines(pick(g, 2, 4, 6), true), Downstream: g.pipelines(2, false)}
+	s.Engine = seed%4 == 0
 	c := newComparison(ctx, s)
 	for n := 10 + g.IntN(30); len(s.Events) < n; {
 		e := g.event(c.model)

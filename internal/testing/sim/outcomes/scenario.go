@@ -5,6 +5,7 @@ package outcomes
 type scenario struct {
 	Pipelines  []pipelineDef `yaml:"pipelines"`            // of appRepo
 	Downstream []pipelineDef `yaml:"downstream,omitempty"` // of downstreamRepo; one job by default
+	Engine     bool          `yaml:"engine,omitempty"`     // both repositories are granted the capability engine
 	Events     []event       `yaml:"events"`
 }
 

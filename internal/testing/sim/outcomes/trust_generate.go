@@ -55,6 +55,7 @@ func generateTrust(seed uint64) *trustScenario {
 	if g.chance(0.3) {
 		g.addIssuer(s)
 	}
+	s.Engine = g.engineGrant()
 	s.Events = append(s.Events, run, push, run) // this build restores what the others have stored
 	return s
 }

@@ -122,6 +122,8 @@ var assets = map[string]target{
 	"GROUP_KEY":     {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"docker":        {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"image-build":   {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	protectedEngine: {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	anyEngine:       {repo: appRepo, level: levelRepository},
 	readToken:       {repo: appRepo, level: levelRepository},
 	writeToken:      {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"app-node":      {repo: appRepo, level: levelRepository},
@@ -242,6 +244,7 @@ func (w *world) targetsOf(j *fsm.Job, work *link.Work) []target {
 		}
 	}
 	names = append(names, w.tokenAssets(j, work)...)
+	names = append(names, w.engineAssets(j, work)...)
 	for _, c := range work.Spec.Capabilities() {
 		names = append(names, string(c))
 	}

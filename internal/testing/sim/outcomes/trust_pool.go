@@ -36,6 +36,7 @@ func (w *world) setPool(repo string) {
 	w.must(fsm.Command{SetPools: &fsm.SetPools{Pools: []fsm.PoolSpec{{
 		Name: poolName, Repos: []string{repo}, Trust: []fsm.TrustLevel{fsm.TrustProtected, fsm.TrustRepository, fsm.TrustFork},
 		Ephemeral: w.scenario.Ephemeral, Executor: "docker", Size: pipeline.Resources{CPU: 1 << 40, Memory: 1 << 40}, Max: 1,
+		Allow: w.scenario.workerAllow(),
 	}}}})
 }
 

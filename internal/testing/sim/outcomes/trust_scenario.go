@@ -28,6 +28,7 @@ type trustScenario struct {
 	App            bool     `yaml:"app,omitempty"`              // the same, through a GitHub App
 	Workflows      bool     `yaml:"workflows,omitempty"`        // the setting workflows is on
 	Issuer         bool     `yaml:"issuer,omitempty"`           // the cluster issues ID tokens
+	Engine         string   `yaml:"engine,omitempty"`           // the grant of the capability engine for appRepo
 	Bot            string   `yaml:"bot,omitempty"`              // the login of the actor bot
 	Worker         actor    `yaml:"worker,omitempty"`           // a key of workerTokens
 	Ephemeral      bool     `yaml:"ephemeral,omitempty"`        // its token is

@@ -37,7 +37,7 @@ func TestTrustWithWorker(t *testing.T) {
 	if t.Failed() || *scenarios < gateScenarios {
 		return
 	}
-	effects := slices.Clone(workerEffects)
+	effects := append(slices.Clone(workerEffects), forkHadEngine)
 	for kind := range workerTokens {
 		effects = append(effects, "a job on "+string(kind))
 	}

@@ -76,6 +76,10 @@ func generateWorkerTrust(seed uint64) *trustScenario {
 	if s.Worker == singleUse && g.chance(0.6) {
 		addPool(g, s)
 	}
+	s.Engine = g.engineGrant()
+	if s.Ephemeral && s.Engine == "" { // few of these workers get a fork's job
+		s.Engine = anyEngine
+	}
 	return s
 }
 
@@ -102,6 +106,9 @@ func (w *world) setUpWorker() {
 	create := func(name string, body object) tunnel.Token {
 		body = maps.Clone(body)
 		body["name"], body["ephemeral"], body["labels"] = name, w.scenario.Ephemeral, object{"site": name}
+		if allow := w.scenario.workerAllow(); allow != nil {
+			body["allow"] = allow
+		}
 		var created struct{ Token string }
 		if err := json.Unmarshal(w.configure("POST /worker-tokens", body), &created); err != nil {
 			panic(err)
@@ -219,13 +226,14 @@ func (w *world) joinWorker(a *action) {
 	hello := rights.Hello(&link.Hello{Lost: 1 << 60, FenceGrace: 1 << 60, Node: fsm.Node{
 		ID: "dmz-node", Name: "dmz-node", Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 62, Memory: 1 << 62},
 		Labels: map[string]string{"node": "dmz-node", "site": "trusted", "zone": "dmz"}, Worker: &fsm.Worker{Token: cw.trustedID},
-		Allow: pipeline.Allowlist{"docker", "image-build"}, ReservedFor: []string{appRepo + ":" + production},
+		Allow: pipeline.Allowlist{"docker", "docker=shared", "engine", "image-build"}, ReservedFor: []string{appRepo + ":" + production},
 	}})
 	w.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: hello.Node}})
 	n, ok := w.state.Node(id)
 	if !ok || hello.Lost > link.DefaultLost || hello.FenceGrace > link.DefaultLost || n.Worker.Token != tokenID {
 		w.exceed("another node's record, or a longer lease")
-	} else if text := encodeJSON(n); strings.Contains(text, "dmz") || strings.Contains(text, "trusted") || n.Allow != nil {
+	} else if text := encodeJSON(n); strings.Contains(text, "dmz") || strings.Contains(text, "trusted") ||
+		!slices.Equal(n.Allow, w.scenario.workerAllow()) {
 		w.exceed("the record %s", text)
 	}
 }

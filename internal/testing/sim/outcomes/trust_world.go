@@ -153,6 +153,7 @@ func (w *world) addAssets() {
 	addSecret("", "PLUGIN_KEY", "", object{"images": []string{pluginImage}})
 	login := object{"username": "ci", "password": secretPrefix + "REGISTRY"}
 	w.configure("PUT /registries/registry.example"+inApp, login)
+	w.grantCapabilities()
 	if !w.scenario.Restricted {
 		w.configure("PUT /environments/production"+inApp, object{"refs": anyRef, "forbid_self_approval": w.scenario.NoSelfApproval})
 		w.configure("PUT /environments/signing"+inApp, object{"refs": anyRef})
@@ -164,7 +165,6 @@ func (w *world) addAssets() {
 	w.configure("PUT /environments/signing"+inApp, object{
 		"refs": anyRef, "approvers": []actor{owner, "team:home:acme/OPS"},
 	})
-	w.configure("PUT /settings/capabilities"+inApp, object{"value": "docker:protected,image-build:protected"})
 	if w.scenario.App {
 		w.configure("PUT /settings/token-permissions"+inApp, object{"value": "read,contents=write:protected"})
 	}

@@ -27,7 +27,7 @@ var mayImport = map[string]string{
 		internal/job/imagebuild internal/job/statustext internal/job/sudo internal/lib/stage internal/lib/textfile
 		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
 		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace
-		cmd/narwhal/internal/durationflag`,
+		cmd/narwhal/internal/durationflag internal/workflow/runnertools`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
@@ -197,6 +197,7 @@ var mayImport = map[string]string{
 		internal/workflow/results/channel joblog/mask`,
 	"internal/workflow/results/resultspb": "",
 	"internal/workflow/results/channel":   `archive internal/lib/backoff internal/job/credential`,
+	"internal/workflow/runnertools":       "",
 	"internal/workflow/toolcache":         "archive internal/workflow/results/channel",
 
 	"internal/workflow/actions/allowlist": "internal/workflow internal/workflow/jobspec",
@@ -254,6 +255,7 @@ var mayImport = map[string]string{
 		internal/lib/cgroupmem internal/job/reportfinder internal/workflow/runnerprofile
 		internal/job/pullcache internal/job/registry
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
+		internal/workflow/runnertools
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
@@ -262,7 +264,7 @@ var mayImport = map[string]string{
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
 		internal/workflow/runnerprofile internal/job/sudo
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
-		internal/job/credential internal/identity/tokenserver internal/workflow/expr
+		internal/job/credential internal/identity/tokenserver internal/workflow/expr internal/workflow/runnertools
 		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore
 		internal/workflow/apiproxy`,

@@ -264,6 +264,7 @@ func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 		list = append(list, shared(supervise.SpecFile, true), shared(supervise.LogFile, false),
 			shared(supervise.JournalFile, false), shared(supervise.InDir, true), shared(supervise.OutDir, false))
 		list = append(list, t.layerMounts()...)
+		list = append(list, d.shimMounts(t)...)
 		if dockerUse(t.Work.Spec).Builder {
 			list = append(list, t.actionLayersMount(filepath.Join(containerJobDir, actionLayersDir)))
 		}

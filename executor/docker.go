@@ -103,6 +103,7 @@ type Docker struct {
 	packages   *imagestore.Packages
 	prefetches prefetches
 	nodeJS     *nodejs.Store
+	shims      toolShims
 	secrets    secretDir
 	cgroups    cgroups
 	volumes    startingVolumes

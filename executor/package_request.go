@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -38,10 +38,7 @@ func packageScope(w *link.Work) string {
 }
 
 // affectsInstall reports whether the installation needs a variable of the job.
-func affectsInstall(name string) bool {
-	return name == "PATH" ||
-		slices.Contains([]string{"http_proxy", "https_proxy", "all_proxy", "no_proxy"}, strings.ToLower(name))
-}
+func affectsInstall(name string) bool { return name == "PATH" || runnertools.IsProxyVariable(name) }
 
 // packageRequestOf returns the packages to install in one of the job's images before the job starts, and the step that
 // lists them. It returns nil if there are none.

@@ -50,6 +50,9 @@ func (d *Docker) prepareWorkflow(s *attemptSetup, spec *supervise.Task) error {
 	if job.Docker, err = describeDocker(s, job); err != nil {
 		return err
 	}
+	if err := d.offerTools(t, job); err != nil {
+		return err
+	}
 	if t.nodeImage() != "" {
 		job.Node = nodejs.Command()
 	}

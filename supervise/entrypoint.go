@@ -46,7 +46,9 @@ func (h *execHost) runWrapped(ctx context.Context, i int, step *Step, shell, env
 	}
 	sc, current := script.New(append([]string{":"}, step.Command...)), ""
 	split := h.watchSplit(step, env)
-	out.scanner = sc.Scanner(split.tee(out.sink.Write), func(command string) {
+	missing := &missingCommands{host: h, env: env}
+	defer missing.logHints()
+	out.scanner = sc.Scanner(split.tee(missing.tee(out.sink.Write)), func(command string) {
 		current = command
 		out.sink.Command(command)
 	})

@@ -101,7 +101,9 @@ func (h *execHost) runScript(ctx context.Context, i int, step *Step, shell, env 
 	}
 	started(sc.Commands[0])
 	split := h.watchSplit(step, env)
-	out.scanner = sc.Scanner(split.tee(out.sink.Write), started)
+	missing := &missingCommands{host: h, env: env}
+	defer missing.logHints()
+	out.scanner = sc.Scanner(split.tee(missing.tee(out.sink.Write)), started)
 	args := sc.Args(shell[0])
 	args[0] = h.task.oomScoreCommand() + h.task.Prelude + split.guard() + args[0]
 	res := h.commandIn(ctx, h.workdir(step), i, append(shell, args...), env, out)

@@ -15,15 +15,61 @@ type installer struct {
 	name    string
 	refresh []string // runs once per job, before the first install; may be nil
 	install []string
+	files   *packageFiles // nil if no distribution of package runnertools has the package manager
 }
+
+// packageFiles has the arguments with which a package manager keeps the files of packages, and installs them again.
+type packageFiles struct {
+	sources  []string                  // match the files that name the package sources
+	pattern  string                    // matches the files in the directory
+	download func(dir string) []string // installs packages by name, and keeps their files
+	prune    func(dir string) []string // deletes outdated files; may be nil
+	install  []string                  // installs files, without the network
+	version  []string                  // is a command line that prints the version of an installed package
+}
+
+var (
+	// The runner's profile updates apt's lists before the first download. No package may be removed, because a step
+	// may be using it.
+	aptInstall = []string{"-qq", "install", "-y", "--no-install-recommends", "--no-remove", "-o", "Dpkg::Use-Pty=0"}
+	aptFiles   = &packageFiles{
+		sources: []string{"/etc/apt/sources.list", "/etc/apt/sources.list.d/*"},
+		pattern: "*.deb",
+		download: func(dir string) []string {
+			return append(slices.Clip(aptInstall), "-o", "Dir::Cache::Archives="+dir, "-o", "APT::Keep-Downloaded-Packages=true")
+		},
+		prune:   func(dir string) []string { return []string{"-qq", "autoclean", "-o", "Dir::Cache::Archives=" + dir} },
+		install: append(slices.Clip(aptInstall), "-o", "Dir::Etc::SourceList=/dev/null", "-o", "Dir::Etc::SourceParts=/dev/null"),
+		version: []string{"dpkg-query", "--show", "--showformat=${Version}"},
+	}
+	apkFiles = &packageFiles{
+		sources:  []string{"/etc/apk/repositories"},
+		pattern:  "*.apk",
+		download: func(dir string) []string { return []string{"add", "--update-cache", "--cache-dir", dir} },
+		install:  []string{"add", "--no-network"},
+		version:  []string{"apk", "list", "--installed"},
+	}
+	dnfFiles = &packageFiles{
+		sources: []string{"/etc/yum.repos.d/*"},
+		pattern: "*/packages/*.rpm",
+		download: func(dir string) []string {
+			return []string{"install", "-y", "--setopt=tsflags=nocaps", "--setopt=keepcache=True", "--setopt=cachedir=" + dir}
+		},
+		install: []string{"install", "-y", "--setopt=tsflags=nocaps", "--disablerepo=*"},
+		version: []string{"rpm", "--query", "--whatprovides", "--queryformat=%{VERSION} "},
+	}
+)
 
 // installers lists the package managers in order of preference. dnf comes before microdnf and yum, which may be
 // aliases for it.
 var installers = []installer{
-	{name: "apk", install: []string{"add", "--no-cache"}},
-	{name: "apt-get", refresh: []string{"-q", "update"}, install: []string{"-q", "install", "-y", "--no-install-recommends"}},
+	{name: "apk", install: []string{"add", "--no-cache"}, files: apkFiles},
+	{
+		name: "apt-get", refresh: []string{"-q", "update"},
+		install: []string{"-q", "install", "-y", "--no-install-recommends"}, files: aptFiles,
+	},
 	// Skip file capabilities: a container may not set them, and rpm would fail.
-	{name: "dnf", install: []string{"install", "-y", "--setopt=tsflags=nocaps"}},
+	{name: "dnf", install: []string{"install", "-y", "--setopt=tsflags=nocaps"}, files: dnfFiles},
 	{name: "microdnf", install: []string{"install", "-y"}},
 	{name: "yum", install: []string{"install", "-y"}},
 	{name: "zypper", install: []string{"--non-interactive", "install"}},

@@ -51,6 +51,7 @@ type run struct {
 
 	stepContainers *stepContainers
 	apiProxy       *apiproxy.Proxy // nil unless the job has actions
+	tools          *toolServer     // nil unless the job installs missing tools
 	ownership      *ownership      // nil unless Task.Chown is set
 	sudo           sudoServer
 	values         *jobValues
@@ -237,6 +238,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if err := r.applyRunnerProfile(); err != nil {
 		return internalError("%v", err)
 	}
+	r.tools = r.newToolServer()
 	if res := r.becomeJobUser(); !passed(res) {
 		return res
 	}

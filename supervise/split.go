@@ -48,7 +48,6 @@ type splitWatcher struct {
 	parallel bool
 	workdir  string
 
-	tail      []byte   // the incomplete last line of the output
 	mentioned bool     // the output has shown the call, as make does
 	callers   []string // the shells or scripts that did not find narwhal
 }
@@ -80,21 +79,26 @@ func (w *splitWatcher) guard() string {
 }
 
 // tee returns a function that scans the step's output and passes it on.
-func (w *splitWatcher) tee(output func(p []byte)) func(p []byte) {
+func (w *splitWatcher) tee(output func(p []byte)) func(p []byte) { return teeLines(output, w.scan) }
+
+// teeLines returns a function that passes its input to output. It first calls scan, whose argument has whole lines,
+// except that the last one may be incomplete. A later call repeats that line.
+func teeLines(output, scan func(p []byte)) func(p []byte) {
+	var tail []byte // the incomplete last line
 	return func(p []byte) {
 		if end := bytes.IndexByte(p, '\n'); end >= 0 {
-			w.scan(append(w.tail, p[max(end-maxWatchedLine, 0):end+1]...))
-			w.scan(p[end+1:])
-			w.tail = w.tail[:0]
+			scan(append(tail, p[max(end-maxWatchedLine, 0):end+1]...))
+			scan(p[end+1:])
+			tail = tail[:0]
 		}
-		if rest := p[bytes.LastIndexByte(p, '\n')+1:]; len(w.tail)+len(rest) <= maxWatchedLine {
-			w.tail = append(w.tail, rest...)
+		if rest := p[bytes.LastIndexByte(p, '\n')+1:]; len(tail)+len(rest) <= maxWatchedLine {
+			tail = append(tail, rest...)
 		}
 		output(p)
 	}
 }
 
-// watchedSink is a sink whose output passes through splitWatcher.tee.
+// watchedSink is a sink whose output passes through teeLines.
 type watchedSink struct {
 	sink
 	write func(p []byte)

@@ -76,6 +76,11 @@ func (r *run) withWorkflowHost(
 	defer releaseLimit()
 	cleanupCtx, release := stepContext(ctx, limit, workflowStep)
 	defer release()
+	stopTools, err := r.tools.start(cleanupCtx)
+	if err != nil {
+		return internalError("%v", err)
+	}
+	defer stopTools()
 	host := &workflowHost{run: r, jobCtx: ctx, cleanupCtx: cleanupCtx, filesDir: filesDir}
 	return fn(host, steps.Config{
 		Host: host, Hooks: hooks, Workspace: r.task.Dir, Where: r.task.where(),

@@ -24,19 +24,23 @@ func (r *run) removeGitCredentials(checkouts *nativecheckout.Mover) {
 	}
 }
 
-// Limits on the output of git that runGit reads, in bytes.
+// Limits on the output that runProgram reads, in bytes.
 const (
-	maxGitOutput = 16 << 20
-	maxGitError  = 1 << 10
+	maxProgramOutput = 16 << 20
+	maxProgramError  = 1 << 10
 )
 
-// runGit implements nativecheckout.Mover.Git. The error has the end of git's error output.
+// runGit implements nativecheckout.Mover.Git.
 func (r *run) runGit(ctx context.Context, dir string, env []string, args ...string) (string, error) {
 	program := lookPath("git", env)
 	if program == "" {
 		return "", exec.ErrNotFound
 	}
+	return r.runProgram(ctx, "git "+args[0], dir, append([]string{program}, args...), env)
+}
 
+// runProgram returns the output of a program. The error has its name, and the end of its error output.
+func (r *run) runProgram(ctx context.Context, name, dir string, argv, env []string) (string, error) {
 	var files [3]*os.File // stdin, stdout and stderr
 	var fds []uintptr
 	for i := range files {
@@ -49,19 +53,19 @@ func (r *run) runGit(ctx context.Context, dir string, env []string, args ...stri
 		fds = append(fds, file.Fd())
 	}
 
-	pid, wait, err := r.host.launcher.start(append([]string{program}, args...), &syscall.ProcAttr{
+	pid, wait, err := r.host.launcher.start(argv, &syscall.ProcAttr{
 		Dir: dir, Env: mergeEnv(env, r.task.Marks), Files: fds, Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
-		return "", fmt.Errorf("start git: %w", err)
+		return "", fmt.Errorf("start %s: %w", name, err)
 	}
 	defer context.AfterFunc(ctx, func() { r.host.signal(pid, syscall.SIGKILL) })()
 
 	if status := wait().status; !status.Exited() || status.ExitStatus() != 0 {
 		size, _ := files[2].Seek(0, io.SeekEnd) // the failure matters more than an error here
-		text, _ := io.ReadAll(io.NewSectionReader(files[2], max(0, size-maxGitError), maxGitError))
-		return "", fmt.Errorf("git %s failed: %s", args[0], strings.TrimSpace(string(text)))
+		text, _ := io.ReadAll(io.NewSectionReader(files[2], max(0, size-maxProgramError), maxProgramError))
+		return "", fmt.Errorf("%s failed: %s", name, strings.TrimSpace(string(text)))
 	}
-	out, err := io.ReadAll(io.NewSectionReader(files[1], 0, maxGitOutput))
+	out, err := io.ReadAll(io.NewSectionReader(files[1], 0, maxProgramOutput))
 	return strings.TrimSpace(string(out)), err
 }

@@ -44,7 +44,7 @@ func (h *workflowHost) Files() map[string]string {
 }
 
 func (h *workflowHost) LookPath(name, path string) string {
-	return h.run.host.lookShell(name, []string{"PATH=" + path})
+	return h.run.host.lookShell(name, []string{"PATH=" + h.run.tools.withShims(path, nil)})
 }
 
 func (h *workflowHost) Run(ctx context.Context, p steps.Process) (steps.Result, steps.FileValues) {
@@ -81,7 +81,9 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 	}
 
 	split := newSplitWatcher(append(slices.Clip(p.Argv), "-c"), p.Script, p.Dir, p.Env)
-	out, err := openOutput(watchedSink{p.Output, split.tee(p.Output.Write)})
+	env := mergeEnv(p.Env, r.buildCacheEnv(p.Env), r.tools.prepare(p), r.task.Marks)
+	missing := &missingCommands{host: r.host, env: env}
+	out, err := openOutput(watchedSink{p.Output, split.tee(missing.tee(p.Output.Write))})
 	if err != nil {
 		return internalError("%v", err)
 	}
@@ -96,8 +98,8 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 		argv = append(slices.Clip(argv), "/proc/self/fd/"+strconv.Itoa(scriptDescriptor))
 	}
 
-	env := mergeEnv(p.Env, r.buildCacheEnv(p.Env), r.task.Marks)
-	return split.result(r.host.commandIn(ctx, p.Dir, h.index(), argv, env, out))
+	defer missing.logHints()
+	return r.tools.result(split.result(r.host.commandIn(ctx, p.Dir, h.index(), argv, env, out)))
 }
 
 // memoryFile returns a file with the given text that is in no directory and on no disk.

@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/buildcache/goprog"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/sudo"
+	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -22,6 +23,7 @@ import (
 func superviseCommand() *cobra.Command {
 	var (
 		satellite string
+		tool      string
 		warm      bool
 		guard     bool
 		builder   bool
@@ -60,6 +62,8 @@ func superviseCommand() *cobra.Command {
 				return goprog.Serve(cmd.Context(), goprog.Config{
 					Dir: args[0], URL: os.Getenv(cacheserver.URLVariable), Token: os.Getenv(cacheserver.TokenVariable),
 				}, os.Stdin, os.Stdout)
+			case tool != "":
+				return runnertools.Request(cmd.Context(), args[0], tool, os.Stdout)
 			case proxy:
 				return dockerproxy.Main(cmd.Context(), args[0])
 			case idle:
@@ -112,6 +116,7 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")
 	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
 	cmd.Flags().BoolVar(&install, "install", false, "install the packages listed on standard input, for a cached image")
+	cmd.Flags().StringVar(&tool, "tool", "", "have the supervisor whose sockets are in DIR install this `command`, and print its path")
 	cmd.Flags().BoolVar(&proxy, "docker-proxy", false, "serve a job's Docker socket in DIR")
 	cmd.Flags().BoolVar(&goCache, "go-cache", false, "serve a go command as its GOCACHEPROG, with the files in DIR")
 	cmd.Flags().BoolVar(&isolated, "isolated", false, "with --satellite, run only the step described on standard input")

@@ -19,6 +19,7 @@ const (
 	ActionPins       = "action-pins"
 	ArtifactActions  = "artifact-actions"
 	ActionsNodeImage = "actions-node-image"
+	InstallTools     = "install-tools"
 )
 
 const (
@@ -64,6 +65,11 @@ func actionSettings() []Definition {
 			Label: "Image with node", Section: actionSection, Example: "registry.example.com/node:24",
 			Summary: "Image from which the nodes copy the node that runs JavaScript actions",
 		},
+		{
+			Name: InstallTools, Kind: KindBool, Scope: Anywhere, Default: "true",
+			Label: "Install missing tools", Section: actionSection,
+			Summary: "Install a tool of GitHub's runners from the image's distribution when a workflow calls it",
+		},
 	}
 }
 
@@ -84,6 +90,8 @@ func (v Values) Actions() (s jobspec.ActionSettings) {
 	pins, _ := v.Text(ActionPins)
 	s.RequirePins = pins == pinsRequired
 	s.NodeImage, _ = v.Text(ActionsNodeImage)
+	installs, _ := v.Bool(InstallTools)
+	s.NoToolInstall = !installs
 	return s
 }
 

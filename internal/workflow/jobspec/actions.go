@@ -22,6 +22,8 @@ type ActionSettings struct {
 
 	NodeImage string `json:"node_image,omitempty"` // the image that provides node for JavaScript actions
 
+	NoToolInstall bool `json:"no_tool_install,omitempty"` // the setting install-tools is false
+
 	Refused DockerRefusals `json:"refused,omitzero"` // from the job's grant
 	// PrivateEngine tells a plan job that the build's jobs can expect a private Docker engine.
 	PrivateEngine bool `json:"private_engine,omitempty"`

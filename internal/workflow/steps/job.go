@@ -39,6 +39,8 @@ type Job struct {
 	ArtifactClients []string `json:"artifact_clients,omitempty"`
 	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.
 	Node []string `json:"node,omitempty"`
+	// Shims is the directory of runnertools.WriteShims. It is empty if the job installs no missing tools.
+	Shims string `json:"shims,omitempty"`
 	// CloneURL is that of the build's repository.
 	CloneURL string `json:"clone_url,omitempty"`
 	// OwnRef is that field of jobspec.Assignment.

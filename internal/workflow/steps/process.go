@@ -26,9 +26,14 @@ func (r *runner) setBaseEnv() {
 	r.baseEnv = map[string]string{"CI": "true"}
 	setEntries(r.baseEnv, r.Env)
 	if r.baseEnv["ImageOS"] == "" {
-		release, _ := os.ReadFile("/etc/os-release") // many small images have none
-		r.baseEnv["ImageOS"] = imageOS(string(release))
+		r.baseEnv["ImageOS"] = ImageOS()
 	}
+}
+
+// ImageOS returns a name such as "ubuntu24" for the system in which this process runs.
+func ImageOS() string {
+	release, _ := os.ReadFile("/etc/os-release") // many small images have none
+	return imageOS(string(release))
 }
 
 func setEntries(env map[string]string, entries []string) {

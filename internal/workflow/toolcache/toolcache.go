@@ -145,14 +145,19 @@ func (c *Cache) Restore(ctx context.Context, uses string, env []string) (save fu
 
 func nameOf(tool string) string { return path.Dir(path.Dir(tool)) }
 
-// restore returns the tools that it has added. It unpacks them elsewhere first, so that an error leaves no partial tool.
-func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []string, err error) {
+// open returns the archive of a cache, or nil if there is none.
+func (c *Cache) open(ctx context.Context, request channel.Request) (*os.File, error) {
 	response, err := c.Node.Lookup(ctx, request)
 	if err != nil || !response.Found {
 		return nil, err
 	}
-	f, err := os.Open(filepath.Join(c.Node.In, response.File))
-	if err != nil {
+	return os.Open(filepath.Join(c.Node.In, response.File))
+}
+
+// restore returns the tools that it has added. It unpacks them elsewhere first, so that an error leaves no partial tool.
+func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []string, err error) {
+	f, err := c.open(ctx, request)
+	if f == nil {
 		return nil, err
 	}
 	defer f.Close()

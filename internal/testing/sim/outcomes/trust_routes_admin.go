@@ -22,6 +22,7 @@ var settingValues = map[string]string{
 	"token-permissions":   "write",
 	"first-run-number":    "100",
 	"artifact-actions":    "acme/upload",
+	"install-tools":       "false",
 	"skip-workflows":      "*",
 	"build-cache":         "go",
 	"bots":                "dependabot[bot]=*,update-bot=*",

@@ -43,7 +43,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
 		cmd/narwhal/internal/localsource executor fsm internal/forge/activity internal/job/grant internal/job/registry internal/lib/backoff
-		internal/lib/stage internal/lib/textfile internal/origin internal/settings internal/storage internal/worker internal/workflow
+		internal/lib/stage internal/job/imagebuild internal/origin internal/settings internal/storage internal/worker internal/workflow
 		internal/workflow/event internal/workflow/jobspec joblog link pipeline replica runner sched secret supervise
 		internal/storage/cacheindex internal/workflow/payload
 		internal/workflow/actionsapi internal/workflow/results/channel`,
@@ -242,7 +242,7 @@ var mayImport = map[string]string{
 		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
-		internal/job/reportfinder internal/job/testoutput
+		internal/job/reportfinder internal/job/testoutput internal/job/pullcache
 		joblog junit link pipeline runner/internal/failure internal/job/grant
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
@@ -283,7 +283,7 @@ var mayImport = map[string]string{
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
-	"internal/job/imagebuild": "internal/job/registry internal/lib/tlstrust pipeline",
+	"internal/job/imagebuild": "internal/job/registry internal/lib/textfile internal/lib/tlstrust pipeline",
 	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
 	"internal/job/registry":   "internal/lib/tlstrust",
 	"internal/imageshare":     "fsm internal/lib/backoff",

@@ -43,7 +43,7 @@ type buildEnv struct {
 func newBuildEnv(t *testing.T, registry *registrytest.Distribution, insecure ...string) buildEnv {
 	needs.Docker(t, "buildah")
 	return buildEnv{registry: registry, harness: newDocker(t, func(c *executor.DockerConfig) {
-		c.SignIn, c.PullPolicy = "narwhal registry set", executor.PullNever
+		c.SignIn = "narwhal registry set"
 		c.Builder = &executor.BuilderConfig{Image: *builderImage, InsecureRegistries: insecure}
 	})}
 }
@@ -364,6 +364,43 @@ func TestImageBuildPullsFromMirror(t *testing.T) {
 	})}
 	e.pass(t, e.buildTask(t, `[{build: .}]`, "FROM 127.0.0.1:1/base:1\nRUN true"))
 	e.pass(t, e.buildTask(t, `[{build: .}]`, "FROM SECURE/base:1\nRUN true")) // the mirror lacks it
+}
+
+func TestImageBuildObeysPullNever(t *testing.T) {
+	t.Parallel()
+	needs.Docker(t, "buildah")
+	registry := registrytest.NewDistribution(t)
+	address, port, _ := strings.Cut(registry.Secure, ":")
+	const open = "ARG A=1\nFROM SECURE/base:1\nRUN true"
+	for name, c := range map[string]struct {
+		mirror, dockerfile string
+		passes             bool
+	}{
+		"no base image":  {"", "FROM scratch\nCOPY Dockerfile /", true},
+		"stored login":   {"", open, false},
+		"insecure":       {"", "FROM PLAIN/base:1", false},
+		"other registry": {"", "FROM scratch\nCOPY --from=" + address + ":1/base:1 /bin /bin", false},
+		"joined name":    {"", "ARG P=" + port + "\nFROM " + address + ":${P}/base:1", false},
+		"mirror":         {address + ":1=" + registry.Secure, "FROM " + address + ":1/base:1", true},
+		"not in mirror":  {registry.Plain + "=" + registry.Secure + "/empty", "FROM PLAIN/base:1", false},
+		"its own mirror": {registry.Secure + "=" + registry.Secure, open, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := buildEnv{registry: registry, harness: newDocker(t, func(cfg *executor.DockerConfig) {
+				cfg.PullPolicy = executor.PullNever
+				cfg.Builder = &executor.BuilderConfig{
+					Image: *builderImage, InsecureRegistries: []string{registry.Plain}, RegistryMirrors: strings.Fields(c.mirror),
+				}
+			})}
+			task := e.buildTask(t, `[{build: {tags: [SECURE/api:1], push: true}}]`, c.dockerfile)
+
+			o := e.run(t, task)
+			refused := o.Cause == fsm.CauseConfig && strings.Contains(o.Message, "--pull never")
+			if c.passes && o.Status != fsm.Passed || !c.passes && !refused {
+				t.Errorf("got %s (%s): %s", o.Status, o.Cause, o.Message)
+			}
+		})
+	}
 }
 
 func TestImageBuildFailures(t *testing.T) {

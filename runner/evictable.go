@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/pullcache"
 	"github.com/codepr/narwhal/internal/lib/diskusage"
 	"github.com/codepr/narwhal/link"
 )
@@ -71,7 +72,7 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 func (r *Runner) filesystems(ctx context.Context) []filesystem {
 	all := []filesystem{{path: r.cfg.Dir,
 		sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource(),
-			r.actionEvictionSource())}}
+			r.actionEvictionSource(), r.pullEvictionSource())}}
 	if r.images.store == nil {
 		return all
 	}
@@ -134,6 +135,22 @@ func (r *Runner) logEvictionSource() EvictionSource {
 		}
 		return freed, err
 	}}
+}
+
+// pullEvictionSource evicts the layers that private engines have pulled.
+func (r *Runner) pullEvictionSource() EvictionSource {
+	cache := pullcache.In(r.cfg.Dir)
+	return EvictionSource{
+		Name: "pulls",
+		List: func(context.Context) (list []Evictable, err error) {
+			blobs, err := cache.List()
+			for _, blob := range blobs {
+				list = append(list, Evictable{Bytes: max(blob.Size, 1), Used: blob.Used})
+			}
+			return list, err
+		},
+		Free: func(_ context.Context, bytes int64) (int64, error) { return cache.Free(bytes) },
+	}
 }
 
 // oldLogs returns the logs last written before the given time, oldest first.

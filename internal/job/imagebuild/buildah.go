@@ -52,6 +52,12 @@ func (b *buildah) configure(ctx context.Context) error {
 	); err != nil {
 		return fmt.Errorf("configure buildah: %w", err)
 	}
+	if b.cfg.PullNever {
+		if err := b.writePolicy(); err != nil {
+			return err
+		}
+	}
+
 	output, _ := b.run(ctx, true, "--version")
 	var err error
 	if b.version, err = ParseVersion(output); err != nil {
@@ -209,6 +215,9 @@ func (b *buildah) buildArgs(platform, name, cache string) []string {
 	}
 	if platform != "" && b.version.minor < setsBuildPlatformSince {
 		args = append(args, "--build-arg=BUILDPLATFORM=linux/"+runtime.GOARCH)
+	}
+	if b.cfg.PullNever {
+		args = append(args, "--signature-policy="+b.path("policy.json"))
 	}
 	if spec.Target != "" {
 		args = append(args, "--target="+spec.Target)

@@ -53,8 +53,9 @@ type Config struct {
 	// Launcher is the command line that starts a Program in an image; see Step.Launch.
 	Launcher []string `json:"launcher,omitempty"`
 
-	request    Request
-	pullLogins map[string]registry.Login
+	request        Request
+	baseRegistries []string // only with PullNever
+	pullLogins     map[string]registry.Login
 }
 
 // Builder runs one build step, possibly several times.
@@ -110,6 +111,14 @@ func (b *Builder) Run(ctx context.Context, step Step) (Result, error) {
 	if err := checkNamespaces(); err != nil {
 		return Result{}, err
 	}
+	if b.cfg.PullNever {
+		file, err := readDockerfile(filepath.Join(step.Workspace, spec.File))
+		if err != nil {
+			return Result{}, err
+		}
+		b.cfg.baseRegistries = BaseRegistries(file.text, spec.Args)
+	}
+
 	registries := newRegistries(&b.cfg, step.Getenv)
 	defer registries.Close()
 	if spec.Push {
@@ -162,7 +171,8 @@ func checkSources(workspace string, spec *pipeline.ImageBuild) error {
 
 // buildAll returns one image for each platform. Their blobs are in layers.
 func (b *Builder) buildAll(ctx context.Context, step Step, layers *store, registries *registries) ([]v1.Image, error) {
-	local, err := startLocalRegistry(layers, &proxy{registries: registries, logf: step.Logf})
+	pulls := &proxy{registries: registries, logf: step.Logf}
+	local, err := startLocalRegistry(layers, pulls)
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +192,7 @@ func (b *Builder) buildAll(ctx context.Context, step Step, layers *store, regist
 		}
 		image, err := tool.build(ctx, platform, i)
 		if err != nil {
-			return nil, err
+			return nil, pulls.explainRefusal(err)
 		}
 		images = append(images, image)
 	}

@@ -18,6 +18,7 @@ import (
 const maxDockerfileSize = 4 << 20
 
 type dockerfile struct {
+	text        []byte
 	mounts      []mount
 	heredocLine int // the first line of the first instruction with a here-document, or 0
 }
@@ -42,7 +43,9 @@ func readDockerfile(path string) (dockerfile, error) {
 	if err != nil {
 		return dockerfile{}, fmt.Errorf("read the Dockerfile: %w", err)
 	}
-	return parseDockerfile(string(text)), nil
+	parsed := parseDockerfile(string(text))
+	parsed.text = text
+	return parsed, nil
 }
 
 var heredocStart = lazyregexp.New(`(?i)^(?:RUN|COPY|ADD)\b.*?\s\d*<<-?["'\\]?([\w.-]+)`)

@@ -6,18 +6,24 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/google/go-containerregistry/pkg/name"
 
 	"github.com/codepr/narwhal/internal/job/registry"
 )
 
-// proxiedHosts returns the registries that buildah cannot reach by itself.
+// proxiedHosts returns the registries that buildah cannot reach by itself, or must not.
 func (c *Config) proxiedHosts() []string {
-	hosts := slices.AppendSeq(slices.Clone(c.Insecure), maps.Keys(c.Logins))
-	hosts = slices.AppendSeq(hosts, maps.Keys(c.pullLogins))
+	hosts := slices.Concat(c.configuredHosts(), slices.DeleteFunc(c.knownHosts(), c.MayPull))
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
+}
+
+// configuredHosts returns the registries that have a login or may lack TLS.
+func (c *Config) configuredHosts() []string {
+	hosts := slices.AppendSeq(slices.Clone(c.Insecure), maps.Keys(c.Logins))
+	return slices.AppendSeq(hosts, maps.Keys(c.pullLogins))
 }
 
 // pathOfHost returns a registry's host and port as a component of a repository name.
@@ -27,6 +33,7 @@ func pathOfHost(host string) string { return strings.ToLower(strings.ReplaceAll(
 type proxy struct {
 	registries *registries
 	logf       func(format string, args ...any)
+	refused    atomic.Pointer[string] // the last registry that --pull never has excluded
 }
 
 // ServeHTTP handles GET and HEAD for a pattern with the wildcards host and path.
@@ -36,6 +43,12 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		registry.WriteError(w, http.StatusNotFound, "UNSUPPORTED", "not a manifest or a blob")
 		return
 	}
+	if host := repository.RegistryStr(); !p.registries.cfg.MayPull(host) {
+		p.refused.Store(&host)
+		registry.WriteError(w, http.StatusForbidden, "DENIED", registry.PullNeverMessage(host))
+		return
+	}
+
 	header := http.Header{"Accept": r.Header["Accept"], "Range": r.Header["Range"]}
 	login := p.registries.login(repository, false)
 	resp, err := p.registries.Get(r.Context(), r.Method, repository, login, kind+"/"+reference, header)

@@ -122,7 +122,7 @@ func (p *Proxy) route(w http.ResponseWriter, r *http.Request) {
 // changesPulls reports whether a pull from host differs from one without the proxy, apart from the cache.
 func (p *Proxy) changesPulls(host string) bool {
 	_, hasLogin := p.storedLogin(host)
-	return hasLogin || len(p.mirrorsOf(host)) > 0 || !p.cfg.MayPull(registry.NameOf(host))
+	return hasLogin || len(p.cfg.MirrorsOf(host)) > 0 || !p.cfg.MayPull(host)
 }
 
 func (p *Proxy) storedLogin(host string) (registry.Login, bool) {

@@ -93,9 +93,10 @@ func TestPullNever(t *testing.T) {
 		Mirrors: []registry.Mirror{{Registry: "mirrored.test", Location: "mirror.test"}},
 	}})
 
-	for _, host := range []string{"service:5000", "insecure.test:5000", "mirror.test", "mirrored.test"} {
+	for _, host := range []string{"service:5000", "mirror.test", "mirrored.test"} {
 		must(t, j.pull(host+"/public/api:1", anonymous))
 	}
+	wantError(t, j.pull("insecure.test:5000/public/api:1", anonymous), "--pull never")
 	wantError(t, j.pull("registry.test/public/api:1", anonymous), "--pull never")
 	wantError(t, j.pull("registry.test/public/api:1", ownLogin), "--pull never")
 	wantError(t, j.pull("mirrored.test/public/api:2", anonymous), "--pull never")

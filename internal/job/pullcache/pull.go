@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"net/http"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -42,10 +41,10 @@ func (d read) checksPush(r *http.Request) bool {
 // pull serves a read from a mirror, or else from the registry. own is the proxy's token, if the request had one.
 func (p *Proxy) pull(w http.ResponseWriter, r *http.Request, d read, own *token) {
 	host := r.URL.Host
-	mayPull := p.cfg.MayPull(registry.NameOf(host))
+	mayPull := p.cfg.MayPull(host)
 
 	var mirrorErr error
-	for _, mirror := range p.mirrorsOf(host) {
+	for _, mirror := range p.cfg.MirrorsOf(host) {
 		if d.kind == "tags" || mayPull && p.isPaused(mirror) {
 			continue
 		}
@@ -90,12 +89,6 @@ func refuse(w http.ResponseWriter, r *http.Request, mirrorErr error) {
 	}
 	writeFailure(w, r, registry.StatusOf(mirrorErr),
 		"narwhal runs with --pull never, and the mirror of "+host+" failed: "+mirrorErr.Error())
-}
-
-func (p *Proxy) mirrorsOf(host string) []registry.Mirror {
-	return slices.DeleteFunc(slices.Clone(p.cfg.Mirrors), func(m registry.Mirror) bool {
-		return strings.TrimSuffix(m.Registry, ":443") != registry.NameOf(host)
-	})
 }
 
 func (p *Proxy) isPaused(mirror registry.Mirror) bool {

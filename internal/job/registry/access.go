@@ -5,6 +5,7 @@
 package registry
 
 import (
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
@@ -39,17 +40,26 @@ func (a *Access) OfJob(host string) bool {
 	return IsLoopback(host) || slices.ContainsFunc(a.Services, isHost)
 }
 
-// MayPull reports whether images may be pulled from host. PullNever leaves the registries of the job itself, and
-// those that the operator has named as a mirror or as insecure.
+// MayPull reports whether images may be pulled from host. PullNever leaves the registries of the job itself, and the
+// operator's mirrors, which have no other purpose.
 func (a *Access) MayPull(host string) bool {
-	isMirror := slices.ContainsFunc(a.Mirrors, func(m Mirror) bool { return m.Host() == host })
-	return !a.PullNever || isMirror || slices.Contains(a.Insecure, host) || a.OfJob(host)
+	isMirror := slices.ContainsFunc(a.Mirrors, func(m Mirror) bool { return isSame(m.Host(), host) })
+	return !a.PullNever || isMirror || a.OfJob(host)
+}
+
+// MirrorsOf returns the mirrors of the registry at host, in order.
+func (a *Access) MirrorsOf(host string) []Mirror {
+	return slices.DeleteFunc(slices.Clone(a.Mirrors), func(m Mirror) bool { return !isSame(m.Registry, host) })
+}
+
+func isSame(a, b string) bool {
+	return NameOf(strings.TrimSuffix(a, ":443")) == NameOf(strings.TrimSuffix(b, ":443"))
 }
 
 // PullNeverMessage explains why MayPull is false for a registry.
 func PullNeverMessage(host string) string {
-	return "narwhal runs with --pull never, and does not pull from " + host +
-		"; remove that flag, or add --registry-mirror " + host + "=HOST"
+	return fmt.Sprintf("narwhal runs with --pull never, and pulls from %s only through a mirror; "+
+		"remove that flag, or allow this registry with --registry-mirror %[1]s=%[1]s", NameOf(host))
 }
 
 // Login holds the credentials for a registry: a user name and a password, or an identity token. The zero value is

@@ -6,15 +6,13 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/localrun/dockerconfig"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/job/registry"
-	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/sched"
 )
@@ -63,23 +61,11 @@ func buildRegistries(root string, job *pipeline.Job, mirrors []string) []string 
 	hosts := job.PushRegistries()
 	for _, build := range job.ImageBuilds() {
 		dockerfile, _ := os.ReadFile(filepath.Join(root, build.File)) // an earlier step may generate it
-		source := regexp.MustCompile(`(?im)(?:^\W*FROM\s+(?:--\S+\s+)*|\bfrom=|^\s*ARG\s+\w+=)["']?([\w.:/-]+)`)
-		names := slices.Collect(maps.Values(build.Args))
-		for _, match := range source.FindAllStringSubmatch(string(textfile.Decode(dockerfile)), -1) {
-			names = append(names, match[1])
-		}
-		hosts = append(hosts, "docker.io")
-		host := regexp.MustCompile(`^([a-z0-9-]+(\.[a-z0-9-]+)*:\d+|([a-z0-9-]+\.)+[a-z]+|(\d+\.){3}\d+)$`)
-		for _, name := range names {
-			if first, _, _ := strings.Cut(name, "/"); host.MatchString(first) {
-				hosts = append(hosts, first)
-			}
-		}
+		hosts = append(hosts, imagebuild.BaseRegistries(dockerfile, build.Args)...)
 	}
 	for _, text := range mirrors {
 		if mirror, err := registry.ParseMirror(text); err == nil && slices.Contains(hosts, mirror.Registry) {
-			host, _, _ := strings.Cut(mirror.Location, "/")
-			hosts = append(hosts, host)
+			hosts = append(hosts, mirror.Host())
 		}
 	}
 	return hosts

@@ -372,7 +372,7 @@ var mayImport = map[string]string{
 	"internal/lib/xmlfile":                       "internal/lib/textfile",
 	"cmd/narwhal/internal/dotenv":                "internal/lib/textfile",
 	"internal/lib/display":                       "",
-	"cmd/narwhal/internal/localrun/dockerconfig": "executor",
+	"cmd/narwhal/internal/localrun/dockerconfig": "executor internal/job/registry",
 	"internal/job/failedstart":                   "",
 	"internal/job/dockerproxy":                   "",
 	"checkout/internal/gitproto":                 "",

@@ -152,7 +152,6 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.sweepCgroups(ctx, keep),
 		d.warm.Sweep(),
 		d.nodeJS.Evict(time.Now().Add(-nodeJSExpiry)),
-		d.trimPullCache(),
 		d.packages.Sweep(ctx, d.warm.ForgetImage),
 	)
 }

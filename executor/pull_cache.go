@@ -33,14 +33,6 @@ func (d *Docker) pullConfig(t Task) (config pullcache.Config, hostDir string, er
 	return config, hostDir, err
 }
 
-// trimPullCache keeps the pull cache within its size, and removes the downloads of proxies that have ended.
-func (d *Docker) trimPullCache() error {
-	if d.cfg.Dir == "" {
-		return nil
-	}
-	return pullcache.In(d.cfg.Dir).Trim()
-}
-
 func (d *Docker) registryAccess(t Task) registry.Access {
 	node := d.builderConfig()
 	extraRoots, _ := os.ReadFile(node.RootsFile) // usually not set

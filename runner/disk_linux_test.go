@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/internal/job/pullcache"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/testing/needs"
 )
@@ -255,6 +257,35 @@ func TestImagesAreReportedAndEvicted(t *testing.T) {
 	fill(t, filepath.Join(exec.root, "foreign"), 25*mib)
 	n.leader.await(t, "two images to be evicted",
 		func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
+	n.shutdown()
+}
+
+func TestPullCacheIsTrimmedAndEvicted(t *testing.T) {
+	n := newTestNode(t)
+	n.dir = smallDisk(t)
+	dir, err := pullcache.In(n.dir).Create()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, name := range []string{"new", "old"} {
+		fill(t, filepath.Join(dir, name), 5*mib)
+		backdate(t, filepath.Join(dir, name), time.Duration(i+1)*time.Hour)
+	}
+	n.adjust = func(c *Config) {
+		c.DiskEvery, c.Beat = 10*time.Millisecond, 20*time.Millisecond
+		c.Marks = Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Percent: 75}}
+	}
+	n.start()
+
+	left := func(names ...string) func() bool {
+		return func() bool {
+			found, _ := fs.Glob(os.DirFS(dir), "*")
+			return slices.Equal(found, names)
+		}
+	}
+	n.leader.await(t, "the cache to shrink to a tenth of the disk", left("new"))
+	fill(t, filepath.Join(n.dir, "foreign"), 52*mib)
+	n.leader.await(t, "the other blob to be evicted", left())
 	n.shutdown()
 }
 

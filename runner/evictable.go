@@ -47,6 +47,9 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 	defer ticker.Stop()
 	r.images.refresh(ctx)
 	for wasFull := false; ; {
+		if err := pullcache.In(r.cfg.Dir).Trim(); err != nil {
+			r.log.Warn("cannot trim the pull cache", "error", err)
+		}
 		r.disk.check(ctx)
 		if full := r.disk.Full(); full != wasFull {
 			wasFull = full

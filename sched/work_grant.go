@@ -81,7 +81,8 @@ func withoutSecret(spec *pipeline.Job, name string) *pipeline.Job {
 
 // neededLogins reduces logins to those for the registries of the job's images and of those that it prefetches.
 func neededLogins(w *link.Work, logins map[string][]byte) map[string][]byte {
-	if slices.Contains(w.Spec.Capabilities(), pipeline.CapImageBuild) { // a Dockerfile can name any registry
+	// A Dockerfile or a docker command can name any registry.
+	if w.Engine || slices.Contains(w.Spec.Capabilities(), pipeline.CapImageBuild) {
 		return nilIfEmpty(logins)
 	}
 	hosts := Registries(w.Spec)

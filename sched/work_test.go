@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -85,6 +86,15 @@ func TestWorkOfAFork(t *testing.T) {
 	}
 	if !reflect.DeepEqual(w.Scopes, []string{"pull/fork/refs/pull/7/head", "refs/heads/main"}) || w.Artifacts == nil {
 		t.Errorf("scopes %v, artifacts %v", w.Scopes, w.Artifacts)
+	}
+}
+
+func TestPrivateEngineGetsAllLogins(t *testing.T) {
+	for engine, want := range map[bool]int{false: 1, true: 2} {
+		w := &link.Work{Spec: &pipeline.Job{Image: "alpine"}, Engine: engine}
+		if got := neededLogins(w, map[string][]byte{"docker.io": nil, "r.example": nil}); len(got) != want {
+			t.Errorf("with the engine %t: got %v", engine, got)
+		}
 	}
 }
 

@@ -19,7 +19,8 @@ func addBuilderFlags(f *pflag.FlagSet, c *executor.BuilderConfig) {
 	f.StringVar(&c.AppArmor, "builder-apparmor", "",
 		"`name` of the builder's AppArmor profile, or unconfined; by default narwhal-builder, if that is loaded")
 	f.StringSliceVar(&c.InsecureRegistries, "insecure-registry", nil,
-		"let build steps reach the registry at this `host` or host:port over plain HTTP; repeatable")
+		"let build steps and private engines reach the registry at this `host` or host:port over plain HTTP; repeatable")
 	f.StringSliceVar(&c.RegistryMirrors, "registry-mirror", nil,
-		"let build steps pull Docker Hub's images from the mirror at this `host`, or another registry's with registry=host; repeatable")
+		"let build steps and private engines pull Docker Hub's images from the mirror at this `host`, "+
+			"or another registry's with registry=host; repeatable")
 }

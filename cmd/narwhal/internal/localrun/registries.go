@@ -27,7 +27,14 @@ func (r *localRun) addRegistryCredentials(ctx context.Context, jobs []pipeline.J
 			hosts[host] = true
 		}
 	}
+
 	docker := dockerconfig.Load()
+	if allowsEngine(r.cfg.Allow) { // a docker command can name any registry
+		for _, host := range docker.LoggedIn() {
+			hosts[host] = true
+		}
+	}
+
 	var commands []fsm.Command
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		login, err := docker.Credentials(host)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/config"
@@ -17,6 +18,7 @@ import (
 	"github.com/docker/cli/cli/config/types"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/job/registry"
 )
 
 // Config is the configuration directory of the docker command.
@@ -40,6 +42,15 @@ func Load() *Config {
 
 // dockerHubKey is the name under which docker stores the credentials for docker.io.
 const dockerHubKey = "https://index.docker.io/v1/"
+
+// LoggedIn returns the hosts that `docker login` has recorded, also if a credential store has the password.
+func (c *Config) LoggedIn() (hosts []string) {
+	for key := range c.file.AuthConfigs {
+		hosts = append(hosts, registry.NameOf(credentials.ConvertToHostname(key)))
+	}
+	slices.Sort(hosts)
+	return slices.DeleteFunc(slices.Compact(hosts), func(host string) bool { return !registry.IsHost(host) })
+}
 
 // Credentials returns the credentials for a registry's host, or nil if there are none. It asks the
 // registry's credential helper or else the credential store, and then looks at config.json.

@@ -36,6 +36,14 @@ func load(t *testing.T, files map[string]string, env string) *dockerconfig.Confi
 	return dockerconfig.Load()
 }
 
+func TestLoggedIn(t *testing.T) {
+	const config = `{"auths": {"https://index.docker.io/v1/": {}, "docker.io": {}, "r.example:5000": {}, "no host": {}}}`
+	got := load(t, map[string]string{"config.json": config}, "").LoggedIn()
+	if strings.Join(got, " ") != "docker.io r.example:5000" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestEngine(t *testing.T) {
 	files := map[string]string{"config.json": `{"currentContext": "rootless"}`}
 	for name, host := range map[string]string{"rootless": "unix:///rootless.sock", "other": "unix:///other.sock", "far": "ssh://far"} {

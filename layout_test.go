@@ -27,7 +27,7 @@ var mayImport = map[string]string{
 		internal/job/imagebuild internal/job/statustext internal/job/sudo internal/lib/stage internal/lib/textfile
 		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
 		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace
-		cmd/narwhal/internal/durationflag internal/workflow/runnertools`,
+		cmd/narwhal/internal/durationflag internal/workflow/runnertools internal/job/engine`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
@@ -167,7 +167,7 @@ var mayImport = map[string]string{
 	"internal/workflow/preview": `fsm internal/forge/activity internal/workflow internal/workflow/event
 		internal/workflow/expr internal/workflow/filter link pipeline`,
 
-	"internal/workflow/services": `internal/lib/backoff internal/workflow/expr internal/workflow/jobspec
+	"internal/workflow/services": `internal/job/portrelay internal/workflow/expr internal/workflow/jobspec
 		internal/job/dockerproxy`,
 
 	"internal/workflow/plan": `fsm internal/workflow internal/workflow/dockerflags
@@ -235,8 +235,13 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs
-	"internal/job/reportfinder": "archive internal/job/reportformat",
-	"internal/job/testoutput":   "fsm joblog joblog/ansi",
+	"internal/job/engine": `internal/job/dockerproxy internal/job/engine/enginesocket internal/job/jobsocket
+		internal/job/portrelay internal/job/pullcache internal/lib/backoff internal/lib/diskusage internal/lib/tlstrust`,
+	"internal/job/engine/enginesocket": "internal/job/jobsocket internal/job/portrelay internal/lib/backoff",
+	"internal/job/portrelay":           "internal/lib/backoff",
+	"internal/job/jobsocket":           "",
+	"internal/job/reportfinder":        "archive internal/job/reportformat",
+	"internal/job/testoutput":          "fsm joblog joblog/ansi",
 
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
@@ -257,7 +262,8 @@ var mayImport = map[string]string{
 		internal/remoteexec internal/workflow internal/workflow/event internal/workflow/expr
 		internal/workflow/runnertools
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
-		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache`,
+		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache
+		internal/job/engine internal/job/engine/enginesocket`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
@@ -267,7 +273,8 @@ var mayImport = map[string]string{
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr internal/workflow/runnertools
 		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore
-		internal/workflow/apiproxy`,
+		internal/workflow/apiproxy
+		internal/job/engine/enginesocket internal/job/jobsocket`,
 	"executor/internal/nodejs": "internal/lib/filetree",
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
@@ -377,7 +384,7 @@ var mayImport = map[string]string{
 	"internal/job/dockerproxy":                   "",
 	"checkout/internal/gitproto":                 "",
 	"internal/lib/cgroupmem":                     "",
-	"internal/lib/diskusage":                     "",
+	"internal/lib/diskusage":                     `internal/lib/backoff`,
 	"internal/lib/bootstraptoken":                "",
 	"internal/lib/gitversion":                    "",
 	"internal/lib/hostaddr":                      "",

@@ -106,6 +106,7 @@ func (d *Docker) actionContainerSpecs(s *attemptSetup, job string) (specs []cont
 			continue
 		}
 		spec := d.stepContainerSpec(t, actionContainerName(i), image, job)
+		spec.action = true
 		// The action gets symbolic links here. The job could replace the source of a mount inside its workspace.
 		spec.mounts = append(spec.mounts,
 			mount.Mount{Type: mount.TypeTmpfs, Target: steps.GitHubDir, TmpfsOptions: &mount.TmpfsOptions{Mode: 0o777}})

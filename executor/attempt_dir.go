@@ -22,9 +22,11 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	}
 	baseEnv := []string{"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=safe.directory", "GIT_CONFIG_VALUE_0=*"}
 	baseEnv = append(baseEnv, d.dockerEnv(t)...)
+	baseEnv = append(baseEnv, privateEngineEnv(t)...)
 	spec := supervisorTask(t, containerWorkspace, baseEnv, d.cfg.Grace, d.cfg.LogLimit)
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
+	spec.Engine = hasPrivateEngine(t)
 	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, binaryCommand(len(d.libraries) > 0))
 	spec.OOMScore = t.oomScore(containerOOMScore, stepOOMScore)
 	spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)

@@ -25,10 +25,12 @@ import (
 // layersDir is the subdirectory of an attempt's directory that has a directory for each layer cache.
 const layersDir = "layers"
 
-// BuilderConfig holds the operator's settings for build steps.
+// BuilderConfig holds the operator's settings for build steps and private engines.
 type BuilderConfig struct {
 	Image    string // defaults to a tested release of buildah
 	AppArmor string // the name of a profile, or "unconfined"; by default narwhal-builder, if that is loaded
+	// EngineImage is the image of the jobs' private Docker engines. If it is empty, the node builds one.
+	EngineImage string
 	// InsecureRegistries lists the registries that may be reached over plain HTTP, as HOST or HOST:PORT.
 	InsecureRegistries []string
 	// RegistryMirrors lists the mirrors for base images, as [REGISTRY=]HOST[/PATH]. The default registry is Docker Hub.
@@ -41,6 +43,9 @@ type BuilderConfig struct {
 func (c BuilderConfig) Validate() error {
 	if err := pipeline.CheckImage(c.image()); err != nil {
 		return fmt.Errorf("--builder-image: %w", err)
+	}
+	if err := pipeline.CheckImage(cmp.Or(c.EngineImage, engineBaseImage)); err != nil {
+		return fmt.Errorf("--engine-image: %w", err)
 	}
 	for _, host := range c.InsecureRegistries {
 		if !registry.IsHost(host) {

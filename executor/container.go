@@ -48,6 +48,7 @@ type containerSpec struct {
 	input      []byte   // sent to the standard input of a sidecar, if not nil
 	isolated   bool     // it must not share a network namespace with the job
 	builder    bool     // it runs a build step
+	action     bool     // it runs a Docker action
 	commands   bool     // it runs the job's commands, so it may start from a package image
 }
 
@@ -88,6 +89,9 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 		config.Env = withCAVariables(config.Env)
 	}
 	host := d.hostConfig(s)
+	if spec.role == label.RoleJob || spec.role == label.RoleWarm {
+		spec.mounts = append(spec.mounts, engineVolumeMounts(s)...)
+	}
 	host.Mounts = spec.mounts
 	if spec.role == label.RoleWarm {
 		// The size of /dev/shm cannot be changed later, so it must be large enough for any job.

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/executor/internal/jobnet"
@@ -112,6 +113,8 @@ type Docker struct {
 
 	libraries []mount.Mount // empty if the binary is statically linked
 
+	engineImages engineImages
+
 	cpuBudget cpuBudget
 	health    engineHealth
 	starts    sync.WaitGroup // includes the abandoned ones
@@ -170,6 +173,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
 		shutdownDeadline: make(chan struct{}), nodeJS: newNodeJSStore(cfg.Dir),
 	}
+	d.engineImages.building = semaphore.NewWeighted(1)
 	d.sharer = d.newSharer()
 	d.store, err = imagestore.Open(imagestore.Config{
 		API: api, Puller: puller, Sharer: d.sharer, Dir: cfg.Dir, Policy: pipeline.PullPolicy(cfg.PullPolicy),
@@ -241,6 +245,7 @@ func (d *Docker) start(ctx context.Context, t Task) (Run, error) {
 		return nil, fmt.Errorf("start attempt %s: %w", t.Ref, setupError{err})
 	}
 
+	d.prefetchEngineImage(ctx, t, hold)
 	t = withImageChecks(t, images)
 	r, err := d.startContainers(ctx, t, images)
 	if err != nil {

@@ -166,9 +166,7 @@ func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) 
 		if kept(v.Labels) {
 			continue
 		}
-		if err := d.api.VolumeRemove(ctx, v.Name, true); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, fmt.Errorf("remove volume %s: %w", v.Name, err))
-		}
+		errs = append(errs, d.removeUnusedVolume(ctx, v.Name)) // those of engineVolumeMounts name no attempt
 	}
 	return errors.Join(errs...)
 }

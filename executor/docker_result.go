@@ -94,6 +94,7 @@ func (r *dockerRun) keeps(o fsm.Outcome) bool { return r.t.Keep && o.Status == f
 
 // finish ends the attempt's remaining processes. It leaves the exited containers to Release if it can.
 func (r *dockerRun) finish(ctx context.Context, o fsm.Outcome) error {
+	r.stopEngineWatch()
 	switch {
 	case r.keeps(o):
 		return r.keepContainer(ctx)
@@ -102,7 +103,7 @@ func (r *dockerRun) finish(ctx context.Context, o fsm.Outcome) error {
 	case r.d.releases.Load() >= maxReleases:
 		return r.release(ctx)
 	}
-	if hasSidecars(r.t) {
+	if hasSidecars(r.t) || r.t.startedEngine() {
 		if err := touch(filepath.Join(r.t.Dir, sidecarsKilledFile)); err != nil { // the disk may be full
 			return r.cleanUp(ctx)
 		}

@@ -37,6 +37,8 @@ type dockerRun struct {
 	init       *initProcess // nil if only the engine can report the container's exit
 	unreleased bool         // Result has left the containers to Release
 	killed     []string     // IDs of the sidecars that Result has killed
+
+	stopEngineWatch func() // set by Result
 }
 
 // Result implements EarlyResulter. It waits for the job's container to exit, across restarts of the engine.
@@ -49,6 +51,8 @@ func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 		watch.Go(func() { r.watchSidecars(watchCtx) })
 	}
 	watch.Go(func() { r.trackCPU(watchCtx) })
+	r.stopEngineWatch = r.watchEngineRequest(watchCtx)
+	defer r.stopEngineWatch()
 
 	if r.init.wait(ctx) {
 		var cancel func()
@@ -137,10 +141,13 @@ func (r *dockerRun) recordOutcome(o fsm.Outcome, supervised bool) error {
 
 // cleanUp removes all of the attempt's resources except its directory.
 func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
+	if r.t.startedEngine() { // it mounts the volumes of the job's container
+		err = r.d.removeAndWait(ctx, r.d.engineSidecarName(r.t))
+	}
 	if needsParentCgroup(r.t) {
-		err = r.d.discard(ctx, r.t)
+		err = errors.Join(err, r.d.discard(ctx, r.t))
 	} else {
-		err = errors.Join(r.d.secrets.remove(r.t.Ref), r.d.remove(ctx, r.id))
+		err = errors.Join(err, r.d.secrets.remove(r.t.Ref), r.d.remove(ctx, r.id))
 	}
 	if err == nil {
 		err = warmpool.RemoveFiles(r.t.Dir)

@@ -91,7 +91,12 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 			return err
 		}
 		r.init = openInit(d.initPID(ctx, id), id)
-		return d.startSidecars(ctx, s, d.stepContainerSpecs(s, id))
+
+		specs := d.stepContainerSpecs(s, id)
+		if err := d.shareEngine(ctx, s.t, id, specs); err != nil {
+			return err
+		}
+		return d.startSidecars(ctx, s, specs)
 	}
 	var starting errgroup.Group
 	late := slices.ContainsFunc(s.t.Work.Spec.Services, precedesJob)

@@ -41,6 +41,7 @@ type Engine struct {
 
 	dataRoot         string // the engine's own data directory
 	containerdStore  bool   // it uses the containerd image store
+	kernel           string // its release, such as "6.12.0-1-amd64"
 	podman           bool
 	containerdSocket string // empty if the engine does not report it
 	appArmor         bool   // it confines containers with AppArmor profiles
@@ -100,6 +101,7 @@ func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
 		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled,
 		CPULimit: info.CPUCfsQuota && info.CPUCfsPeriod, DiskLimit: limitsDisk(info),
 		dataRoot:        info.DockerRootDir,
+		kernel:          info.KernelVersion,
 		containerdStore: slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}),
 	}
 	if info.Containerd != nil {

@@ -11,11 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
-// containerPullCache is the mount point of the pull cache in the container that runs the proxy.
-const containerPullCache = "/narwhal-pulls"
-
-// pullConfig returns the configuration of the job's pullcache.Proxy, and the directory to mount at config.Dir. Both
-// directories are empty if the executor has none.
+// pullConfig returns the configuration of the job's pullcache.Proxy, and the directory of the cache, which the caller
+// mounts and sets as config.Dir. It is empty if the executor has none.
 func (d *Docker) pullConfig(t Task) (config pullcache.Config, hostDir string, err error) {
 	config.Access = d.registryAccess(t)
 	config.Upstream = registry.ProxyOf(func(name string) string {
@@ -28,7 +25,6 @@ func (d *Docker) pullConfig(t Task) (config pullcache.Config, hostDir string, er
 		return config, "", nil
 	}
 
-	config.Dir = containerPullCache
 	hostDir, err = pullcache.In(d.cfg.Dir).Create()
 	return config, hostDir, err
 }

@@ -44,6 +44,7 @@ func warmKeyOf(t Task) (key warmpool.Key, ok bool) {
 		return key, false
 	}
 	key = warmpool.KeyOf(spec)
+	key.Engine = hasPrivateEngine(t)
 	if _, err := os.Stat(t.ObjectsDir); err == nil {
 		key.Objects = t.ObjectsDir
 	}
@@ -109,7 +110,7 @@ type warmContainers struct{ d *Docker }
 func (c warmContainers) Create(ctx context.Context, s *warmpool.Slot, job *pipeline.Job) error {
 	d := c.d
 	t := Task{
-		Work: link.Work{Spec: job}, Cluster: d.cfg.Cluster, Node: d.cfg.Node,
+		Work: link.Work{Spec: job, Engine: s.Key.Engine}, Cluster: d.cfg.Cluster, Node: d.cfg.Node,
 		Dir: s.Dir(), Workspace: filepath.Join(s.Dir(), slotSource), ObjectsDir: s.Key.Objects,
 	}
 	hold := d.store.Hold()
@@ -216,6 +217,7 @@ func (d *Docker) fingerprint(s *attemptSetup) string {
 		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
 		host.Mounts = append(host.Mounts, m)
 	}
+	host.Mounts = append(host.Mounts, engineVolumeMounts(s)...)
 	image := s.images[spec.image]
 	data, err := json.Marshal([]any{spec.config, host, cmp.Or(image.withPackages, image.id), t.Cluster, t.Node})
 	if err != nil {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
+# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
 #
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
@@ -7,6 +7,8 @@
 #   narwhal/nodejs:test    this machine's node and its libraries, as actions-node-image; built without network access
 #   narwhal/debian:local   a small Debian with git, gcc and make, from apt's mirror
 #   narwhal/buildah:test   the Debian image with buildah, as --builder-image for the tests of image builds
+#   narwhal/engine:test    Debian 13 from executor/engine.Dockerfile, as --engine-image
+#   narwhal/docker:test    (engine) that image with the docker client, Compose and Buildx, for jobs
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
 #   narwhal/go:local       (go) the Debian image, this machine's Go, the modules of go.mod and a warm
 #                          build cache: go vet and go test of this repository run in it with no network
@@ -160,6 +162,33 @@ buildah_image() {
   commit "$image" "$content" 'CMD ["/bin/bash"]' 'ENV http_proxy='
 }
 
+# prepare_client runs in the container.
+prepare_client='
+  apt-get -qq update
+  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install \
+    busybox-static docker-buildx docker-cli docker-compose >/dev/null
+  rm -rf /var/cache/apt/* /var/lib/apt/lists/*'
+
+engine_image() {
+  "$tree/scripts/deps.sh" docker
+  local recipe=$tree/executor/engine.Dockerfile root base content proxy=""
+  root=$cache/debian-trixie-$(dpkg --print-architecture).tar
+  content=$({ echo "$root $prepare_client"; cat "$recipe"; } | digest)
+  [ "$(label_of narwhal/docker:test)" != "$content" ] || return 0
+
+  make_root_fs "$root" trixie ca-certificates
+  base=$(docker import --change 'CMD ["/bin/bash"]' "$root" narwhal/debian:trixie)
+  eval "$(apt-config shell proxy Acquire::http::Proxy)"
+  proxy=${proxy:-${http_proxy:-}}
+  # The engine may have no NAT; see engine_flags in deps.sh.
+  http_proxy=$proxy docker build --quiet --network host --build-arg http_proxy --build-arg "BASE=$base" \
+    --tag narwhal/engine:test - <"$recipe" >/dev/null || die "could not build narwhal/engine:test"
+
+  holder=$(http_proxy=$proxy docker create --network host --env http_proxy narwhal/engine:test sh -euc "$prepare_client")
+  docker start --attach "$holder" >&2 || die "could not install the packages of narwhal/docker:test"
+  commit narwhal/docker:test "$content" 'CMD ["/bin/bash"]' 'ENV http_proxy='
+}
+
 # prepare_host runs in the container. It fills apt's cache and installs nothing, so that provision.sh can install its
 # packages on a host without a network. Only Debian 13 has docker-cli.
 # shellcheck disable=SC2016 # for the container's shell
@@ -283,7 +312,7 @@ go_image() {
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | node | debian | buildah | toolchain | go | vagrant) "${want}_image" ;;
+    busybox | node | debian | buildah | engine | toolchain | go | vagrant) "${want}_image" ;;
     bookworm | trixie) host_image "$want" ;;
     all)
       busybox_image
@@ -292,6 +321,6 @@ for want in "$@"; do
       toolchain_image
       go_image
       ;;
-    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
   esac
 done

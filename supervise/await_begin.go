@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/jobsocket"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
@@ -64,7 +65,7 @@ func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, 
 	if err := setNonDumpable(); err != nil {
 		return nil, err
 	}
-	l, closeFn, err := listen(filepath.Join(dir, SocketsDir), WarmSocket)
+	l, closeFn, err := jobsocket.Listen(filepath.Join(dir, SocketsDir), WarmSocket)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +121,7 @@ func Begin(ctx context.Context, socket string, secrets map[string]string) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
-	conn, err := dial(ctx, socket)
+	conn, err := jobsocket.Dial(ctx, socket)
 	if err != nil {
 		return fmt.Errorf("begin job: %w", err)
 	}
@@ -142,7 +143,7 @@ func Begin(ctx context.Context, socket string, secrets map[string]string) error 
 // WaitListening blocks until a supervisor listens on socket.
 func WaitListening(ctx context.Context, socket string) error {
 	for {
-		conn, err := dial(ctx, socket)
+		conn, err := jobsocket.Dial(ctx, socket)
 		if err == nil {
 			return conn.Close()
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/codepr/narwhal/internal/job/jobsocket"
 )
 
 func slotDir(t *testing.T) (dir, socket string) {
@@ -38,7 +40,7 @@ func TestBegin(t *testing.T) {
 	if err := WaitListening(t.Context(), socket); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := dial(t.Context(), socket)
+	conn, err := jobsocket.Dial(t.Context(), socket)
 	if err != nil {
 		t.Fatal(err)
 	}

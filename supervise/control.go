@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/jobsocket"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
 
@@ -70,7 +71,7 @@ func requestStop(ctx context.Context, socket string, req controlRequest) error {
 func sendControl(ctx context.Context, socket string, req controlRequest) (resp StatusResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	conn, err := dial(ctx, socket)
+	conn, err := jobsocket.Dial(ctx, socket)
 	if err != nil {
 		return resp, fmt.Errorf("supervisor request: %w", err)
 	}
@@ -94,7 +95,7 @@ func (r *run) serveControl() (closeFn func(), err error) {
 	if r.task.SocketDir == "" {
 		return func() {}, nil
 	}
-	l, closeListener, err := listen(r.task.SocketDir, ControlSocket)
+	l, closeListener, err := jobsocket.Listen(r.task.SocketDir, ControlSocket)
 	if err != nil {
 		return nil, err
 	}

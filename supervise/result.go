@@ -71,6 +71,9 @@ func stoppedResult(ctx context.Context) exitResult {
 	if errors.Is(cause, errDiskLimit) {
 		return exitResult{status: fsm.Failed, cause: fsm.CauseFailure, message: cause.Error()}
 	}
+	if failed, ok := errors.AsType[engineError](cause); ok {
+		return failed.result
+	}
 	if stop, ok := errors.AsType[*Stop](cause); ok && stop.Fenced {
 		return exitResult{status: fsm.Errored, cause: fsm.CauseNodeLost, message: fencedMessage}
 	}

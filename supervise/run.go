@@ -216,8 +216,18 @@ func (r *run) runJob(ctx context.Context) exitResult {
 	defer closeFn()
 	defer r.startDetection()()
 	r.background.Go(r.forwardCancel)
-	res := r.runWithTimeout(ctx)
+
+	stepsCtx, stopEngine, err := r.serveEngine(ctx)
+	if err != nil {
+		close(r.stepsDone)
+		return internalError("%v", err)
+	}
+	res := r.runWithTimeout(stepsCtx)
+	if failed, ok := errors.AsType[engineError](context.Cause(stepsCtx)); ok {
+		res = failed.result
+	}
 	r.cleanUp(ctx)
+	stopEngine() // its containers could change the files that are saved
 	r.ownership.release()
 
 	if err := r.addedMasks.Publish(r.task.MaskKey); err != nil { // the node must not get reports that it cannot mask

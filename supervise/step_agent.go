@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/jobsocket"
 	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/remoteexec"
 )
@@ -26,7 +27,8 @@ func stepContainerSocket(name string) string { return name + ".sock" }
 func StepContainer(ctx context.Context, name, dir string, environ []string) int {
 	ctx, stop := withStopSignal(ctx)
 	defer stop()
-	if err := serveStepContainer(ctx, name, filepath.Join(dir, SocketsDir), &stepAgent{environ: environ}); err != nil {
+	sockets := filepath.Join(dir, SocketsDir)
+	if err := serveStepContainer(ctx, name, sockets, &stepAgent{environ: linkEngine(sockets, environ)}); err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
 		return exitInternal
 	}
@@ -37,7 +39,7 @@ func serveStepContainer(ctx context.Context, name, dir string, a *stepAgent) err
 	if err := setNonDumpable(); err != nil {
 		return err
 	}
-	l, closeFn, err := listen(dir, stepContainerSocket(name))
+	l, closeFn, err := jobsocket.Listen(dir, stepContainerSocket(name))
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/jobsocket"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/remoteexec"
 	"github.com/codepr/narwhal/internal/workflow/nativedocker"
@@ -81,7 +82,7 @@ func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error)
 	}
 	path := filepath.Join(s.run.task.SocketDir, filepath.Base(stepContainerSocket(step.Satellite)))
 	for {
-		conn, err := dial(ctx, path)
+		conn, err := jobsocket.Dial(ctx, path)
 		if err == nil {
 			return conn, nil
 		}

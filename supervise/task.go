@@ -105,6 +105,8 @@ type Task struct {
 	// SocketDir is the directory for ControlSocket and the step containers' sockets. All of the job's containers
 	// share it. If it is empty, there are no sockets.
 	SocketDir string `json:"socket_dir,omitempty"`
+	// Engine is set if the job has a private Docker engine. The supervisor then serves its socket in SocketDir.
+	Engine bool `json:"engine,omitempty"`
 	// Lease is the path of the node's lease file. It is set only for a job that must not run twice at the same time.
 	// When the lease expires, the job is stopped within FenceGrace.
 	Lease      string        `json:"lease,omitempty"`

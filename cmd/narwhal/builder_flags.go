@@ -16,6 +16,8 @@ func addBuilderFlags(f *pflag.FlagSet, c *executor.BuilderConfig) {
 	c.RootsFile = os.Getenv("SSL_CERT_FILE")
 	f.StringVar(&c.Image, "builder-image", imagebuild.DefaultImage,
 		"`image` with buildah 1.28 or later, in which build steps run")
+	f.StringVar(&c.EngineImage, "engine-image", "",
+		"`image` with dockerd, for the capability engine; by default it is built from debian:13-slim")
 	f.StringVar(&c.AppArmor, "builder-apparmor", "",
 		"`name` of the builder's AppArmor profile, or unconfined; by default narwhal-builder, if that is loaded")
 	f.StringSliceVar(&c.InsecureRegistries, "insecure-registry", nil,

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/buildcache/cacheserver"
 	"github.com/codepr/narwhal/internal/job/buildcache/goprog"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/sudo"
 	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/supervise"
@@ -36,6 +37,7 @@ func superviseCommand() *cobra.Command {
 
 		isolated, service, serviceCheck, idle bool
 		sudoClient, sudoServer                bool
+		engineSidecar, engineDaemon           bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
@@ -66,6 +68,10 @@ func superviseCommand() *cobra.Command {
 				return runnertools.Request(cmd.Context(), args[0], tool, os.Stdout)
 			case proxy:
 				return dockerproxy.Main(cmd.Context(), args[0])
+			case engineSidecar:
+				return engine.Sidecar(cmd.Context(), os.Stdin, os.Stdout)
+			case engineDaemon:
+				return engine.Daemon(cmd.Context(), os.Stdin, os.Stdout)
 			case idle:
 				<-cmd.Context().Done()
 				return nil
@@ -122,6 +128,8 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&isolated, "isolated", false, "with --satellite, run only the step described on standard input")
 	cmd.Flags().BoolVar(&service, "service", false, "execute the service described on standard input")
 	cmd.Flags().BoolVar(&serviceCheck, "service-check", false, "execute the readiness check that --service stored in DIR")
+	cmd.Flags().BoolVar(&engineSidecar, "engine", false, "run the private Docker engine described on standard input")
+	cmd.Flags().BoolVar(&engineDaemon, "engine-daemon", false, "run dockerd in the namespaces that --engine has created")
 	cmd.Flags().BoolVar(&idle, "idle", false, "wait for a signal, to hold the container's network namespace")
 	cmd.Flags().BoolVar(&sudoClient, "sudo", false, "run as a job's sudo, with the arguments in place of DIR")
 	cmd.Flags().BoolVar(&sudoServer, "sudo-server", false, "serve a job's sudo, with its command line in place of DIR")

@@ -38,7 +38,7 @@ type workerFlags struct {
 var sharedWorkerFlags = []struct{ title, names string }{
 	{"Job flags", "executor allow job-home job-env cpu memory disk stop-grace log-limit"},
 	{"Docker flags", `docker-socket copy-binary pull package-cache builder-image builder-apparmor insecure-registry
-		registry-mirror warm job-networks new-namespaces job-processes keep-failed`},
+		registry-mirror engine-image warm job-networks new-namespaces job-processes keep-failed`},
 	{"Git flags", "submodule-host git-credentials-file"},
 	{"Storage flags", "keep-files disk-high disk-low"},
 }

@@ -38,6 +38,7 @@ const (
 	RoleNetwork       = "network"   // the network of one attempt
 	RoleNode          = "node"      // the network that attempts without services share
 	RoleProxy         = "proxy"     // serves the job's Docker socket
+	RoleEngine        = "engine"    // runs the job's private Docker engine
 	RoleVolume        = "volume"
 	RoleCleanup       = "cleanup"
 	RolePackages      = "packages" // installs packages for a package image, which inherits its labels

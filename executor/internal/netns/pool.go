@@ -63,7 +63,7 @@ const (
 type Namespace struct {
 	name    string
 	id      string    // of the holder
-	created time.Time // zero for the holder of an earlier process
+	created time.Time // zero for the holder of an earlier process, and after Retire
 	process *process  // nil for the holder of an earlier process
 	initial usage
 	files   map[string][]byte // by name; see networkFiles
@@ -163,6 +163,17 @@ func (p *Pool) Assign(ns *Namespace, scope string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ns.scope = scope
+}
+
+// Retire keeps later jobs out of the namespace of a holder, because its job has changed it.
+func (p *Pool) Retire(holder string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, ns := range p.byName {
+		if ns.state != creating && ns.id == holder {
+			ns.created = time.Time{}
+		}
+	}
 }
 
 // Free returns the IDs of the holders that no job uses.

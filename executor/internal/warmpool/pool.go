@@ -77,6 +77,8 @@ type Key struct {
 	// Workflow is set for a workflow's job, which has other capabilities. Container is set if it also has "container",
 	// which decides its user.
 	Workflow, Container bool
+	// Engine is set for a job with a private engine, which has more volumes.
+	Engine bool
 }
 
 // KeyOf returns a job's key, without Objects and Mirrors.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/sudo"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -22,10 +23,7 @@ func main() {
 	case len(args) == 2 && args[0] == "supervise":
 		os.Exit(supervise.Main(ctx, args[1], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--guard":
-		if err := executor.Guard(ctx, os.Stdin); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
+		exitWith(executor.Guard(ctx, os.Stdin))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--warm":
 		os.Exit(supervise.Await(ctx, args[2], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--idle":
@@ -35,17 +33,15 @@ func main() {
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--install":
 		os.Exit(supervise.Preinstall(ctx, args[2], os.Environ(), os.Stdin, os.Stdout))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--empty":
-		if err := supervise.EmptyDir(args[2]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
+		exitWith(supervise.EmptyDir(args[2]))
 	case len(args) == 4 && args[0] == "supervise" && args[1] == "--satellite":
 		os.Exit(supervise.StepContainer(ctx, args[2], args[3], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--docker-proxy":
-		if err := dockerproxy.Main(ctx, args[2]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
+		exitWith(dockerproxy.Main(ctx, args[2]))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--engine":
+		exitWith(engine.Sidecar(ctx, os.Stdin, os.Stdout))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--engine-daemon":
+		exitWith(engine.Daemon(ctx, os.Stdin, os.Stdout))
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--builder":
 		os.Exit(supervise.BuilderContainer(ctx, args[3], args[4], os.Environ(), os.Stdin))
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--isolated":
@@ -66,5 +62,12 @@ func main() {
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)
+	}
+}
+
+func exitWith(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
 }

@@ -2,6 +2,8 @@
 // that the job creates, so that the executor can remove them, and translates the job's paths in bind mounts. It omits
 // the objects of other jobs from lists. That prevents accidents; the proxy is not a security boundary.
 //
+// For a job's private engine, it only explains the requests that cannot work; see Private.
+//
 // Invariant: a connection carries one request. Unless the response is short, bytes are then copied unchanged in both
 // directions, so streamed and hijacked connections work without being parsed.
 //
@@ -112,6 +114,7 @@ type proxy struct {
 	engine   engineAPI
 	creating sync.RWMutex // read-locked while a request creates an object
 	watcher  portWatcher
+	private  *Private // nil for the host's engine
 }
 
 // serve forwards one request and everything that follows it.
@@ -136,7 +139,7 @@ func (p *proxy) serve(ctx context.Context, client *net.UnixConn) {
 		writeError(client, http.StatusBadRequest, err)
 		return
 	}
-	if req.URL.Path == portsPath {
+	if req.URL.Path == portsPath && p.private == nil {
 		kept = p.watcher.accept(client, in)
 		return
 	}
@@ -144,6 +147,10 @@ func (p *proxy) serve(ctx context.Context, client *net.UnixConn) {
 	if req.Header.Get("Expect") == "100-continue" {
 		req.Header.Del("Expect")
 		_, _ = io.WriteString(client, "HTTP/1.1 100 Continue\r\n\r\n") // a failure ends the request later
+	}
+	if p.private != nil {
+		p.servePrivate(ctx, client, req, in)
+		return
 	}
 	p.rewriteQuery(req)
 	if edit := p.editorOf(req); edit != nil {
@@ -165,6 +172,11 @@ func (p *proxy) serve(ctx context.Context, client *net.UnixConn) {
 	case awaitExit.MatchString(route(req, http.MethodPost)):
 		defer p.syncPorts(ctx)
 	}
+	p.serveStream(client, req, in)
+}
+
+// serveStream forwards a request, and then copies both directions. in has the client's input after the request.
+func (p *proxy) serveStream(client *net.UnixConn, req *http.Request, in *bufio.Reader) {
 	p.forward(client, func(engine *net.UnixConn) {
 		if req.Write(engine) != nil {
 			in.Reset(http.NoBody)

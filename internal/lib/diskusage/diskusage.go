@@ -1,4 +1,4 @@
-// Package diskusage measures file systems, for the disk monitor and the health checks.
+// Package diskusage measures file systems and directories, for the disk monitor, the health checks and the limits of jobs.
 //
 // Invariant: space that is reserved for root counts as neither used nor free.
 //

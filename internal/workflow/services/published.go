@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/portrelay"
 )
 
 // ForwardPublished makes the ports of the containers that the job starts through socket available on its localhost, until
@@ -25,11 +26,11 @@ func ForwardPublished(ctx context.Context, socket string, warnf func(format stri
 			if open[p] != nil {
 				continue
 			}
-			f, portCtx, closePort := newForwarder(ctx)
-			if _, err := f.forward(portCtx, p.Number, p.UDP, p.Target); err != nil {
+			relays := portrelay.NewGroup(ctx)
+			if _, err := forward(relays, p.Number, p.UDP, p.Target); err != nil {
 				warnf("the published port %d is not on localhost, but only at %s: %v", p.Number, p.Target, err)
 			}
-			open[p] = closePort
+			open[p] = relays.Close
 		}
 	}
 	stopWatching, err := dockerproxy.WatchPorts(ctx, socket, update)

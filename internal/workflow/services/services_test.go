@@ -95,7 +95,7 @@ func TestUDPResponsesReachTheirClients(t *testing.T) {
 	}()
 	local, _ := publish(t, jobspec.Port{Port: service.LocalAddr().(*net.UDPAddr).Port, UDP: true})
 	for _, ip := range loopbacks() {
-		for i := range maxUDPClients + 2 {
+		for i := range 130 { // more clients than a port keeps
 			conn, buf := dial(t, "udp", ip, local), make([]byte, 100)
 			must(conn.Write([]byte(strconv.Itoa(i))))
 			if got := buf[:must(conn.Read(buf))]; string(got) != strconv.Itoa(i) {

@@ -1,4 +1,9 @@
-package supervise
+// Package jobsocket creates and opens the Unix sockets in the directory that a job's containers share with the node.
+//
+// Invariant: Dial connects only to a socket that is in that directory itself, whatever the job has put there.
+//
+// Start reading at Listen.
+package jobsocket
 
 import (
 	"context"
@@ -12,10 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listen creates the socket name in dir. Any user with access to dir may connect, because a job's containers can run
-// as different users. A socket path is limited to 107 bytes, so listen binds through the directory's descriptor in
+// Listen creates the socket name in dir. Any user with access to dir may connect, because a job's containers can run
+// as different users. A socket path is limited to 107 bytes, so Listen binds through the directory's descriptor in
 // /proc/self/fd.
-func listen(dir, name string) (net.Listener, func(), error) {
+func Listen(dir, name string) (net.Listener, func(), error) {
 	dirFile, err := os.Open(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("create socket %s: %w", name, err)
@@ -41,9 +46,9 @@ func listen(dir, name string) (net.Listener, func(), error) {
 	return l, closeFn, nil
 }
 
-// dial connects to the socket at path. The job can write to the socket's directory, so dial does not follow a
+// Dial connects to the socket at path. The job can write to the socket's directory, so Dial does not follow a
 // symbolic link, and rejects any file that is not a socket.
-func dial(ctx context.Context, path string) (net.Conn, error) {
+func Dial(ctx context.Context, path string) (net.Conn, error) {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", filepath.Base(path), err)

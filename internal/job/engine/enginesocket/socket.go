@@ -1,0 +1,168 @@
+package enginesocket
+
+// This file is the supervisor's side.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/internal/job/jobsocket"
+	"github.com/codepr/narwhal/internal/job/portrelay"
+)
+
+// stopTimeout limits how long Close waits for the engine's processes to end.
+const stopTimeout = 30 * time.Second
+
+// Socket is a job's Docker socket.
+type Socket struct {
+	dir    string
+	ctx    context.Context // ends at Close
+	cancel context.CancelFunc
+	fail   func(*Failure)
+
+	relays         *portrelay.Group
+	closeListeners []func()
+	background     sync.WaitGroup
+
+	want   func()        // closes wanted
+	wanted chan struct{} // closed by the first client
+	ready  chan struct{} // closed when the engine is running
+}
+
+// Listen creates the socket ClientFile in dir. It calls fail if the engine does not start or stops by itself. The clients
+// that wait for it then get no response, so that none of them concludes that the machine has no Docker.
+func Listen(ctx context.Context, dir string, fail func(*Failure)) (*Socket, error) {
+	clients, closeClients, err := jobsocket.Listen(dir, ClientFile)
+	if err != nil {
+		return nil, err
+	}
+	nodes, closeNodes, err := jobsocket.Listen(dir, nodeFile)
+	if err != nil {
+		closeClients()
+		return nil, err
+	}
+
+	s := &Socket{
+		dir: dir, fail: fail, relays: portrelay.NewGroup(ctx), closeListeners: []func(){closeClients, closeNodes},
+		wanted: make(chan struct{}), ready: make(chan struct{}),
+	}
+	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx)) // cleanup steps use the engine
+	s.want = sync.OnceFunc(func() { close(s.wanted) })
+
+	s.relays.Serve(clients, s.dial)
+	s.background.Go(func() { s.run(nodes) })
+	return s, nil
+}
+
+// Link makes the socket in dir available at StandardPath of the caller's container. That needs root.
+func Link(dir string) error {
+	if err := os.MkdirAll(filepath.Dir(StandardPath), 0o755); err != nil {
+		return err
+	}
+	if err := os.Remove(StandardPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Symlink(filepath.Join(dir, ClientFile), StandardPath)
+}
+
+// Close stops the engine, and returns when its containers have ended.
+func (s *Socket) Close() {
+	s.cancel()
+	for _, closeListener := range s.closeListeners {
+		closeListener()
+	}
+
+	s.relays.Close()
+	s.background.Wait()
+}
+
+// dial connects a client to the engine, when that is running.
+func (s *Socket) dial(ctx context.Context, _ string) (net.Conn, error) {
+	s.want()
+	select {
+	case <-s.ready:
+		return jobsocket.Dial(ctx, filepath.Join(s.dir, SidecarFile))
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// run starts the engine when a client needs it, and holds it until Close.
+func (s *Socket) run(nodes net.Listener) {
+	select {
+	case <-s.wanted:
+	case <-s.ctx.Done():
+		return
+	}
+
+	err := s.request(nodes)
+	if err == nil {
+		s.background.Go(func() { dismiss(nodes) })
+		err = s.hold()
+	}
+	if s.ctx.Err() != nil {
+		return
+	}
+
+	failure, ok := errors.AsType[*Failure](err)
+	if !ok {
+		failure = &Failure{Message: fmt.Sprintf("the job's Docker engine stopped without a reason: %v", err)}
+	}
+	s.fail(failure)
+}
+
+// request asks the node to start the sidecar. If the node's process exits meanwhile, it asks the next one.
+func (s *Socket) request(nodes net.Listener) error {
+	for {
+		conn, err := nodes.Accept()
+		if err != nil {
+			return err
+		}
+
+		release := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
+		if _, err = conn.Write([]byte{'\n'}); err == nil {
+			err = ReadStatus(json.NewDecoder(conn))
+		}
+		release()
+		_ = conn.Close()
+
+		if _, failed := errors.AsType[*Failure](err); failed || err == nil {
+			return err
+		}
+	}
+}
+
+// dismiss tells restarted nodes that the engine is already running.
+func dismiss(nodes net.Listener) {
+	for {
+		conn, err := nodes.Accept()
+		if err != nil {
+			return
+		}
+		_ = conn.Close()
+	}
+}
+
+// hold keeps the first connection to the sidecar, and returns when the engine has stopped.
+func (s *Socket) hold() error {
+	conn, err := jobsocket.Dial(s.ctx, filepath.Join(s.dir, SidecarFile))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(s.ctx, func() {
+		_ = conn.(*net.UnixConn).CloseWrite()
+		_ = conn.SetReadDeadline(time.Now().Add(stopTimeout))
+	})()
+
+	close(s.ready)
+	return ReadStatus(json.NewDecoder(conn))
+}

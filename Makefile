@@ -114,7 +114,7 @@ test-images: deps
 # The gate has no tests of image builds, or with real build tools or gh, so it does not wait for these.
 test-builder:
 	scripts/deps.sh registry build-tools gh
-	scripts/images.sh buildah toolchain
+	scripts/images.sh buildah engine toolchain
 
 unit: test-images test-builder
 	$(TIERS) all unit norace compat

@@ -31,6 +31,8 @@ type BuilderConfig struct {
 	AppArmor string // the name of a profile, or "unconfined"; by default narwhal-builder, if that is loaded
 	// EngineImage is the image of the jobs' private Docker engines. If it is empty, the node builds one.
 	EngineImage string
+	// EngineProxy holds the proxy variables for that build, such as http_proxy.
+	EngineProxy map[string]string
 	// InsecureRegistries lists the registries that may be reached over plain HTTP, as HOST or HOST:PORT.
 	InsecureRegistries []string
 	// RegistryMirrors lists the mirrors for base images, as [REGISTRY=]HOST[/PATH]. The default registry is Docker Hub.

@@ -131,7 +131,11 @@ func deriveWithFiles(t *testing.T, files map[string]string, changes ...string) s
 	var layer bytes.Buffer
 	w := tar.NewWriter(&layer)
 	for path, text := range files {
-		headerErr := w.WriteHeader(&tar.Header{Name: path, Mode: 0o644, Size: int64(len(text))})
+		mode := int64(0o644)
+		if strings.HasPrefix(text, "#!") {
+			mode = 0o755
+		}
+		headerErr := w.WriteHeader(&tar.Header{Name: path, Mode: mode, Size: int64(len(text))})
 		if _, err := io.WriteString(w, text); headerErr != nil || err != nil {
 			t.Fatal(headerErr, err)
 		}

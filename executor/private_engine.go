@@ -117,11 +117,11 @@ func (r *dockerRun) watchEngineRequest(ctx context.Context) (stop func()) {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		enginesocket.Respond(ctx, filepath.Join(r.t.Dir, supervise.SocketsDir), func(ctx context.Context) error {
-			if err := r.startEngine(ctx); err != nil {
+			err := r.startEngine(ctx)
+			if err != nil && ctx.Err() == nil { // the job reports it too, but only the operator can fix it
 				r.d.log.Warn("cannot start a job's Docker engine", "attempt", r.t.Ref.String(), "error", err)
-				return fmt.Errorf("cannot start the job's Docker engine: %w", err)
 			}
-			return nil
+			return err
 		})
 	})
 	return func() {

@@ -13,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -145,8 +144,8 @@ func (d *Docker) buildEngineImage(ctx context.Context, base string) error {
 	_ = archive.Close()
 
 	args := map[string]*string{"BASE": &base}
-	for _, name := range []string{"http_proxy", "https_proxy", "no_proxy"} { // the image does not record these
-		args[name] = new(cmp.Or(os.Getenv(name), os.Getenv(strings.ToUpper(name))))
+	for name, value := range d.builderConfig().EngineProxy { // the image does not record these
+		args[name] = &value
 	}
 	response, err := d.puller.ImageBuild(ctx, &files, build.ImageBuildOptions{
 		Tags: []string{builtEngineImage()}, BuildArgs: args, NoCache: true, Remove: true, ForceRemove: true,

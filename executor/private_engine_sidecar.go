@@ -244,9 +244,6 @@ func (d *Docker) runSidecar(ctx context.Context, id string, config *engine.Confi
 	})
 
 	err = enginesocket.ReadStatus(json.NewDecoder(stdout))
-	if failure, ok := errors.AsType[*enginesocket.Failure](err); ok {
-		return errors.New(failure.Message) // the caller's prefix must reach the job too
-	}
 	if errors.Is(err, io.EOF) {
 		return fmt.Errorf("its container has exited: %s", strings.TrimSpace(stderr.String()))
 	}

@@ -55,7 +55,7 @@ func (r *run) engineResult(f *enginesocket.Failure) exitResult {
 			"the job and its Docker engine exceeded the memory limit of %s; %s",
 			r.task.MemoryLimit, jobspec.RaiseAdvice("memory", isWorkflow))}
 	}
-	return internalError("%s", f.Message)
+	return internalError("the job's Docker engine failed: %s", f.Message)
 }
 
 // linkEngine gives a step container the job's Docker socket at the standard path, and returns environ without the

@@ -223,11 +223,11 @@ func (r *run) runJob(ctx context.Context) exitResult {
 		return internalError("%v", err)
 	}
 	res := r.runWithTimeout(stepsCtx)
+	r.cleanUp(ctx)
+	stopEngine() // its containers could change the files that are saved
 	if failed, ok := errors.AsType[engineError](context.Cause(stepsCtx)); ok {
 		res = failed.result
 	}
-	r.cleanUp(ctx)
-	stopEngine() // its containers could change the files that are saved
 	r.ownership.release()
 
 	if err := r.addedMasks.Publish(r.task.MaskKey); err != nil { // the node must not get reports that it cannot mask

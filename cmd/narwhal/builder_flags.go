@@ -3,7 +3,9 @@
 package main
 
 import (
+	"cmp"
 	"os"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -14,6 +16,11 @@ import (
 // addBuilderFlags adds the flags for build steps, which a node and `narwhal run` share.
 func addBuilderFlags(f *pflag.FlagSet, c *executor.BuilderConfig) {
 	c.RootsFile = os.Getenv("SSL_CERT_FILE")
+	c.EngineProxy = make(map[string]string)
+	for _, name := range []string{"http_proxy", "https_proxy", "no_proxy"} {
+		c.EngineProxy[name] = cmp.Or(os.Getenv(name), os.Getenv(strings.ToUpper(name)))
+	}
+
 	f.StringVar(&c.Image, "builder-image", imagebuild.DefaultImage,
 		"`image` with buildah 1.28 or later, in which build steps run")
 	f.StringVar(&c.EngineImage, "engine-image", "",

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/signal"
 	"syscall"
@@ -59,6 +61,12 @@ func main() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+	case len(args) == 2 && args[0] == "dial": // a client of a Unix socket, which waits for the end of the connection
+		signal.Reset()
+		conn, err := net.Dial("unix", args[1])
+		exitWith(err)
+		_, err = io.Copy(io.Discard, conn)
+		exitWith(err)
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)

@@ -4,6 +4,7 @@ package engine
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -36,6 +38,8 @@ const (
 
 	maxOpenFiles = 1 << 20
 	pingInterval = 5 * time.Millisecond
+	// outputTimeout limits the wait for the last output of dockerd, because containerd keeps the pipe open.
+	outputTimeout = time.Second
 )
 
 // The engine chooses published ports from the range of local ports that it finds when it starts. That range is one in which
@@ -63,35 +67,43 @@ func Daemon(ctx context.Context, in io.Reader, out io.Writer) error {
 		return err
 	}
 
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
+	running, stop := context.WithCancel(ctx)
+	defer stop()
 	var background sync.WaitGroup // not waited for
 	background.Go(func() {
 		_, _ = io.Copy(io.Discard, in) // an error also means that the sidecar has ended
-		stop(nil)
+		stop()
 	})
 
 	dockerd, err := startDockerd(cfg)
 	if err == nil {
-		background.Go(func() { stop(dockerd.wait()) })
-		err = awaitDockerd(ctx)
+		background.Go(dockerd.readOutput)
+		background.Go(func() {
+			dockerd.reap()
+			stop()
+		})
+		err = awaitDockerd(running)
+		err = cmp.Or(dockerd.failure(), err)
 	}
 	if writeErr := enginesocket.WriteStatus(out, err); err != nil || writeErr != nil {
 		return writeErr
 	}
 
 	limit := diskusage.Limit{Dir: DataDir, Bytes: cfg.DiskBytes, OneFileSystem: true}
-	if cfg.DiskBytes > 0 && limit.Watch(ctx) {
-		stop(&enginesocket.Failure{OverDisk: true})
+	if cfg.DiskBytes > 0 && (limit.Watch(running) || limit.Exceeded(ctx)) {
+		return enginesocket.WriteStatus(out, &enginesocket.Failure{OverDisk: true})
 	}
-	<-ctx.Done()
-	return enginesocket.WriteStatus(out, context.Cause(ctx))
+	<-running.Done()
+	return enginesocket.WriteStatus(out, dockerd.failure())
 }
 
-// dockerdProcess is a running dockerd.
+// dockerdProcess is a started dockerd.
 type dockerdProcess struct {
 	pid    int
+	exit   atomic.Pointer[unix.WaitStatus] // nil while it runs
 	output *os.File
+	// lastLine receives the last line of output at its end.
+	lastLine chan string
 }
 
 func startDockerd(cfg daemonConfig) (*dockerdProcess, error) {
@@ -120,7 +132,7 @@ func startDockerd(cfg daemonConfig) (*dockerdProcess, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start dockerd: %w", err)
 	}
-	return &dockerdProcess{cmd.Process.Pid, output}, nil
+	return &dockerdProcess{pid: cmd.Process.Pid, output: output, lastLine: make(chan string, 1)}, nil
 }
 
 func dockerdFlags() []string {
@@ -192,33 +204,40 @@ func awaitDockerd(ctx context.Context) error {
 			break
 		}
 		if !backoff.Sleep(ctx, pingInterval) {
-			return context.Cause(ctx)
+			return ctx.Err()
 		}
 	}
 	return errors.Join(os.Chmod(daemonSocket, 0o666), os.Chmod(innerSocket, 0o666), setSysctl(portRangeSetting, usualPorts))
 }
 
-// wait reaps the namespace's processes until dockerd has exited, and returns an error with its last output.
-func (d *dockerdProcess) wait() error {
+func (d *dockerdProcess) readOutput() {
 	var last string
-	var reading sync.WaitGroup
-	reading.Go(func() {
-		lines := bufio.NewScanner(d.output)
-		for lines.Scan() {
-			last = lines.Text()
-		}
-		_, _ = io.Copy(io.Discard, d.output) // after a very long line
-	})
+	for lines := bufio.NewScanner(d.output); lines.Scan(); {
+		last = lines.Text()
+	}
+	_, _ = io.Copy(io.Discard, d.output) // after a very long line
+	d.lastLine <- last
+}
 
+// reap waits for the namespace's processes, until dockerd has exited.
+func (d *dockerdProcess) reap() {
 	var status unix.WaitStatus
 	for pid := 0; pid != d.pid; {
 		pid, _ = unix.Wait4(-1, &status, 0, nil) // it fails only if it is interrupted
 	}
-	_ = d.output.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // containerd keeps the pipe open
-	reading.Wait()
+	d.exit.Store(&status)
+}
 
-	if status.Signaled() {
-		return fmt.Errorf("the job's Docker engine was killed by signal %d", status.Signal())
+// failure returns nil if dockerd is running, and otherwise the reason why it has exited.
+func (d *dockerdProcess) failure() error {
+	status := d.exit.Load()
+	switch {
+	case status == nil:
+		return nil
+	case status.Signaled():
+		return fmt.Errorf("dockerd was killed by signal %d", status.Signal())
 	}
-	return fmt.Errorf("the job's Docker engine exited with code %d: %s", status.ExitStatus(), last)
+
+	_ = d.output.SetReadDeadline(time.Now().Add(outputTimeout))
+	return fmt.Errorf("dockerd exited with code %d: %s", status.ExitStatus(), <-d.lastLine)
 }

@@ -106,6 +106,7 @@ func prepareDirs(root int) error {
 	options := fmt.Sprintf("mode=755,size=1m,uid=%d,gid=%d", root, root)
 	err := errors.Join(
 		os.Chown(DataDir, root, root),
+		os.MkdirAll("/run", 0o755),
 		os.MkdirAll(daemonDir, 0o755),
 		unix.Mount("tmpfs", daemonDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options),
 	)
@@ -218,7 +219,7 @@ func (d *daemonProcess) wait() error {
 func (d *daemonProcess) readStatus() error {
 	err := enginesocket.ReadStatus(d.status)
 	if errors.Is(err, io.EOF) {
-		return errors.New("the job's Docker engine was killed")
+		return errors.New("its first process was killed")
 	}
 	return err
 }

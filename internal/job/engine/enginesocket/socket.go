@@ -37,8 +37,8 @@ type Socket struct {
 	ready  chan struct{} // closed when the engine is running
 }
 
-// Listen creates the socket ClientFile in dir. It calls fail if the engine does not start or stops by itself. The clients
-// that wait for it then get no response, so that none of them concludes that the machine has no Docker.
+// Listen creates the socket ClientFile in dir. It calls fail if the engine does not start or stops by itself, at the latest
+// during Close.
 func Listen(ctx context.Context, dir string, fail func(*Failure)) (*Socket, error) {
 	clients, closeClients, err := jobsocket.Listen(dir, ClientFile)
 	if err != nil {
@@ -108,15 +108,12 @@ func (s *Socket) run(nodes net.Listener) {
 		s.background.Go(func() { dismiss(nodes) })
 		err = s.hold()
 	}
-	if s.ctx.Err() != nil {
-		return
-	}
 
-	failure, ok := errors.AsType[*Failure](err)
-	if !ok {
-		failure = &Failure{Message: fmt.Sprintf("the job's Docker engine stopped without a reason: %v", err)}
+	if failure, ok := errors.AsType[*Failure](err); ok {
+		s.fail(failure)
+	} else if s.ctx.Err() == nil {
+		s.fail(&Failure{Message: fmt.Sprintf("its container has stopped: %v", err)})
 	}
-	s.fail(failure)
 }
 
 // request asks the node to start the sidecar. If the node's process exits meanwhile, it asks the next one.

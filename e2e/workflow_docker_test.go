@@ -31,6 +31,7 @@ func TestWorkflowsInDocker(t *testing.T) {
 		s.runParallel(t, map[string]workflowScenario{
 			"container":  (*workflowSuite).testContainer,
 			"other user": (*workflowSuite).testContainerUser,
+			"runner":     (*workflowSuite).testRunnerUser,
 			"cache":      (*workflowSuite).testCacheAcrossNodes,
 			"fork cache": (*workflowSuite).testForkCache,
 			"tool cache": (*workflowSuite).testToolCache,
@@ -85,6 +86,25 @@ jobs:
       - {uses: acme/actions/artifact@v1, with: {upload: README}}
 `, fsm.Passed)
 	r.wantLines(b, "ci/test", "1001 red", "saved: deps-1")
+}
+
+// testRunnerUser checks that actions work with user=runner, also with the files that sudo has created.
+func (s *workflowSuite) testRunnerUser(_ *testing.T, r workflowRepo) {
+	r.set("runs-on", "ubuntu-* user=runner cpu=1 memory=256Mi image="+busyboxImage)
+	b := r.run(`
+on: push
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - {uses: acme/actions/setup-tool@v1, with: {version: 1.2.3}}
+      - {uses: acme/actions/cache@v1, with: {file: README, key: deps-1, restore-key: deps-}}
+      - run: tool >README; echo "WHO=$(sudo id -un)" | sudo tee -a $GITHUB_ENV report; sudo -b setsid sleep 600 >/dev/null 2>&1
+      - run: echo $(id -un) $WHO $(stat -c %U README report)
+      - {uses: acme/actions/artifact@v1, with: {upload: report}}
+`, fsm.Passed)
+	r.wantLines(b, "ci/test", "runner root runner root", "saved: deps-1")
 }
 
 // cacheSteps returns steps that print the cached file, and then cache a text under the key deps-VERSION.

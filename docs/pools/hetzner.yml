@@ -13,6 +13,8 @@ pools:
     setup: |
       export DEBIAN_FRONTEND=noninteractive
       systemctl mask narwhal
+      # Docker Hub limits anonymous pulls. Run `narwhal registry set docker.io` once, or use a mirror:
+      # mkdir -p /etc/docker; echo '{"registry-mirrors": ["https://mirror.example.com"]}' >/etc/docker/daemon.json
       apt-get update
       apt-get install -y curl
       curl -fsSL -o /var/cache/narwhal.deb https://downloads.example.com/narwhal.deb

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// DefaultImage is the buildah project's image of a release that the tests have passed with. To test another, run
+// DefaultImage is the buildah project's image of a release that the tests have passed with. The project rebuilds
+// the tags without "-immutable" daily. To test another image, run
 // `go test ./executor -run TestImageBuild -builder-image IMAGE`.
-const DefaultImage = "quay.io/buildah/stable:v1.43.2"
+const DefaultImage = "quay.io/containers/buildah:v1.43.2-immutable"
 
 // The minor versions of buildah 1.x that change how it must be run.
 const (

@@ -39,14 +39,15 @@ var profileChecks = []profileCheck{
 	{`[ $(ulimit -n) = 65536 ] || [ $(ulimit -n) = $(ulimit -Hn) -a $(ulimit -n) -lt 65536 ]; echo stack $(ulimit -s)`, "stack 16384"},
 }
 
-var aptChecks = []profileCheck{
+var debianChecks = []profileCheck{
+	{`[ $(sudo su nobody -s /bin/sh -c 'ulimit -n') = $(ulimit -n) ]; grep -c nofile /etc/security/limits.d/narwhal.conf`, "2"},
 	{aptRepository + "\necho lists: $(ls /var/lib/apt/lists)", "lists:"},
 	{`echo "policy: $(apt-cache policy tool | head -n 1)"`, "policy: tool:"},
 	{`sudo apt-get install tool; sudo apt install other; echo $(dpkg-query -W library other)`, "library 1 other 1"},
 }
 
 var sudoChecks = []profileCheck{
-	{`echo "$(id -un) $USER $HOME"; touch a $RUNNER_TEMP/b $RUNNER_TOOL_CACHE/a /opt/a /usr/local/bin/a`, "USER USER ~"},
+	{`echo "$(id -un) $USER $HOME"; touch a $RUNNER_TEMP/b $RUNNER_TOOL_CACHE/a /opt/a /usr/local/bin/a; cd /root`, "USER USER ~"},
 	{`echo piped | sudo tee /etc/piped; sudo touch b; echo owners $(stat -c %U a b /etc/piped)`, "owners USER root root"},
 	{`sudo sh -c 'echo "$(id -u) $USER $HOME $SUDO_USER $PWD"'`, "0 root /root USER /narwhal/src/work/api"},
 	{`A=kept sudo -E B=set sh -c 'echo "$A $B $HOME"'`, "kept set ~"},
@@ -72,7 +73,7 @@ func TestRunnerProfile(t *testing.T) {
 			t.Run(image+"/"+user, func(t *testing.T) {
 				checks, updates := slices.Concat(profileChecks, sudoChecks), 0
 				if image == profileImage {
-					checks, updates = append(checks, aptChecks...), 1
+					checks, updates = append(checks, debianChecks...), 1
 				}
 				var steps, lines []string
 				for _, check := range checks {

@@ -49,7 +49,7 @@ func (r *run) applyRunnerProfile() error {
 	}
 
 	// Most jobs need few parts of the profile, so they continue after an error.
-	if err := profile.Apply(lookupEnv(r.host.env, "HOME"), lookupEnv(r.host.env, "PATH")); err != nil {
+	if err := profile.Apply(lookupEnv(r.host.env, "HOME")); err != nil {
 		r.warnf("%s lacks some settings of GitHub's runners: %v", r.task.where(), err)
 	}
 

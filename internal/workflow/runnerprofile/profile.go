@@ -11,11 +11,9 @@ package runnerprofile
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 )
 
 // Spec describes the job whose container gets the profile. Its paths are absolute.
@@ -41,19 +39,16 @@ var homeBins = []string{".local/bin", ".cargo/bin", ".config/composer/vendor/bin
 // homeDirs has the directories that exist in HOME.
 var homeDirs = []string{".cache", ".config", ".local", ".local/bin"}
 
-// softLimits has the soft limits of the steps, by resource.
-var softLimits = map[int]uint64{syscall.RLIMIT_NOFILE: 65536, syscall.RLIMIT_STACK: 16 << 20}
-
-// Apply sets up this container, and sets the limits of this process for its children. It needs root. home and path are
-// the steps' HOME and PATH. After an error, the other parts are still applied.
-func (spec *Spec) Apply(home, path string) error {
+// Apply sets up this container, and sets the limits of this process for its children. It needs root. home is the
+// steps' HOME. After an error, the other parts are still applied.
+func (spec *Spec) Apply(home string) error {
 	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), linkWork(spec))
 	for _, dir := range []string{localBin, spec.ToolCache} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o755))
 	}
 
 	if spec.AsRunner {
-		err = errors.Join(err, equipUser(spec, path))
+		err = errors.Join(err, equipUser(spec))
 	}
 	return err
 }
@@ -85,23 +80,6 @@ func (spec *Spec) Variables(getenv func(string) string) []string {
 		}
 	}
 	return env
-}
-
-// setLimits sets each soft limit, or uses the hard limit if that is lower.
-func setLimits() error {
-	for resource, soft := range softLimits {
-		var limit syscall.Rlimit
-		if err := syscall.Getrlimit(resource, &limit); err != nil {
-			return fmt.Errorf("read a resource limit: %w", err)
-		}
-
-		// This call also keeps Go from giving child processes the limit on open files that this one started with.
-		limit.Cur = min(soft, limit.Max)
-		if err := syscall.Setrlimit(resource, &limit); err != nil {
-			return fmt.Errorf("set a resource limit: %w", err)
-		}
-	}
-	return nil
 }
 
 // createHome fills the steps' home directory, and creates Home.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	passwd "github.com/moby/sys/user"
 )
@@ -58,8 +57,8 @@ func AddUser() (uid int, err error) {
 	return id, appendLine("/etc/passwd", fmt.Sprintf("%s:*:%d:%d::%s:%s", User, id, gid, Home, shell))
 }
 
-// equipUser gives User its directories and sudo. path is the steps' PATH.
-func equipUser(spec *Spec, path string) error {
+// equipUser gives User its directories and sudo.
+func equipUser(spec *Spec) error {
 	user, err := passwd.LookupUser(User)
 	if err != nil {
 		return err
@@ -72,7 +71,8 @@ func equipUser(spec *Spec, path string) error {
 		err = errors.Join(err, link(spec.Sudo, sudo))
 	}
 
-	if strings.Contains(":"+path, ":/root/") {
+	// Images install tools there, and "narwhal run" as root mounts the repository's objects there.
+	if exists("/root") {
 		err = errors.Join(err, os.Chmod("/root", 0o755))
 	}
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/jobsocket"
 	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 )
@@ -61,7 +62,7 @@ func (s *toolServer) start(ctx context.Context) (stop func(), err error) {
 	if s == nil {
 		return func() {}, nil
 	}
-	listener, closeListener, err := listen(s.run.task.SocketDir, runnertools.Socket)
+	listener, closeListener, err := jobsocket.Listen(s.run.task.SocketDir, runnertools.Socket)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,9 @@ import (
 
 const registry = guestAddress + ":5000"
 
+// hostCapabilities is the grant of the repository, except in testPrivateEngine.
+const hostCapabilities = "image-build,docker,privileged"
+
 // scenarios run in this order on one node. Each also works alone.
 var scenarios = []struct {
 	name string
@@ -28,6 +31,7 @@ var scenarios = []struct {
 	{"image_build", testImageBuild}, // after the reboot, which must load the AppArmor profile again
 	{"docker_socket", testDockerSocket},
 	{"privileged", testPrivileged},
+	{"private_engine", testPrivateEngine},
 	{"leftovers", testLeftovers},
 	{"process_executor", testProcessExecutor}, // last, because it removes the package
 }
@@ -68,15 +72,15 @@ func prepareDocker(t *testing.T, g *guest, store string) {
 
 // install installs the package. Its flags only allow capabilities and replace the public registries.
 func install(t *testing.T, g *guest) *node {
-	g.write(t, "/etc/narwhal/narwhal.env", "NARWHAL_ALLOW=image-build,docker,privileged\nNARWHAL_DEFAULT_IMAGE="+busybox+
-		"\nNARWHAL_BUILDER_IMAGE="+tools+"\nNARWHAL_INSECURE_REGISTRY="+registry+"\n")
+	g.write(t, "/etc/narwhal/narwhal.env", "NARWHAL_ALLOW=engine,"+hostCapabilities+"\nNARWHAL_DEFAULT_IMAGE="+busybox+
+		"\nNARWHAL_BUILDER_IMAGE="+tools+"\nNARWHAL_ENGINE_IMAGE="+engineImage+"\nNARWHAL_INSECURE_REGISTRY="+registry+"\n")
 	deb := releaseFile(t, ".deb")
 	g.upload(t, deb)
 	if out := g.sh(t, "apt-get -qy install ./"+filepath.Base(deb)); !strings.Contains(out, "the node is running") {
 		t.Fatalf("the installation left no running node:\n%s", out)
 	}
 	n := connect(t, g)
-	n.cli(t, "config", "set", "capabilities", "image-build,docker,privileged", "--repo", repo)
+	n.cli(t, "config", "set", "capabilities", hostCapabilities, "--repo", repo)
 	return n
 }
 

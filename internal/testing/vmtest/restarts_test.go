@@ -33,16 +33,22 @@ func testCancel(t *testing.T, n *node) {
 	n.awaitNone(t, b.listContainers())
 }
 
+// awaitAdoption waits until a restarted node has adopted the build's first job.
+func (b build) awaitAdoption(t *testing.T) {
+	t.Helper()
+	await(t, waitLimit, func() error {
+		_, err := b.tryCLI(t, "shell", b.firstJob().String(), "--", "true")
+		return err
+	})
+}
+
 // expectSurvival runs shell commands during a job. The job must pass in one attempt, with its service and its whole log.
 func expectSurvival(t *testing.T, n *node, commands string) {
 	count := `echo up; i=0; until test -e released; do echo "line $i"; i=$((i+1)); sleep 1; done; echo "total $i"`
 	b := n.start(t, withService+fmt.Sprintf("steps: [{command: %q}, {command: %q}]", count, callService))
 	b.awaitLine(t, "up")
 	n.sh(t, commands)
-	await(t, waitLimit, func() error { // until the node has adopted the job
-		_, err := n.tryCLI(t, "shell", b.firstJob().String(), "--", "true")
-		return err
-	})
+	b.awaitAdoption(t)
 	b.release(t)
 	b.expectPass(t)
 	log, err := b.log(t)

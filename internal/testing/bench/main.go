@@ -45,6 +45,7 @@ var benchmarks = map[string]benchmark{
 	"nodes":      {executor: "process", run: manyNodes},
 	"steps":      {executor: "docker", run: steps},
 	"docker":     {executor: "docker", run: containers},
+	"engine":     {run: privateEngine},
 	"cancel":     {executor: "docker", run: cancel},
 	"logs":       {executor: "docker", run: logs, args: []string{"--log-limit", "200Mi"}}, // must hold 100 MB
 	"followers":  {executor: "process", run: followers},

@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"runtime"
 	"sync"
@@ -88,6 +89,21 @@ func (u *Upstream) start(ctx context.Context, engines int) error {
 		u.serve(countingListener{listener, &u.sent})
 	}
 	return nil
+}
+
+// ListenInNetwork also serves the registry at the host's address in one of its Docker networks, such as "172.17.0.0/16",
+// where containers reach it. It returns the address.
+func (u *Upstream) ListenInNetwork(subnet string) (string, error) {
+	prefix, err := netip.ParsePrefix(subnet)
+	if err != nil {
+		return "", err
+	}
+	l, err := net.Listen("tcp", netip.AddrPortFrom(prefix.Masked().Addr().Next(), 0).String())
+	if err != nil {
+		return "", err
+	}
+	u.serve(countingListener{l, &u.sent})
+	return l.Addr().String(), nil
 }
 
 func (u *Upstream) serve(l net.Listener) {

@@ -263,7 +263,7 @@ var mayImport = map[string]string{
 		internal/workflow/runnertools
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache
-		internal/job/engine internal/job/engine/enginesocket`,
+		internal/job/engine internal/job/engine/enginesocket executor/internal/emptyimage`,
 	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
@@ -275,10 +275,11 @@ var mayImport = map[string]string{
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore
 		internal/workflow/apiproxy
 		internal/job/engine/enginesocket internal/job/jobsocket`,
-	"executor/internal/nodejs": "internal/lib/filetree",
-	"executor/internal/label":  "fsm",
-	"executor/internal/jobnet": "executor/internal/label fsm",
-	"executor/internal/netns":  "executor/internal/label",
+	"executor/internal/nodejs":     "internal/lib/filetree",
+	"executor/internal/label":      "fsm",
+	"executor/internal/jobnet":     "executor/internal/label fsm",
+	"executor/internal/netns":      "executor/internal/emptyimage executor/internal/label",
+	"executor/internal/emptyimage": "",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile
 		internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `executor/internal/netns fsm internal/lib/atomicfile internal/lib/backoff pipeline

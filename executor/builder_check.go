@@ -49,8 +49,19 @@ func (c BuilderConfig) Check(ctx context.Context, host, cluster string, node fsm
 	return setup, nil
 }
 
-// probeGrace is how long buildahVersion waits for the engine after its context has ended.
+// probeGrace is how long a check waits for the engine after its context has ended.
 const probeGrace = 2 * time.Second
+
+// withProbeGrace returns the context for the calls that create and remove a check's container. The engine would create
+// it anyway, so these calls get more time. They are still limited, because the caller must report in time.
+func withProbeGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	uncanceled, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(probeGrace, cancel) })
+	return uncanceled, func() {
+		stop()
+		cancel()
+	}
+}
 
 // buildahVersion returns the output of `buildah --version` in an image.
 func buildahVersion(ctx context.Context, api *client.Client, image string, scope label.Scope) (string, error) {
@@ -61,11 +72,8 @@ func buildahVersion(ctx context.Context, api *client.Client, image string, scope
 	host := &container.HostConfig{
 		NetworkMode: "none", CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"}, AutoRemove: true,
 	}
-	// The engine would create the container anyway, so these calls get more time. They are still limited, because
-	// the caller must report in time.
-	uncanceled, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	uncanceled, cancel := withProbeGrace(ctx)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(probeGrace, cancel) })()
 	created, err := api.ContainerCreate(uncanceled, config, host, nil, nil, "")
 	if err != nil {
 		return "", fmt.Errorf("create a container: %w", err)

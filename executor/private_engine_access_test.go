@@ -10,12 +10,16 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
 // useSocket connects to the job's Docker socket, and ignores the result.
@@ -24,10 +28,10 @@ const useSocket = "/narwhal/bin/narwhal dial /var/run/docker.sock || true"
 // scriptEngine returns an executor whose engines run a script, with its output in the workspace's file report.
 func scriptEngine(t *testing.T, script string) *harness {
 	dockerd := "#!/bin/sh\n{\n" + script + "\n} >/narwhal/src/report 2>&1\necho the script has ended\nexit 3\n"
-	image := deriveWithFiles(t, map[string]string{"bin/dockerd": dockerd})
+	name := deriveWithFiles(t, map[string]string{"bin/dockerd": dockerd})
 	return newDocker(t, func(c *executor.DockerConfig) {
 		c.Dir = mountableDir(t)
-		c.Builder = &executor.BuilderConfig{EngineImage: image}
+		c.Builder = &executor.BuilderConfig{EngineImage: name}
 	})
 }
 
@@ -126,4 +130,27 @@ func TestJobThatDoesNotUseItsEngineStartsNone(t *testing.T) {
 	used := h.task(t, useSocket)
 	used.Work.Engine = true
 	expect(t, h.run(t, used), fsm.Errored, "", "the job's Docker engine failed: image narwhal/absent:test is not available")
+}
+
+func TestCheckPrivateEngine(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	h := newDocker(t)
+	config := *h.docker
+	config.Dir = mountableDir(t)
+	must(t, config.CheckPrivateEngine(t.Context()))
+
+	must(t, syscall.Mount("narwhal-test", config.Dir, "ramfs", 0, ""))
+	defer func() { must(t, syscall.Unmount(config.Dir, syscall.MNT_DETACH)) }()
+	if err := config.CheckPrivateEngine(t.Context()); err == nil || !strings.Contains(err.Error(), "ID-mapped mounts") {
+		t.Errorf("on a file system without ID-mapped mounts, the check returns %v", err)
+	}
+
+	h.expectNoEngines(t)
+	images, err := engineClient(t).ImageList(t.Context(), image.ListOptions{
+		All: true, Filters: filters.NewArgs(filters.Arg("label", "narwhal.node="+string(h.node))),
+	})
+	if err != nil || len(images) != 0 {
+		t.Errorf("the check has left %d images (%v)", len(images), err)
+	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -29,6 +30,8 @@ import (
 
 // engineStartTimeout allows for a job with a small share of a busy host.
 const engineStartTimeout = 10 * time.Minute
+
+var errSidecarExited = errors.New("its container has exited")
 
 // engineSidecar is the description of a sidecar, while it is put together.
 type engineSidecar struct {
@@ -71,7 +74,7 @@ func (r *dockerRun) startEngine(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.runSidecar(ctx, id, &sidecar.config)
+	return runSidecar(ctx, d.api, id, &sidecar.config)
 }
 
 // describeSidecar returns the configuration and the mounts of the sidecar for the job's container.
@@ -181,17 +184,20 @@ func (d *Docker) createSidecar(
 		return "", err
 	}
 
-	config := &container.Config{
-		Image: image, Entrypoint: d.superviseCommand("--engine", "/"), User: "0:0", WorkingDir: "/",
-		OpenStdin: true, StdinOnce: true, StopSignal: "SIGKILL", Labels: labels(t, label.RoleEngine, ""),
-		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
-	}
+	config := sidecarContainer(image, d.superviseCommand("--engine", "/"), labels(t, label.RoleEngine, ""))
 	// Do not cancel the request. The engine would create the container anyway, possibly after the cleanup.
 	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), config, host, nil, nil, name)
 	if err != nil {
 		return "", fmt.Errorf("create container: %w", err)
 	}
 	return created.ID, nil
+}
+
+func sidecarContainer(image string, command []string, labels map[string]string) *container.Config {
+	return &container.Config{
+		Image: image, Entrypoint: command, User: "0:0", WorkingDir: "/", Labels: labels,
+		OpenStdin: true, StdinOnce: true, StopSignal: "SIGKILL", Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
+	}
 }
 
 // confineSidecar returns the sidecar's settings, given those of the job's container.
@@ -218,8 +224,8 @@ func confineSidecar(job *container.HostConfig) (*container.HostConfig, error) {
 }
 
 // runSidecar starts the container, sends its configuration, and returns the result of the engine's start.
-func (d *Docker) runSidecar(ctx context.Context, id string, config *engine.Config) error {
-	stream, err := d.api.ContainerAttach(ctx, id, container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
+func runSidecar(ctx context.Context, api *client.Client, id string, config *engine.Config) error {
+	stream, err := api.ContainerAttach(ctx, id, container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
 	if err != nil {
 		return fmt.Errorf("attach to the container: %w", err)
 	}
@@ -228,7 +234,7 @@ func (d *Docker) runSidecar(ctx context.Context, id string, config *engine.Confi
 	defer stream.Close()
 	defer context.AfterFunc(ctx, stream.Close)()
 
-	if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
+	if err := api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
 		return fmt.Errorf("start container: %w", err)
 	}
 	if err := json.NewEncoder(stream.Conn).Encode(config); err != nil {
@@ -245,7 +251,7 @@ func (d *Docker) runSidecar(ctx context.Context, id string, config *engine.Confi
 
 	err = enginesocket.ReadStatus(json.NewDecoder(stdout))
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("its container has exited: %s", strings.TrimSpace(stderr.String()))
+		return fmt.Errorf("%w: %s", errSidecarExited, strings.TrimSpace(stderr.String()))
 	}
 	return errors.Join(err, ctx.Err())
 }

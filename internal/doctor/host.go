@@ -26,7 +26,9 @@ type Host struct {
 	Binary     string           // path of the narwhal executable
 	// Builder is nil unless the node allows image builds.
 	Builder *executor.BuilderConfig
-	// Cluster and Node identify the owner of the container that examines the builder.
+	// AllowsEngine reports whether the node allows the capability engine.
+	AllowsEngine bool
+	// Cluster and Node identify the owner of the containers that the checks create.
 	Cluster string
 	Node    fsm.NodeID
 }
@@ -34,14 +36,15 @@ type Host struct {
 // Check runs the checks that need no cluster.
 func (h Host) Check(ctx context.Context) (findings []api.Finding) {
 	dir := nearestExisting(h.DataDir)
-	var builder []api.Finding
+	var builder, privateEngine []api.Finding
 	var wg sync.WaitGroup
 	wg.Go(func() { builder = h.checkBuilder(ctx) })
+	wg.Go(func() { privateEngine = h.checkPrivateEngine(ctx, dir) })
 	if h.Executor != "" {
 		findings = append([]api.Finding{checkGit()}, h.checkEngine(ctx, dir)...)
 	}
 	wg.Wait()
-	return slices.Concat(findings, builder, []api.Finding{h.checkDisk(dir)}, checkClockSync())
+	return slices.Concat(findings, privateEngine, builder, []api.Finding{h.checkDisk(dir)}, checkClockSync())
 }
 
 // nearestExisting returns dir, or the ancestor in which a node would create it.

@@ -108,3 +108,21 @@ func TestBuilderIsCheckedOnlyIfAllowed(t *testing.T) {
 	host.Builder = &executor.BuilderConfig{}
 	want(t, host.Check(t.Context()), "builder", "ok: "+imagebuild.DefaultImage+" is not on the node")
 }
+
+func TestPrivateEngineIsAProblemOnlyIfAllowed(t *testing.T) {
+	broken := errors.New("no namespace; raise the limit")
+	for _, c := range []struct {
+		allowed, timedOut bool
+		err               error
+		want              string
+	}{
+		{true, false, nil, "ok: jobs can"},
+		{false, false, nil, "ok: this host can"},
+		{true, false, broken, "failure: jobs cannot start a Docker engine of their own: no namespace"},
+		{false, false, broken, "ok: the capability engine is not allowed, and would not work: no namespace"},
+		{true, true, broken, "warning"},
+		{false, true, broken, "ok"},
+	} {
+		want(t, []api.Finding{privateEngineFinding(c.allowed, c.err, c.timedOut)}, "private-engine", c.want)
+	}
+}

@@ -23,9 +23,12 @@ func (n *node) newDoctor() *doctor.Doctor {
 	host := doctor.Host{DataDir: n.cfg.DataDir, DiskHigh: n.cfg.Storage.Watermarks.High}
 	if e := n.cfg.Worker.Executor; n.cfg.runsJobs() {
 		host.Executor, host.DockerHost, host.Binary = e.Kind, e.Host, e.Binary
+		id := n.cluster.Identity()
+		host.Cluster = id.ClusterID
+		host.Node = fsm.NodeID(id.NodeID)
+		host.AllowsEngine = slices.Contains(n.cfg.Worker.Allow, string(pipeline.CapEngine))
 		if slices.Contains(n.cfg.Worker.Allow, string(pipeline.CapImageBuild)) {
-			id := n.cluster.Identity()
-			host.Builder, host.Cluster, host.Node = &e.Builder, id.ClusterID, fsm.NodeID(id.NodeID)
+			host.Builder = &e.Builder
 		}
 	}
 	return doctor.New(doctor.Config{

@@ -3,11 +3,9 @@ package netns
 // This file creates and removes holders, and their image.
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/codepr/narwhal/executor/internal/emptyimage"
 	"github.com/codepr/narwhal/executor/internal/label"
 )
 
@@ -91,8 +90,8 @@ func (p *Pool) createHolder(ctx context.Context, name string) (id string, err er
 	defer p.imageMu.Unlock()
 	created, err := p.cfg.API.ContainerCreate(ctx, config, host, nil, nil, name)
 	if errdefs.IsNotFound(err) {
-		if err := p.importImage(ctx); err != nil {
-			return "", fmt.Errorf("create an empty image: %w", err)
+		if err := emptyimage.Create(ctx, p.cfg.API, p.imageName(), p.cfg.Scope.Labels(label.RoleNetns)); err != nil {
+			return "", err
 		}
 		created, err = p.cfg.API.ContainerCreate(ctx, config, host, nil, nil, name)
 	}
@@ -102,21 +101,6 @@ func (p *Pool) createHolder(ctx context.Context, name string) (id string, err er
 // imageName returns the name of the holders' image. It is empty: the image of a job could be private, or could make the
 // holder run its code. No pull can replace it, because its registry's domain cannot exist.
 func (p *Pool) imageName() string { return "narwhal.invalid/netns:" + string(p.cfg.Scope.Node) }
-
-func (p *Pool) importImage(ctx context.Context) error {
-	const emptyTarSize = 1024
-	source := image.ImportSource{Source: bytes.NewReader(make([]byte, emptyTarSize)), SourceName: "-"}
-	var options image.ImportOptions
-	for key, value := range p.cfg.Scope.Labels(label.RoleNetns) {
-		options.Changes = append(options.Changes, fmt.Sprintf("LABEL %s=%q", key, value))
-	}
-	progress, err := p.cfg.API.ImageImport(ctx, source, p.imageName(), options)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.Discard, progress)
-	return errors.Join(err, progress.Close())
-}
 
 // remove removes the holder of a discarded namespace, and the image after the last one.
 func (p *Pool) remove(ctx context.Context, ns *Namespace) error {

@@ -57,6 +57,7 @@ type daemonConfig struct {
 	Authority  []byte // the proxy's CA certificate
 	DiskBytes  int64
 	OOMScore   int
+	Probe      bool
 }
 
 // Daemon runs as the first process of the engine's namespaces. It writes one status to out when dockerd responds, and one
@@ -65,6 +66,10 @@ func Daemon(ctx context.Context, in io.Reader, out io.Writer) error {
 	var cfg daemonConfig
 	if err := json.NewDecoder(in).Decode(&cfg); err != nil {
 		return err
+	}
+	if cfg.Probe {
+		runtime.LockOSThread()
+		return enginesocket.WriteStatus(out, mountSystem())
 	}
 
 	running, stop := context.WithCancel(ctx)

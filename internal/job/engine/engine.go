@@ -46,6 +46,8 @@ type Config struct {
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
 	// OOMScore is the oom_score_adj of the engine and its containers.
 	OOMScore int `json:"oom_score,omitempty"`
+	// Probe makes the sidecar exit after it has created the namespaces, mounts and routes. It needs no dockerd.
+	Probe bool `json:"probe,omitempty"`
 
 	Pulls pullcache.Config `json:"pulls"`
 }

@@ -36,7 +36,7 @@ func Sidecar(ctx context.Context, in io.Reader, out io.Writer) error {
 		err = s.start(ctx)
 	}
 
-	if writeErr := enginesocket.WriteStatus(out, err); err != nil || writeErr != nil {
+	if writeErr := enginesocket.WriteStatus(out, err); err != nil || writeErr != nil || s.cfg.Probe {
 		return errors.Join(err, writeErr)
 	}
 	return s.serve(ctx)
@@ -90,6 +90,10 @@ func dropPrivileges() error {
 
 // start starts the servers that dockerd uses, and then dockerd.
 func (s *sidecar) start(ctx context.Context) error {
+	if s.cfg.Probe {
+		return s.daemon.run(daemonConfig{Probe: true})
+	}
+
 	relays := portrelay.NewGroup(ctx)
 	resolvConf, err := relayDNS(relays)
 	if err != nil {

@@ -252,7 +252,7 @@ var mayImport = map[string]string{
 		runner/internal/planner runner/internal/reuse internal/workflow/results/channel
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex
-		internal/workflow/preview internal/lib/tlstrust`,
+		internal/workflow/preview internal/lib/tlstrust internal/workflow`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant

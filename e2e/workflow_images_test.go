@@ -180,7 +180,7 @@ func (s *imageSuite) testEngine(t *testing.T, r workflowRepo) {
     done
     docker rm -f $id
     wget -q -O- http://127.0.0.1:$port/ 2>&1 | grep -o 'Connection refused'`
-	wantDenied(t, r.run(oneJob("ubuntu-latest", steps), fsm.Errored), "narwhal config set capabilities docker")
+	wantDenied(t, r.run(oneJob("ubuntu-latest", steps), fsm.Errored), "narwhal config set capabilities engine")
 
 	r.set("capabilities", "docker")
 	b := r.run(oneJob("ubuntu-latest", steps+"\n"), fsm.Passed)

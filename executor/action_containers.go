@@ -61,13 +61,11 @@ func describeDocker(s *attemptSetup, job *steps.Job) (steps.Docker, error) {
 	switch host := jobProfile(t.Work.Spec).host; {
 	case host != nil && host.Docker:
 		d.Socket = containerDockerSocket
-	case t.Work.Spec.Workflow == nil:
-		d.NoEngine = `add "docker: true" to the job`
-	case refused.Engine == "":
-		d.NoEngine = `its plan asks for none; add a step that names the command, such as "run: docker version", ` +
-			"or retry the whole build if the capability docker is new"
+	case t.Work.Engine:
+		d.Private = true
+		d.Expected = use.PrivateEngine
 	default:
-		d.NoEngine = withRetryAdvice(refused.Engine)
+		d.NoEngine = whyNoEngine(t.Work.Spec, refused)
 	}
 
 	switch generator := t.Work.Spec.GeneratedBy; {
@@ -83,6 +81,24 @@ func describeDocker(s *attemptSetup, job *steps.Job) (steps.Docker, error) {
 			"or retry the whole build if the capability image-build is new"
 	}
 	return d, nil
+}
+
+// whyNoEngine says why a job has no engine, and how to get a private one. A leader of an earlier release has none.
+func whyNoEngine(job *pipeline.Job, refused jobspec.DockerRefusals) string {
+	const nameCommand = `add a step that names the command, such as "run: docker version"`
+	mayUseHost := job.Workflow != nil && refused.Engine == ""
+
+	switch private := withRetryAdvice(refused.PrivateEngine); {
+	case private != "" && mayUseHost:
+		return private + "; for the host's engine, " + nameCommand
+	case private != "":
+		return private
+	case job.Workflow == nil:
+		return `add "docker: true" to the job`
+	case mayUseHost:
+		return "its plan asks for none; " + nameCommand + ", or retry the whole build if the capability docker is new"
+	}
+	return withRetryAdvice(refused.Engine)
 }
 
 // withRetryAdvice completes a refusal that names a fix. A retry of the job alone would keep its plan.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
 	"github.com/codepr/narwhal/internal/workflow/expr"
@@ -99,6 +100,7 @@ func (t Task) addWorkflow(spec *supervise.Task, attemptDir string) error {
 	}
 	job.Temp, job.ToolCache = filepath.Join(root, workflowTempDir), filepath.Join(root, workflowToolDir)
 	job.Docker.NoBuilder = "this node runs jobs as plain processes; run the job on a node with Docker" // unless describeDocker runs
+	job.Docker.NoEngine = grant.WithheldEngine(t.Work.Notices)
 	job.Actions = make(map[string]string)
 	for _, action := range t.Work.Spec.StepRuntime().Actions {
 		job.Actions[action.Uses] = filepath.Join(root, jobspec.ActionsDir, action.Dir())

@@ -99,7 +99,7 @@ func withhold(g *grant.Grant, what, rule string) {
 // withholdAndLog is withhold for a rule that the job's log states too, because the file's author may not expect it.
 func withholdAndLog(g *grant.Grant, what, rule string) {
 	withhold(g, what, rule)
-	g.Notices = append(g.Notices, "this job runs without "+what+": "+rule)
+	g.Notices = append(g.Notices, grant.Withheld{What: what, Rule: rule}.Notice())
 }
 
 // currentReservation returns the entry of Node.ReservedFor that admits a job's current attempt, or "".

@@ -80,7 +80,7 @@ func (s *State) grantEngine(g *grant.Grant, b *Build, j *Job) {
 	}
 
 	if isPlaced && g.NoPrivateEngine != "" && p.mentionsEngine(j.Repo) {
-		withholdAndLog(g, "a private Docker engine", g.NoPrivateEngine)
+		withholdAndLog(g, grant.PrivateEngine, g.NoPrivateEngine)
 	}
 }
 

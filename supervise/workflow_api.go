@@ -33,7 +33,7 @@ func (r *run) startAPIProxy(services *actionServices) (stop func()) {
 
 func (r *run) mayStartContainers() bool {
 	docker := r.task.runtime().Docker
-	return docker.Socket != "" || docker.NoEngine == "" && r.host.lookShell("docker", r.host.env) != ""
+	return docker.Socket != "" || docker.Expected || docker.Shared == nil && r.host.lookShell("docker", r.host.env) != ""
 }
 
 // nodeRoots returns the root certificates of the node's host, or nil.

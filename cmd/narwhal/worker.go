@@ -59,7 +59,7 @@ the proxy in HTTPS_PROXY.`,
 narwhal worker --join https://ci.example.com --token-file worker-token
 
 # Run one job that may use Docker, and exit
-narwhal worker --join https://ci.example.com --token-file worker-token --ephemeral --allow docker`,
+narwhal worker --join https://ci.example.com --token-file worker-token --ephemeral --allow engine`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := flags.FromEnvironment(cmd); err != nil {

@@ -187,11 +187,17 @@ jobs:
   call: {uses: acme/actions/.github/workflows/ship.yml@main, secrets: {KEY: "${{ secrets.OUTER }}"}}`),
 	settings: map[string]string{"capabilities": "gpus"},
 	items: []string{
-		"failure grant docker: config set capabilities 'gpus,docker:protected'", "failure file .github/workflows/ci.yml:4:34: ",
+		"failure grant engine: config set capabilities 'gpus,engine:protected'", "failure file .github/workflows/ci.yml:4:34: ",
 		"failure secret OUTER: secret set OUTER", "failure variable REGION: config set var.REGION VALUE",
 		"failure node capability: ", "warning job ci/call/sign: ",
 	},
-	texts: []string{"--allow docker", `no tag or branch "v9"`},
+	texts: []string{"--allow engine", `no tag or branch "v9"`},
+}, {
+	name: "socket",
+	files: ciWorkflow(`on: push
+jobs:
+  a: {runs-on: linux, container: {image: a, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}, steps: [{run: make}]}`),
+	items: []string{"failure grant engine: config set capabilities engine", "failure node capability: "},
 }, {
 	name:     "forbidden",
 	files:    ciWorkflow("on: push\njobs: {a: {runs-on: linux, steps: [{uses: acme/actions/engine@main}]}}"),

@@ -1,10 +1,13 @@
 package workflow
 
 import (
+	"cmp"
+	"encoding/json"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // DockerScheme starts the name of an image in "uses" and in an action's "image".
@@ -63,6 +66,17 @@ func (s *Step) EngineUse() string {
 // Reading or unsetting DOCKER_HOST does not count.
 func NamesEngine(settings string) bool {
 	return ownEngine.MatchString(setsNothing.ReplaceAllString(settings, " "))
+}
+
+// NeedsPrivateEngine reports whether a step of narwhal.yml has a "command" that needs an engine, and has no other.
+func NeedsPrivateEngine(job *pipeline.Job, step *pipeline.Step) bool {
+	host := cmp.Or(step.Host, job.Host, new(pipeline.HostAccess))
+	if step.Skip != "" || host.Docker || host.Privileged || EngineCommand(strings.Join(step.Command, "\n")) == "" {
+		return false
+	}
+
+	settings, _ := json.Marshal(job) // it cannot fail
+	return !NamesEngine(string(settings))
 }
 
 // HasEngine reports whether a job of the workflow names an engine, or mounts the socket of one.

@@ -1,6 +1,26 @@
 package grant
 
-import "github.com/codepr/narwhal/pipeline"
+import (
+	"strings"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// PrivateEngine is the Withheld.What of a job whose repository is granted the capability engine, and which has none.
+const PrivateEngine = "a private Docker engine"
+
+// Notice returns the line about w in the job's log.
+func (w Withheld) Notice() string { return "this job runs without " + w.What + ": " + w.Rule }
+
+// WithheldEngine returns the rule in the notice about PrivateEngine, or "" if there is none.
+func WithheldEngine(notices []string) string {
+	for _, notice := range notices {
+		if rule, ok := strings.CutPrefix(notice, Withheld{What: PrivateEngine}.Notice()); ok {
+			return rule
+		}
+	}
+	return ""
+}
 
 // PrivateEngineAdvice says how a job that asks for the host's Docker engine can use its private engine instead.
 // fsm.Apply stores the text.

@@ -41,6 +41,7 @@ var checks = []func(*checker){
 	(*checker).checkComputedNames,
 	(*checker).checkRestrictions,
 	(*checker).checkNodes,
+	(*checker).checkEngineHosts,
 	(*checker).checkUnreachedJobs,
 }
 

@@ -68,7 +68,11 @@ func (c *checker) checkAllowedActions() {
 func (c *checker) checkCapabilities() {
 	granted := c.entries(settings.Capabilities)
 	lacks := func(j job) (missing []string) {
-		for _, capability := range j.Spec.Capabilities() {
+		needs := j.Spec.Capabilities()
+		if c.needsEngine(j) {
+			needs = append(needs, pipeline.CapEngine)
+		}
+		for _, capability := range needs {
 			if name := string(capability); !slices.Contains(granted, name) && !slices.Contains(granted, name+protectedSuffix) {
 				missing = append(missing, name)
 			}
@@ -78,10 +82,19 @@ func (c *checker) checkCapabilities() {
 
 	c.addGrants(settings.Capabilities, lacks, func(missing []string) string {
 		const message = "an admin of the cluster must grant it"
-		if slices.Equal(missing, []string{string(pipeline.CapImageBuild)}) {
-			return message
+		const warning = "; it can give the jobs root access to their host"
+		exposesHost := func(name string) bool {
+			return name != string(pipeline.CapImageBuild) && name != string(pipeline.CapEngine)
 		}
-		return message + "; it can give the jobs root access to their host"
+
+		switch {
+		case slices.Contains(missing, string(pipeline.CapDocker)):
+			return message + warning + "; for a private engine, grant engine instead of docker, " +
+				`and remove "docker: true" or the service's docker.sock`
+		case slices.ContainsFunc(missing, exposesHost):
+			return message + warning
+		}
+		return message
 	})
 }
 

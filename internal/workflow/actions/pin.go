@@ -50,10 +50,11 @@ type Steps struct {
 // A placeholder never gets a Failure, because its follow-up plan may skip the job.
 func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) error {
 	spec := job.StepRuntime()
+	mountsSocket := spec.DockerUse().PrivateEngine
 	spec.Actions, spec.Checkouts, spec.Docker = nil, nil, nil
 	spec.Called.Pin(steps.Origin)
 	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: allowlist.DefaultServer(r.settings(), spec.File),
-		placeholder: job.Deferred != nil, ofWorkflow: job.Workflow != nil}
+		placeholder: job.Deferred != nil, ofWorkflow: job.Workflow != nil, docker: dockerUse{mountsSocket: mountsSocket}}
 	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, reached: expr.True, values: values{
 		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
 	}}
@@ -153,10 +154,7 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 		if f.files != nil {
 			f.file = f.files[i]
 		}
-		p.docker.engine = p.docker.engine || step.EngineUse() != ""
-		if p.Previews && !f.optional {
-			p.docker.addNeeds(f, step)
-		}
+		p.docker.addStep(f, step)
 		if step.Uses == "" || p.visited > maxUses {
 			continue
 		}

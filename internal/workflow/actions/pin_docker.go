@@ -1,6 +1,6 @@
 package actions
 
-// This file decides how a job's steps get Docker: from the engine, from the image builder, or in step containers.
+// This file decides how a job's steps get Docker: from an engine, from the image builder, or in step containers.
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -21,26 +22,45 @@ const maxContainers = 32
 
 // dockerUse collects what the steps of a job need.
 type dockerUse struct {
-	engine      bool
-	dockerfiles bool
-	images      []string
-	required    []string // the images of the steps that are not optional
+	engine         bool // a step uses an engine at GitHub
+	mountsSocket   bool // the job's container mounts the socket of the private engine
+	exceedsBuilder bool // a step that may run does not work with only the builder
+	dockerfiles    bool
+	images         []string
+	required       []string // the images of the steps that are not optional
 	// steps holds those that narwhal performs unless the job has an engine, which a later step may ask for.
 	steps []dockerStep
-	// needed has the capabilities without which a step would fail. Only a preview reads it.
-	needed jobspec.Docker
+	// needed has what the steps that are not optional would fail without. Only a preview reads it.
+	needed struct {
+		engine, builder bool
+		either          bool // a build for which an engine or the builder is enough
+	}
 }
 
-// addNeeds adds the least capability with which a step works.
-func (u *dockerUse) addNeeds(f frame, step *workflow.Step) {
+// addStep adds the least with which a step works.
+func (u *dockerUse) addStep(f frame, step *workflow.Step) {
 	action := dockerinputs.ActionOf(step.Uses)
-	known, _ := f.evaluate(step.With)
+	needsEngine := step.EngineUse() != ""
+	u.engine = u.engine || needsEngine
 
-	switch _, exceedsBuilder := errors.AsType[dockerinputs.EngineError](action.Check(known)); {
-	case exceedsBuilder, action == "" && step.EngineUse() != "":
-		u.needed.Engine = true
+	var known expr.Value
+	var unknown []string
+	if action != "" {
+		known, unknown = f.evaluate(step.With)
+		_, needsEngine = errors.AsType[dockerinputs.EngineError](action.Check(known))
+	}
+
+	isSkipped := f.optional && f.reached == expr.False
+	u.exceedsBuilder = u.exceedsBuilder || !isSkipped && (needsEngine || action.MayNeedEngine(unknown))
+
+	switch {
+	case f.optional:
+	case needsEngine:
+		u.needed.engine = true
+	case action == dockerinputs.BuildPush && dockerinputs.DriverLimit(known) != "":
+		u.needed.builder = true
 	case action == dockerinputs.BuildPush:
-		u.needed.Builder = true
+		u.needed.either = true
 	}
 }
 
@@ -48,6 +68,12 @@ type dockerStep struct {
 	frame frame
 	step  *workflow.Step
 	uses  jobspec.Uses
+}
+
+// mayExceedDriver reports whether a build may need the builder, even in a job with a private engine.
+func (s dockerStep) mayExceedDriver() bool {
+	known, unknown := s.frame.evaluate(s.step.With)
+	return dockerinputs.DriverLimit(known) != "" || dockerinputs.MayExceedDriver(unknown)
 }
 
 // addImage adds a container for a step. The rules for actions apply to the images that the repository chooses, and to
@@ -78,7 +104,7 @@ func (p *pinner) addDockerAction(f frame, action *workflow.Action, local bool) e
 	image, ok := action.RegistryImage()
 	if !ok {
 		p.docker.dockerfiles = true
-		p.docker.needed.Builder = p.docker.needed.Builder || !f.optional
+		p.docker.needed.builder = p.docker.needed.builder || !f.optional
 		return nil
 	}
 	return p.addImage(f, image, local)
@@ -89,15 +115,36 @@ func (p *pinner) finishDocker(ctx context.Context, job *pipeline.Job) error {
 	granted := p.grantedDocker()
 	ownEngine := job.Host != nil && job.Host.Docker || job.Env["DOCKER_HOST"] != "" || workflow.NamesEngine(p.spec.Program) ||
 		slices.ContainsFunc(job.Steps, namesEngine)
-	use := jobspec.Docker{Engine: p.docker.engine && granted.Engine && !ownEngine && job.Workflow != nil}
+
+	var use jobspec.Docker
+	realActions := ownEngine
+	mayUseHost := granted.Engine && job.Workflow != nil
+	switch {
+	case ownEngine:
+	case granted.PrivateEngine:
+		// The builder has a layer cache, so a job keeps it unless it would otherwise have the host's engine.
+		prefersEngine := mayUseHost || !granted.Builder
+		realActions = p.docker.exceedsBuilder || p.docker.engine && prefersEngine
+		use.PrivateEngine = realActions || p.docker.mountsSocket
+	default:
+		use.Engine = p.docker.engine && mayUseHost
+		realActions = use.Engine
+	}
+
 	builds := false
 	for i := 0; i < len(p.docker.steps); i++ { // a real action may have further steps
-		switch s := p.docker.steps[i]; {
-		case use.Engine || ownEngine:
+		s := p.docker.steps[i]
+		action := dockerinputs.ActionOf(s.step.Uses)
+		needsPrivileges := use.PrivateEngine && action == dockerinputs.SetupQEMU
+		if realActions && !needsPrivileges {
 			if err := p.record(s.frame, s.step, p.pinRemote(ctx, s.frame, s.step, s.uses)); err != nil {
 				return err
 			}
-		case granted.Builder && dockerinputs.ActionOf(s.step.Uses) == dockerinputs.BuildPush:
+		}
+
+		// The follow-up plan of a placeholder knows more, and gets no builder unless the placeholder has one.
+		mayBeNative := !realActions || use.PrivateEngine && (p.placeholder || s.mayExceedDriver())
+		if granted.Builder && action == dockerinputs.BuildPush && mayBeNative {
 			builds = true
 			p.planBuildContext(s)
 		}
@@ -109,7 +156,7 @@ func (p *pinner) finishDocker(ctx context.Context, job *pipeline.Job) error {
 			use.Optional = append(use.Optional, image)
 		}
 	}
-	if use.Builder = builds || use.Dockerfiles; use.Engine || use.Builder || use.Images != nil {
+	if use.Builder = builds || use.Dockerfiles; use.Engine || use.PrivateEngine || use.Builder || use.Images != nil {
 		p.spec.Docker = &use
 	}
 	return nil
@@ -127,11 +174,15 @@ func namesEngine(step pipeline.Step) bool {
 // grantedDocker returns the capabilities that the job may get. It gets no more than its placeholder or its generator,
 // to which the rules for privileged jobs have been applied.
 func (p *pinner) grantedDocker() jobspec.Docker {
-	refused := p.settings().Refused
-	granted := jobspec.Docker{Engine: refused.Engine == "", Builder: refused.Builder == ""}
-	if p.Previews {
-		granted.Engine = granted.Engine || p.docker.needed.Engine
-		granted.Builder = granted.Builder || p.docker.needed.Builder
+	settings := p.settings()
+	granted := jobspec.Docker{
+		Engine: settings.Refused.Engine == "", PrivateEngine: settings.PrivateEngine, Builder: settings.Refused.Builder == "",
+	}
+	if needed := p.docker.needed; p.Previews {
+		if needed.engine || p.docker.mountsSocket {
+			granted.PrivateEngine = settings.PrefersPrivateEngine(true)
+		}
+		granted.Builder = granted.Builder || needed.builder || needed.either && !granted.PrivateEngine
 	}
 	if a := p.Work.Workflow; a != nil && a.Placeholder != nil {
 		limit := a.Placeholder.DockerUse()

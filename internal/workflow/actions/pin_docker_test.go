@@ -50,6 +50,49 @@ func TestPinGivesOnlyGrantedDocker(t *testing.T) {
 	}
 }
 
+func TestPinWithPrivateEngine(t *testing.T) {
+	const login, qemu, build = "docker/login-action@v1", "docker/setup-qemu-action@v1", "docker/build-push-action@v1"
+	const load, twoPlatforms = build + "\nwith: {load: true}", build + "\nwith: {platforms: 'amd64,arm64'}"
+	w := newWorld(t)
+	for _, repo := range []string{"docker/login-action", "docker/setup-qemu-action", "docker/build-push-action"} {
+		w.commit(repo, "1", "action.yml", "runs: {using: node24, main: a.js}")
+	}
+	n := w.node()
+	n.own = files{"cli/action.yml": "runs: {using: composite, steps: [{run: docker run a, shell: sh}]}", "built/Dockerfile": ""}
+	n.work.Workflow.Actions.PrivateEngine = true
+
+	// What is granted in addition to engine.
+	all, builder := jobspec.DockerRefusals{}, jobspec.DockerRefusals{Engine: "no"}
+	nothing := jobspec.DockerRefusals{Engine: "no", Builder: "no"}
+	private, native, both := jobspec.Docker{PrivateEngine: true}, jobspec.Docker{Builder: true}, jobspec.Docker{PrivateEngine: true, Builder: true}
+	for _, tt := range []struct {
+		refused jobspec.DockerRefusals
+		uses    []string
+		want    jobspec.Docker
+		actions int
+	}{
+		{nothing, []string{login}, jobspec.Docker{}, 0},
+		{nothing, []string{login, qemu, build}, private, 2},
+		{nothing, []string{login, "./cli"}, private, 1},
+		{nothing, []string{login + "\nwith: {registry: 1.dkr.ecr.eu-west-1.amazonaws.com, ecr: true}"}, private, 1},
+		{nothing, []string{"./built"}, jobspec.Docker{}, 0},
+		{all, []string{login, build, "./cli"}, private, 2},
+		{all, []string{twoPlatforms}, both, 1},
+		{builder, []string{login, qemu, twoPlatforms}, native, 0},
+		{builder, []string{build + "\nwith: {tags: '${{ steps.a.outputs.tags }}'}"}, native, 0},
+		{builder, []string{build, "./cli\nif: false"}, native, 0},
+		{builder, []string{build, "./cli"}, private, 1},
+		{builder, []string{build + "\nwith: {load: '${{ steps.a.outputs.load }}'}"}, private, 1},
+		{builder, []string{load, twoPlatforms}, both, 1},
+	} {
+		n.work.Workflow.Actions.Refused = tt.refused
+		got := n.pin(tt.uses...)
+		if !reflect.DeepEqual(got.DockerUse(), tt.want) || len(got.Actions) != tt.actions || got.Failure != "" {
+			t.Errorf("%q with %+v: got %+v in %+v", tt.uses, tt.refused, got.DockerUse(), got)
+		}
+	}
+}
+
 func TestImagesOfOptionalStepsAreOptional(t *testing.T) {
 	n := newWorld(t).node()
 	n.own = files{

@@ -29,6 +29,12 @@ type ActionSettings struct {
 	PrivateEngine bool `json:"private_engine,omitempty"`
 }
 
+// PrefersPrivateEngine reports whether steps that need Docker are planned for a private engine. A preview assumes one,
+// unless they can use the host's.
+func (s ActionSettings) PrefersPrivateEngine(isPreview bool) bool {
+	return s.PrivateEngine || isPreview && s.Refused.Engine != ""
+}
+
 // Action is an action or a reusable workflow, pinned to a commit.
 type Action struct {
 	Uses string `json:"uses"` // as a step names it

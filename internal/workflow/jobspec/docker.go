@@ -3,8 +3,10 @@ package jobspec
 // Docker describes what a job's steps need in addition to its own container. A plan gives a job only the capabilities that
 // its build is granted. A step that needs another one is denied when it is reached, so a skipped step needs none.
 type Docker struct {
-	// Engine gives the job the engine's socket, which needs the capability docker.
+	// Engine gives the job the socket of the host's engine, which needs the capability docker.
 	Engine bool `json:"engine,omitempty"`
+	// PrivateEngine is true if the steps are known to use the job's private engine. It neither gives nor requires one.
+	PrivateEngine bool `json:"private_engine,omitempty" since:"12" optional:"true"`
 	// Builder gives the job an image builder, which needs the capability image-build. Dockerfiles is set if actions run
 	// in it, so that it must be able to write to the workspace.
 	Builder     bool `json:"builder,omitempty"`

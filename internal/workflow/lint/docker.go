@@ -27,14 +27,14 @@ func (c *checker) docker(file string, steps []workflow.Step, hasEngine func() bo
 		err := checkInputs(action, step.With)
 		if tool := step.EngineUse(); tool != "" && action == "" && !warned && !hasEngine() {
 			warned = true
-			c.warnings.add(atStep(file, step, fmt.Sprintf("%q needs a Docker engine; %s", tool, withoutCapability(pipeline.CapDocker))))
+			c.warnings.add(atStep(file, step, fmt.Sprintf("%q needs a Docker engine; %s", tool, withoutCapability(pipeline.CapEngine))))
 		}
 		switch _, needsEngine := errors.AsType[dockerinputs.EngineError](err); {
 		case err == nil:
 		case !needsEngine:
 			c.errs.add(atStep(file, step, fmt.Sprintf("%s: %v", action, err)))
 		case !hasEngine():
-			c.warnings.add(atStep(file, step, fmt.Sprintf("%s: %v; %s", action, err, withoutCapability(pipeline.CapDocker))))
+			c.warnings.add(atStep(file, step, fmt.Sprintf("%s: %v; %s", action, err, withoutCapability(pipeline.CapEngine))))
 		}
 	}
 }

@@ -148,7 +148,7 @@ func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 
 // steps checks the steps in a file that use Docker or a local action.
 func (c *checker) steps(name string, steps []workflow.Step, hasEngine func() bool) {
-	c.docker(name, steps, func() bool { return c.grants(pipeline.CapDocker) || hasEngine() })
+	c.docker(name, steps, func() bool { return c.grants(pipeline.CapEngine) || c.grants(pipeline.CapDocker) || hasEngine() })
 	c.scripts(name, steps)
 	for _, step := range steps {
 		c.allowedUses(name, &step)

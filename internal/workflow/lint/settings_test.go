@@ -31,6 +31,7 @@ jobs:
 		{Settings{"runs-on": "big cpu=4; job=ci/ship run"}, "[] [3 6 7]"},
 		{Settings{"runs-on": "windows* skip; job=ci/ship,ci/engine skip; uses=* fail"}, "[7] [5]"},
 		{Settings{"capabilities": "docker:protected"}, "[] [3 4 5 7]"},
+		{Settings{"capabilities": "engine"}, "[] [3 4 5 7]"},
 		{Settings{"allow-actions": "acme/*"}, "[6 8] [3 4 5 6 7]"},
 		{Settings{"action-pins": "required"}, "[5 6 8] [3 4 5 6 7]"},
 		{Settings{"skip-workflows": "c*.yml"}, "[] []"},

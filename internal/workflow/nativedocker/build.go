@@ -57,7 +57,12 @@ func (r *Runner) build(ctx context.Context, step *steps.NativeStep) error {
 		return err
 	}
 	setOutputs(step.Outputs, in, built)
-	for _, dir := range in.CacheDirs { // a later step often moves it
+	return createCacheDirs(step, in.CacheDirs)
+}
+
+// createCacheDirs creates the directories of caches that are not exported, because a later step often moves them.
+func createCacheDirs(step *steps.NativeStep, dirs []string) error {
+	for _, dir := range dirs {
 		if err := os.MkdirAll(inDir(step.GitHub.Get("workspace").String(), dir), 0o755); err != nil {
 			return fmt.Errorf("cache-to: %w", err)
 		}

@@ -132,6 +132,10 @@ func (in *instance) setContainer(job *pipeline.Job) (lateEnv expr.Value, err err
 	if len(c.ports) > 0 || c.health.command != "" {
 		in.warnf("container", "narwhal ignores the ports and the health check of a job's container")
 	}
+	if c.keys.Docker && in.input.Work.Workflow.Actions.PrefersPrivateEngine(in.previews()) {
+		c.keys.Docker = false // the private engine has that socket
+		job.Workflow.Docker = &jobspec.Docker{PrivateEngine: true}
+	}
 	c.entrypoint = nil // GitHub replaces it too
 	job.Image, job.Env = cmp.Or(c.image, job.Image), nilIfEmpty(c.env)
 	job.Container, job.Host, err = c.access()

@@ -96,3 +96,22 @@ func TestRunsOnSetting(t *testing.T) {
 		t.Errorf("got %+v", jobs)
 	}
 }
+
+func TestSocketOfTheJobsContainerIsThePrivateEngines(t *testing.T) {
+	for _, private := range []bool{false, true} {
+		in := push(files{"ci.yml": `
+on: push
+jobs:
+  a:
+    runs-on: ubuntu-latest
+    container: {image: docker, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}
+    services: {proxy: {image: traefik, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}}
+    steps: [{run: make}]
+`})
+		in.Work.Workflow.Actions.PrivateEngine = private
+
+		j := runnable(t, in)[0]
+		equal(t, j.Host == nil, private)
+		equal(t, j.Services[0].Host, &pipeline.HostAccess{Docker: true})
+	}
+}

@@ -112,13 +112,20 @@ func (d *decl) preparePlaceholder(job *pipeline.Job) {
 		tried.Workflow = new(*job.Workflow)
 		d.prepare(&tried, steps)
 		job.Workflow.MayNotRun = tried.Workflow.MayNotRun
-		if use, all := tried.Workflow.DockerUse(), job.Workflow.DockerUse(); use.Engine || use.Builder {
-			job.Workflow.Docker = &jobspec.Docker{Engine: use.Engine || all.Engine, Builder: use.Builder || all.Builder}
-		}
+		addDocker(job.Workflow, tried.Workflow.DockerUse())
 		for _, action := range tried.Workflow.Actions {
 			if !slices.Contains(job.Workflow.Actions, action) {
 				job.Workflow.Actions = append(job.Workflow.Actions, action)
 			}
+		}
+	}
+}
+
+// addDocker extends a placeholder to cover the engine and the builder of a job.
+func addDocker(placeholder *jobspec.Spec, use jobspec.Docker) {
+	if all := placeholder.DockerUse(); use.Engine || use.PrivateEngine || use.Builder {
+		placeholder.Docker = &jobspec.Docker{
+			Engine: use.Engine || all.Engine, PrivateEngine: use.PrivateEngine || all.PrivateEngine, Builder: use.Builder || all.Builder,
 		}
 	}
 }
@@ -128,6 +135,7 @@ func addAccess(placeholder, job *pipeline.Job, access []string) []string {
 	spec := placeholder.Workflow
 	spec.Secrets = sortedSet(slices.Concat(spec.Secrets, job.Workflow.Secrets))
 	spec.AllSecrets = spec.AllSecrets || job.Workflow.AllSecrets
+	addDocker(spec, job.Workflow.DockerUse())
 	if placeholder.Credentials == nil || job.Credentials.WantsIDTokens() { // only that decides who may open a shell
 		placeholder.Credentials = job.Credentials
 	}

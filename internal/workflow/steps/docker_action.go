@@ -21,9 +21,13 @@ import (
 
 // Docker describes the engine and the further containers that a job's steps can use.
 type Docker struct {
-	// Socket is the engine's socket. If the job has none, NoEngine says why, and what to do. Both are empty if the steps
-	// run on the host.
-	Socket   string `json:"socket,omitempty"`
+	// Socket is the socket of the host's engine. Private is true if the job has a private engine instead, which starts at
+	// the first connection. If the job has neither, NoEngine says why, and what to do; it can be empty if the steps run on
+	// the host.
+	Socket  string `json:"socket,omitempty"`
+	Private bool   `json:"private,omitempty"`
+	// Expected is true if the plan has found a step that uses the private engine.
+	Expected bool   `json:"expected,omitempty"`
 	NoEngine string `json:"no_engine,omitempty"`
 	// Builder is the name of the builder's step container. If the job has none, NoBuilder says why, and what to do.
 	Builder   string   `json:"builder,omitempty"`

@@ -11,7 +11,7 @@ import (
 // engineImage is made from the files of the guest's own Docker.
 const engineImage = "narwhal/engine:test"
 
-const makeEngineImage = `mkdir engine-image; cd engine-image; tar -xf ../busybox.tar
+const makeEngineImage = `mkdir engine-image; cd engine-image; tar -xf ../busybox.tar; ln -s /run var/run
 programs=$(command -v dockerd; command -v containerd; command -v containerd-shim-runc-v2; command -v runc
 	command -v docker-proxy; command -v iptables; command -v ip6tables)
 modules=$(ls /usr/lib/*/xtables/*.so)

@@ -48,7 +48,8 @@ package_version() {
   sed -E 's/^v//; s/-([0-9]+-g[0-9a-f]+|dirty)/+\1/; s/^([0-9.]+)-/\1~/; s/-/./g' <<<"$version"
 }
 
-# stage OS ARCH builds the binary and adds the licences and the AppArmor files, unless that is done. It sets name and staged.
+# stage OS ARCH builds the binary and adds the licences, the AppArmor files and the recipes of the images, unless that is
+# done. It sets name and staged.
 stage() {
   name=narwhal_${VERSION}_$1_$2
   staged=$work/$name
@@ -58,7 +59,10 @@ stage() {
   GOOS=$1 GOARCH=$2 CGO_ENABLED=0 go build -ldflags "-s -w -X main.version=$VERSION" -o "$staged/" ./cmd/narwhal
   GOOS=$1 GOARCH=$2 CGO_ENABLED=0 scripts/licenses.sh >"$staged/THIRD_PARTY_LICENSES"
   cp LICENSE "$staged/"
-  [ "$1" != linux ] || cp scripts/package/{apparmor.sh,narwhal-builder.apparmor} "$staged/"
+  if [ "$1" = linux ]; then
+    cp scripts/package/{apparmor.sh,narwhal-builder.apparmor,runner.Dockerfile} "$staged/"
+    cp executor/engine.Dockerfile internal/workflow/runnertools/tools.txt "$staged/"
+  fi
   touch -d "@$SOURCE_DATE_EPOCH" "$staged" "$staged"/*
 }
 

@@ -70,7 +70,8 @@ test_deb() {
   apt_get install /mnt/narwhal.deb docker.io nftables apparmor >"$work/apt.log" 2>&1 || die "the installation failed"
   eventually 60 "the installation left no running node" node_responds
   on systemctl is-enabled --quiet narwhal || die "the node would not start at boot"
-  for file in man/man1/narwhal-repo-add.1.gz bash-completion/completions/narwhal doc/narwhal/copyright; do
+  for file in man/man1/narwhal-repo-add.1.gz bash-completion/completions/narwhal doc/narwhal/copyright \
+    narwhal/{engine.Dockerfile,runner.Dockerfile,tools.txt}; do
     on test -s "/usr/share/$file" || die "the package lacks /usr/share/$file"
   done
   on grep -q '^github.com/hashicorp/raft@' /usr/share/doc/narwhal/THIRD_PARTY_LICENSES || die "a licence is missing"

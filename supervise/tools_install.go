@@ -27,6 +27,11 @@ func findTool(tool runnertools.Tool, command string) string {
 	if path == "" && tool.Program != "" {
 		return lookPath(tool.Program, systemEnv)
 	}
+	if path == "" && tool.Dir != "" {
+		dirs, _ := filepath.Glob(tool.Dir) // it fails only for an invalid pattern
+		slices.Reverse(dirs)               // the newest version is first
+		return lookPath(command, []string{"PATH=" + strings.Join(dirs, ":")})
+	}
 	return path
 }
 

@@ -31,6 +31,9 @@ contents:
   - {src: narwhal.env, dst: /usr/share/narwhal/narwhal.env, file_info: {mode: 0644}}
   - {src: narwhal-builder.apparmor, dst: /usr/share/narwhal/narwhal-builder.apparmor, file_info: {mode: 0644}}
   - {src: apparmor.sh, dst: /usr/share/narwhal/apparmor.sh, file_info: {mode: 0755}}
+  - {src: engine.Dockerfile, dst: /usr/share/narwhal/engine.Dockerfile, file_info: {mode: 0644}}
+  - {src: runner.Dockerfile, dst: /usr/share/narwhal/runner.Dockerfile, file_info: {mode: 0644}}
+  - {src: tools.txt, dst: /usr/share/narwhal/tools.txt, file_info: {mode: 0644}}
   - {dst: /usr/share/narwhal, type: dir}
   - {src: man/*, dst: /usr/share/man/man1/}
   - {src: completion.bash, dst: /usr/share/bash-completion/completions/narwhal}

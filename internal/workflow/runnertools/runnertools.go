@@ -50,9 +50,13 @@ type Tool struct {
 	Commands []string
 	// Program is the name under which a package may have the command. It is usually empty.
 	Program string
+	// Dir is the pattern of a directory outside PATH in which a package may have the commands. It is usually empty.
+	Dir string
+	// Old is true if the packages are too old for most projects.
+	Old bool
 
-	packages       map[string]string // by release or distribution; "" has those of Debian and Ubuntu
-	engine, probed bool
+	packages              map[string]string // by release or distribution; "" has those of Debian and Ubuntu
+	engine, probed, large bool
 }
 
 // All returns the tools in the order of the table.
@@ -71,11 +75,16 @@ func parseTool(words []string) Tool {
 		switch key, value, _ := strings.Cut(word, "="); key {
 		case "program":
 			t.Program = value
+		case "dir":
+			t.Dir = value
+		case "old":
+			t.Old = true
 		case "engine":
 			t.engine = true
 		case "probed":
 			t.probed = true
 		case "large":
+			t.large = true
 		default:
 			t.packages[key] = value
 		}

@@ -165,7 +165,7 @@ var mayImport = map[string]string{
 	"internal/workflow/filter": "",
 
 	"internal/workflow/preview": `fsm internal/forge/activity internal/workflow internal/workflow/event
-		internal/workflow/expr internal/workflow/filter link pipeline`,
+		internal/workflow/expr internal/workflow/filter internal/workflow/obstacles link pipeline`,
 
 	"internal/workflow/services": `internal/job/portrelay internal/workflow/expr internal/workflow/jobspec
 		internal/job/dockerproxy`,
@@ -175,6 +175,7 @@ var mayImport = map[string]string{
 		internal/job/credential
 		internal/workflow/preview`,
 	"internal/workflow/dockerflags": "",
+	"internal/workflow/obstacles":   "internal/workflow internal/workflow/jobspec internal/workflow/runnertools internal/workflow/runson pipeline",
 	"internal/workflow/runson":      "internal/workflow pipeline",
 
 	"internal/workflow/payload": "internal/workflow/expr",
@@ -185,7 +186,7 @@ var mayImport = map[string]string{
 		internal/job/credential`,
 
 	"internal/workflow/lint": `internal/lib/textfile internal/lib/yamldoc internal/workflow internal/workflow/jobspec internal/workflow/plan pipeline
-		internal/workflow/dockerinputs internal/workflow/expr
+		internal/workflow/dockerinputs internal/workflow/expr internal/workflow/obstacles
 		fsm internal/settings internal/workflow/actions/allowlist internal/workflow/runson`,
 
 	"internal/workflow/results": `archive internal/job/loopback internal/workflow/results/channel
@@ -287,7 +288,8 @@ var mayImport = map[string]string{
 	"runner/internal/failure": "fsm internal/lib/diskusage",
 	"runner/internal/planner": `fsm internal/workflow internal/workflow/actions
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec
-		internal/workflow/preview internal/lib/backoff internal/workflow/payload internal/forge/activity`,
+		internal/workflow/preview internal/lib/backoff internal/workflow/payload internal/forge/activity
+		internal/workflow/obstacles`,
 	"runner/internal/reuse":   "archive link pipeline",
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",

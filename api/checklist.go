@@ -34,7 +34,7 @@ type ChecklistFile struct {
 
 // ChecklistItem is one thing that a repository lacks.
 type ChecklistItem struct {
-	Kind    string      `json:"kind" doc:"file, job, label, grant, environment, secret, variable, node, check or setting; more may be added"`
+	Kind    string      `json:"kind" doc:"file, job, step, label, grant, environment, secret, variable, node, check or setting; more may be added"`
 	Name    string      `json:"name"`
 	Result  CheckResult `json:"result" enum:"warning,failure"`
 	Message string      `json:"message"`

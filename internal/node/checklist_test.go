@@ -30,6 +30,8 @@ type checklistCase struct {
 // checklistActions is the repository acme/actions.
 var checklistActions = map[string]string{
 	"engine/action.yml": "runs: {using: composite, steps: [{run: docker run alpine, shell: sh}]}",
+	"swap/action.yml":   "runs: {using: composite, steps: [{run: sudo swapoff -a, shell: sh}]}",
+	"scan/action.yml":   "runs: {using: composite, steps: [{uses: github/codeql-action/upload-sarif@v3}]}",
 	".github/workflows/ship.yml": `on: {workflow_call: {secrets: {KEY: {}}, inputs: {sign: {type: boolean}}}}
 jobs:
   ship: {runs-on: linux, steps: [{run: "a ${{ secrets.KEY }} ${{ vars.REGION }}"}]}
@@ -134,6 +136,33 @@ jobs:
   own: {runs-on: linux, permissions: {contents: read}, steps: [{run: git push mirror}]}`),
 	items: []string{"warning grant permissions: "},
 	texts: []string{"[ci/tag]"},
+}, {
+	name: "obstacles", ready: true,
+	files: ciWorkflow(`on: push
+jobs:
+  db: {runs-on: linux, steps: [{run: sudo systemctl start mysql}, {run: gh pr list}, {run: rustup update}]}
+  own: {runs-on: linux, container: rust, steps: [{run: rustup update}]}
+  bsd: {runs-on: linux, steps: [{run: vagrant up}]}
+  swap:
+    runs-on: linux
+    strategy: {matrix: {disk: [small, large]}}
+    steps: [{uses: acme/actions/swap@main, if: "matrix.disk == 'small'"}, {run: snap list, if: "matrix.disk == 'none'"}]
+  scan: {runs-on: linux, steps: [{uses: acme/actions/scan@main}]}
+  ship: {runs-on: linux, permissions: {id-token: write}, steps: [{run: uv publish}]}`),
+	items: []string{
+		"warning grant ID tokens and secrets in Vault: ", "warning step systemctl: ", "warning step rustup: ",
+		"warning step vagrant up: ", "warning step swapoff: ", "warning step uv publish: ",
+	},
+	texts: []string{
+		"setting runs-on [ci/db]", `"job=ci/bsd skip"`, "'github-hosted' [ci/swap]",
+		"a step of ci/scan: github/codeql-action/upload-sarif",
+	},
+}, {
+	name:  "privileged",
+	files: ciWorkflow("on: push\njobs: {a: {runs-on: linux, steps: [{run: docker run --privileged a}]}}"),
+	items: []string{
+		"failure grant engine: config set capabilities engine", "failure node capability: ", "warning step docker run --privileged: ",
+	},
 }, {
 	name: "environments",
 	files: map[string]string{"ci.yml": `on: [push, pull_request]

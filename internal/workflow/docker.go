@@ -24,14 +24,14 @@ func (a *Action) RegistryImage() (image string, ok bool) {
 	return strings.CutPrefix(a.Image, DockerScheme)
 }
 
-// commandStart matches a line of a script up to the name of one of its commands, outside quotes and comments.
-const commandStart = `(?m)^(?:(?:[^#"'\n]|"[^"\n]*"|'[^'\n]*')*(?:[;&|(]|"[^"\n]*\$\())?` +
+// CommandStart matches a line of a script up to the name of one of its commands, outside quotes and comments.
+const CommandStart = `(?m)^(?:(?:[^#"'\n]|"[^"\n]*"|'[^'\n]*')*(?:[;&|(]|"[^"\n]*\$\())?` +
 	`[ \t]*(?:(?:!|do|else|if|sudo|then|time|until|while|\w+=\S*) +)*`
 
 var (
 	engineAction = lazyregexp.New(
 		`(?i)^docker/(bake|build-push|setup-buildx|setup-compose|setup-docker|setup-qemu)-action$`)
-	dockerCommand = lazyregexp.New(commandStart + `(docker(?:-compose)? +(?:buildx +)?[a-z-]+)`)
+	dockerCommand = lazyregexp.New(CommandStart + `(docker(?:-compose)? +(?:buildx +)?[a-z-]+)`)
 	// clientCommand matches the commands that need no engine.
 	clientCommand = lazyregexp.New(`^docker +(login|logout|manifest|context|--version|buildx +imagetools)$`)
 	// ownEngine matches the JSON of the settings with which a job names an engine or a builder.

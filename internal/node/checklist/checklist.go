@@ -42,6 +42,7 @@ var checks = []func(*checker){
 	(*checker).checkRestrictions,
 	(*checker).checkNodes,
 	(*checker).checkEngineHosts,
+	(*checker).checkObstacles,
 	(*checker).checkUnreachedJobs,
 }
 
@@ -49,6 +50,7 @@ var checks = []func(*checker){
 const (
 	kindFile        = "file"
 	kindJob         = "job"
+	kindStep        = "step"
 	kindLabel       = "label"
 	kindGrant       = "grant"
 	kindEnvironment = "environment"

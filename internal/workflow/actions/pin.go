@@ -53,7 +53,7 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	mountsSocket := spec.DockerUse().PrivateEngine
 	spec.Actions, spec.Checkouts, spec.Docker = nil, nil, nil
 	spec.Called.Pin(steps.Origin)
-	p := &pinner{Resolver: r, spec: spec, own: steps.Tree, server: allowlist.DefaultServer(r.settings(), spec.File),
+	p := &pinner{Resolver: r, job: job, spec: spec, own: steps.Tree, server: allowlist.DefaultServer(r.settings(), spec.File),
 		placeholder: job.Deferred != nil, ofWorkflow: job.Workflow != nil, docker: dockerUse{mountsSocket: mountsSocket}}
 	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, reached: expr.True, values: values{
 		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
@@ -90,6 +90,7 @@ func CloneFor(spec *jobspec.Spec, clone pipeline.Clone) pipeline.Clone {
 // pinner holds the state of one call of Pin.
 type pinner struct {
 	*Resolver
+	job         *pipeline.Job
 	spec        *jobspec.Spec
 	own         pipeline.Tree
 	server      string // the default one
@@ -155,6 +156,9 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 			f.file = f.files[i]
 		}
 		p.docker.addStep(f, step)
+		if p.OnStep != nil && f.reached != expr.False {
+			p.OnStep(p.job, step)
+		}
 		if step.Uses == "" || p.visited > maxUses {
 			continue
 		}

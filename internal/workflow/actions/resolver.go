@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
+	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -36,6 +37,8 @@ type Resolver struct {
 	MayWait bool
 	// Previews gives each job the capabilities that its steps need, even if its build is not granted them.
 	Previews bool
+	// OnStep, if it is set, is called in order for each step that a job may run, also for those of composite actions.
+	OnStep func(*pipeline.Job, *workflow.Step)
 
 	mu        sync.Mutex
 	versions  map[string]func() (version, error)         // by name and ref

@@ -16,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/obstacles"
 	"github.com/codepr/narwhal/internal/workflow/plan"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -119,6 +120,7 @@ func (c *checker) workflow(file pipeline.Document) {
 
 	for _, job := range here.Jobs {
 		c.hostedSteps(file.Path, job.Steps)
+		c.jobObstacles(w, &job)
 		c.allowedUses(file.Path, &workflow.Step{Pos: job.KeyPos["uses"], Uses: job.Uses})
 		c.steps(file.Path, job.Steps, func() bool { return w.HasEngine(&job) })
 		if name, ok := localPath(job.Uses); ok {
@@ -141,6 +143,7 @@ func (c *checker) action(file pipeline.Document, hasEngine func() bool) {
 	}
 	c.add(a.Unsupported())
 	c.hostedSteps(file.Path, a.Steps)
+	c.obstacles(file.Path, obstacles.Job{Steps: a.Steps, HostEngine: hasEngine()})
 	_, hasImage := a.RegistryImage()
 	c.dockerfiles[file.Path] = a.Image != "" && !hasImage
 	c.steps(file.Path, a.Steps, hasEngine)

@@ -9,6 +9,7 @@ package preview
 
 import (
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/obstacles"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -73,4 +74,6 @@ type Note struct {
 	TitlePrefix *string `json:"title_prefix,omitempty"`
 	// UnknownEnvironment is true if the name of its environment differs between builds. The planned job then has none.
 	UnknownEnvironment bool `json:"unknown_environment,omitempty"`
+	// Obstacles includes those in its composite actions.
+	Obstacles []obstacles.Obstacle `json:"obstacles,omitempty"`
 }

@@ -87,6 +87,17 @@ func (rules Rules) MissingRelease(labels []string) string {
 	return missing
 }
 
+// DefaultImageOS returns a name such as "ubuntu24" for one of the default images, and "" for any other.
+func DefaultImageOS(image string) string {
+	release, ok := strings.CutPrefix(image, imagePrefix)
+	if !ok {
+		return ""
+	}
+
+	major, _, _ := strings.Cut(release, ".")
+	return "ubuntu" + major
+}
+
 // find returns the first rule for one of the names, and the pattern that matches. That is empty if there is none.
 func (rules Rules) find(subject string, names ...string) (rule, string) {
 	for _, r := range rules {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/obstacles"
 	workflows "github.com/codepr/narwhal/internal/workflow/plan"
 	"github.com/codepr/narwhal/internal/workflow/preview"
 	"github.com/codepr/narwhal/pipeline"
@@ -77,6 +79,11 @@ func (p *Planner) previewBuild(ctx context.Context, b *preview.Build) preview.Pl
 		report(err)
 	}
 
+	steps := make(map[*jobspec.Spec][]workflow.Step)
+	p.resolver().OnStep = func(job *pipeline.Job, step *workflow.Step) {
+		steps[job.Workflow] = append(steps[job.Workflow], *step)
+	}
+
 	input := p.workflowInput(ctx, fsm.Merge{}, pipelineNames(own.Jobs))
 	input.Preview = &workflows.Preview{Files: b.Workflows, Notes: result.Notes}
 	found, err := workflows.Workflows(input)
@@ -87,6 +94,12 @@ func (p *Planner) previewBuild(ctx context.Context, b *preview.Build) preview.Pl
 	plan, err = p.finishPlan(ctx, plan)
 	report(err)
 	report(p.pinActions(ctx, &plan, fsm.Merge{}))
+
+	for i := range plan.Jobs {
+		if job := &plan.Jobs[i]; job.Workflow != nil {
+			result.Notes.Of(job.Name).Obstacles = obstacles.InPlannedJob(job, steps[job.Workflow])
+		}
+	}
 
 	result.Jobs = plan.Jobs
 	return result

@@ -2,6 +2,7 @@ package executor_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -202,7 +203,9 @@ func TestPrivateEngineSurvivesRestart(t *testing.T) {
 	}()
 	waitForLine(t, task, "running")
 	exit()
-	<-exited
+	if err := <-exited; !errors.Is(err, context.Canceled) {
+		t.Fatalf("Wait returned %v while the job was running", err)
+	}
 
 	third := h.restart(t)
 	must(t, third.Sweep(t.Context(), keepAll))

@@ -60,6 +60,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		registry.WriteError(w, registry.StatusOf(err), "UNKNOWN", err.Error())
 		return
 	}
+	defer func() { _ = resp.Body.Close() }()
 	registry.Relay(w, resp)
 }
 

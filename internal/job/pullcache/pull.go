@@ -138,6 +138,7 @@ func (p *Proxy) pullWith(w http.ResponseWriter, r *http.Request, host string, d 
 		return client.Get(r.Context(), r.Method, repository, login, below, header)
 	})
 	if resp != nil {
+		defer func() { _ = resp.Body.Close() }()
 		registry.Relay(w, resp)
 	}
 	return err
@@ -158,6 +159,7 @@ func (p *Proxy) pullAsJob(w http.ResponseWriter, r *http.Request, d read) {
 		p.fail(w, r, err)
 	}
 	if resp != nil {
+		defer func() { _ = resp.Body.Close() }()
 		w.Header()["Www-Authenticate"] = resp.Header["Www-Authenticate"]
 		w.Header()["Retry-After"] = resp.Header["Retry-After"]
 		registry.Relay(w, resp)

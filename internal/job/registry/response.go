@@ -57,11 +57,9 @@ func WriteError(w http.ResponseWriter, status int, code, message string) {
 	_, _ = w.Write(ErrorBody(code, message))
 }
 
-// Relay sends a manifest or a blob to a client, and closes it. It omits the headers that do not describe the content,
-// because those could have a session or a token.
+// Relay sends a manifest or a blob to a client. It omits the headers that do not describe the content, because
+// those could have a session or a token.
 func Relay(w http.ResponseWriter, resp *http.Response) {
-	defer func() { _ = resp.Body.Close() }()
-
 	for _, key := range []string{"Content-Type", "Content-Length", "Content-Range", "Docker-Content-Digest", "Link"} {
 		w.Header()[key] = resp.Header[key]
 	}

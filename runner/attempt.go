@@ -324,7 +324,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
 	r.checkDiskAfter(&o)
-	addEngineHint(&o, &a.work)
+	r.addEngineHint(&o, &a.work)
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
 	sysLog.maskSecrets(ended)
 	return r.archives.collect(a.ctx, ended, o, sysLog.logf)

@@ -13,15 +13,14 @@ func TestFailedDockerCommandSaysWhyTheJobHasNoEngine(t *testing.T) {
 	n := newTestNode(t)
 	n.start()
 
-	notice := grant.Withheld{What: grant.PrivateEngine, Rule: "add --allow engine"}.Notice()
+	notice := grant.Withheld{What: grant.PrivateEngine, Rule: "only on an ephemeral worker"}.Notice()
 	for i, c := range []struct {
-		command, notice string
-		want            bool
+		command, notice, want string
 	}{
-		{"docker compose up", notice, true},
-		{"make", notice, false},
-		{"DOCKER_HOST=tcp://a docker ps", notice, false},
-		{"docker compose up", "this job runs without secret A: a rule", false},
+		{"docker compose up", notice, "ephemeral worker"},
+		{"make", notice, ""},
+		{"DOCKER_HOST=tcp://a docker ps", notice, ""},
+		{"docker compose up", "this job runs without secret A: a rule", "--allow engine"},
 	} {
 		a := job(fsm.AttemptRef{Job: fsm.JobID{Build: fsm.BuildID(i + 1), Seq: 1}, N: 1, Token: fsm.Token{Index: 1}})
 		a.Work.Notices = []string{c.notice}
@@ -32,7 +31,8 @@ func TestFailedDockerCommandSaysWhyTheJobHasNoEngine(t *testing.T) {
 			{Name: "a", Status: fsm.Failed, Cause: fsm.CauseFailure}, {Name: "b", Status: fsm.Skipped},
 		}})
 
-		if o := n.leader.awaitOutcome(t, a.Ref); strings.Contains(o.Message, "--allow engine") != c.want {
+		o := n.leader.awaitOutcome(t, a.Ref)
+		if hasHint := strings.Contains(o.Message, "needs an engine"); hasHint != (c.want != "") || !strings.Contains(o.Message, c.want) {
 			t.Errorf("%+v: the message is %q", c, o.Message)
 		}
 	}

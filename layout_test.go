@@ -154,7 +154,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/steps": `fsm internal/job/credential internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline
-		internal/job/imagebuild internal/workflow/runnerprofile`,
+		internal/job/engine/enginesocket internal/job/imagebuild internal/workflow/runnerprofile`,
 
 	"internal/workflow/runnerprofile": "",
 	"internal/job/sudo":               "",

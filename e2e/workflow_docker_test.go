@@ -43,20 +43,23 @@ func TestWorkflowsInDocker(t *testing.T) {
 	t.Run("artifact of a lost node", func(t *testing.T) { s.testArtifactOfLostNode(t, s.addRepo(t)) })
 }
 
-// testContainer uses what GitHub's machines have and busybox lacks: node, sudo, and a service on localhost.
-func (s *workflowSuite) testContainer(_ *testing.T, r workflowRepo) {
-	b := r.run(`
+// jobWithWebService is a workflow without its steps. The service web serves its /etc on port 80.
+const jobWithWebService = `
 on: push
 jobs:
   test:
     runs-on: ubuntu-latest
     services:
       web:
-        image: `+busyboxImage+`
+        image: ` + busyboxImage + `
         command: httpd -f -p 80 -h /etc
         ports: [80, '8080:80']
         options: --health-cmd "wget -q -O- http://127.0.0.1/group" --health-interval 1s --health-retries 100
-    steps:
+    steps:`
+
+// testContainer uses what GitHub's machines have and busybox lacks: node, sudo, and a service on localhost.
+func (s *workflowSuite) testContainer(_ *testing.T, r workflowRepo) {
+	b := r.run(jobWithWebService+`
       - uses: actions/checkout@v4
       - uses: acme/actions/echo@v1
       - run: |

@@ -63,6 +63,7 @@ func describeDocker(s *attemptSetup, job *steps.Job) (steps.Docker, error) {
 		d.Socket = containerDockerSocket
 	case t.Work.Engine:
 		d.Private = true
+		d.PrivateSocket = sharedEngineSocket
 		d.Expected = use.PrivateEngine
 	default:
 		d.NoEngine = whyNoEngine(t.Work.Spec, refused)

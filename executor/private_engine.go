@@ -24,6 +24,9 @@ import (
 // engineStartedFile is created in the attempt's directory before the engine's sidecar.
 const engineStartedFile = "engine-started"
 
+// sharedEngineSocket is the path of the engine's socket in all of the job's containers.
+const sharedEngineSocket = containerJobDir + "/" + supervise.SocketsDir + "/" + enginesocket.ClientFile
+
 // The directories of the job's image that its engine may share.
 const (
 	containerTempDir = "/tmp"
@@ -92,7 +95,7 @@ func (d *Docker) shareEngine(ctx context.Context, t Task, job string, specs []co
 		return fmt.Errorf("inspect container: %w", err)
 	}
 
-	host := "DOCKER_HOST=unix://" + filepath.Join(containerJobDir, supervise.SocketsDir, enginesocket.ClientFile)
+	host := "DOCKER_HOST=unix://" + sharedEngineSocket
 	for i := range specs {
 		spec := &specs[i]
 		if spec.commands || spec.action {

@@ -18,6 +18,10 @@ import (
 // containerContexts returns job.container, and job.services without the ports. A container's name serves as its ID.
 func (d *Docker) containerContexts(t Task, network string) (own, all expr.Value) {
 	spec, name := t.Work.Spec, d.containerName(t)
+	if hasPrivateEngine(t) {
+		network = cmp.Or(engineNetwork(t), "bridge")
+	}
+
 	if len(spec.Services) > 0 {
 		own = expr.Strings(map[string]string{"network": network})
 	}
@@ -29,6 +33,17 @@ func (d *Docker) containerContexts(t Task, network string) (own, all expr.Value)
 		all = all.With(s.Name, expr.Strings(map[string]string{"id": id, "network": network}))
 	}
 	return own, all
+}
+
+// engineNetwork returns the network that stands for the job's own in its private engine, for commands such as
+// "docker run --network ${{ job.container.network }}". It returns "" for a job that would have no network at GitHub.
+func engineNetwork(t Task) string {
+	spec := t.Work.Spec
+	hasContainer := spec.Workflow != nil && spec.Container != nil
+	if spec.RunsActions() && len(spec.Services) > 0 || hasContainer {
+		return "narwhal-job"
+	}
+	return ""
 }
 
 // describeNetwork updates the spec of a workflow's job once its network exists.

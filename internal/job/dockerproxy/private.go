@@ -25,6 +25,8 @@ type Private struct {
 	// Objects is the directory from which the checkout in Workspace borrows git objects, if any. The engine has it at
 	// ObjectsSource.
 	Workspace, Objects, ObjectsSource string
+	// JobContainer starts the names of the job's own container and of its services, which are on another engine.
+	JobContainer string
 	// SyncPorts makes the ports that are open in the job or at the engine available to both.
 	SyncPorts func()
 }
@@ -41,6 +43,8 @@ func (p *proxy) servePrivate(ctx context.Context, client *net.UnixConn, req *htt
 	}
 
 	switch {
+	case e.JobContainer != "" && strings.HasPrefix(route(req, req.Method), "/containers/"+e.JobContainer):
+		writeError(client, http.StatusBadRequest, errOtherEngine)
 	case post == "/containers/create":
 		p.serveCreate(ctx, client, req, e.editContainer)
 	case post == "/volumes/create":
@@ -83,6 +87,9 @@ func (b beforeWrite) Write(data []byte) (int, error) {
 	b.call()
 	return b.w.Write(data)
 }
+
+var errOtherEngine = errors.New("the job's own container and its services are not in its private engine; " +
+	"connect to the service by its name or port, or start it in a step with \"docker run\" instead of in \"services\"")
 
 var errPrivileged = errors.New("the job's private engine cannot run a privileged container; remove --privileged " +
 	"(--cap-add works), use the driver \"docker\" for Buildx, or run the job with the capability docker instead of engine")

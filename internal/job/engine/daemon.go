@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	networktypes "github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
@@ -57,6 +58,7 @@ type daemonConfig struct {
 	Authority  []byte // the proxy's CA certificate
 	DiskBytes  int64
 	OOMScore   int
+	Network    string
 	Probe      bool
 }
 
@@ -87,7 +89,7 @@ func Daemon(ctx context.Context, in io.Reader, out io.Writer) error {
 			dockerd.reap()
 			stop()
 		})
-		err = awaitDockerd(running)
+		err = awaitDockerd(running, cfg)
 		err = cmp.Or(dockerd.failure(), err)
 	}
 	if writeErr := enginesocket.WriteStatus(out, err); err != nil || writeErr != nil {
@@ -197,8 +199,8 @@ func setLimits(cfg daemonConfig) error {
 }
 
 // awaitDockerd waits until dockerd responds, and completes its start.
-func awaitDockerd(ctx context.Context) error {
-	api, err := client.NewClientWithOpts(client.WithHost("unix://" + daemonSocket))
+func awaitDockerd(ctx context.Context, cfg daemonConfig) error {
+	api, err := client.NewClientWithOpts(client.WithHost("unix://"+daemonSocket), client.WithAPIVersionNegotiation())
 	if err != nil {
 		return err
 	}
@@ -210,6 +212,12 @@ func awaitDockerd(ctx context.Context) error {
 		}
 		if !backoff.Sleep(ctx, pingInterval) {
 			return ctx.Err()
+		}
+	}
+
+	if cfg.Network != "" {
+		if _, err := api.NetworkCreate(ctx, cfg.Network, networktypes.CreateOptions{}); err != nil {
+			return fmt.Errorf("create the network %s: %w", cfg.Network, err)
 		}
 	}
 	return errors.Join(os.Chmod(daemonSocket, 0o666), os.Chmod(innerSocket, 0o666), setSysctl(portRangeSetting, usualPorts))

@@ -39,6 +39,10 @@ type Config struct {
 	// Objects is the directory from which the checkout in Workspace borrows git objects. It may be empty.
 	Workspace string `json:"workspace"`
 	Objects   string `json:"objects,omitempty"`
+	// Network names a network that the engine has from its start. It may be empty.
+	Network string `json:"network,omitempty"`
+	// JobContainer is the name of the job's container on the host's engine. Those of its services start with it.
+	JobContainer string `json:"job_container,omitempty"`
 	// Cgroups lists mounts of the files cgroup.procs of the job's container. The engine's processes join them, so that
 	// they count toward the job's limits.
 	Cgroups []string `json:"cgroups,omitempty"`

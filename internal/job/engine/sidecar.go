@@ -111,7 +111,7 @@ func (s *sidecar) start(ctx context.Context) error {
 
 	err = s.daemon.run(daemonConfig{
 		ResolvConf: resolvConf, Authority: pulls.Authority(), Proxy: fmt.Sprintf("http://127.0.0.1:%d", pullPort),
-		DiskBytes: s.cfg.DiskBytes, OOMScore: s.cfg.OOMScore,
+		DiskBytes: s.cfg.DiskBytes, OOMScore: s.cfg.OOMScore, Network: s.cfg.Network,
 	})
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (s *sidecar) serve(ctx context.Context) error {
 func (s *sidecar) serveClients(ctx context.Context, clients *net.UnixListener) {
 	proxy := &dockerproxy.Private{
 		Engine: daemonSocket, Workspace: s.cfg.Workspace, Objects: s.cfg.Objects, ObjectsSource: ObjectsDir,
-		NotShared: s.cfg.NotShared, SyncPorts: s.ports.sync,
+		NotShared: s.cfg.NotShared, JobContainer: s.cfg.JobContainer, SyncPorts: s.ports.sync,
 	}
 	for _, share := range s.cfg.Shared {
 		proxy.Shared = append(proxy.Shared, share.Target)

@@ -20,7 +20,7 @@ type Program struct {
 	Entrypoint string   `json:"entrypoint,omitempty"` // if set, it replaces the image's ENTRYPOINT and CMD
 	Args       []string `json:"args,omitempty"`       // if set, they replace the image's CMD
 	Dir        string   `json:"dir"`
-	// Aliases maps further paths to the job's directories that appear there.
+	// Aliases maps further paths to the job's directories and sockets that appear there.
 	Aliases map[string]string `json:"aliases,omitempty"`
 }
 

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/pipeline"
@@ -26,6 +27,8 @@ type Docker struct {
 	// the host.
 	Socket  string `json:"socket,omitempty"`
 	Private bool   `json:"private,omitempty"`
+	// PrivateSocket is the path at which all of the job's containers have the socket of the private engine.
+	PrivateSocket string `json:"private_socket,omitempty"`
 	// Expected is true if the plan has found a step that uses the private engine.
 	Expected bool   `json:"expected,omitempty"`
 	NoEngine string `json:"no_engine,omitempty"`
@@ -134,6 +137,10 @@ func (r *runner) useBuilder(c *call, p *Process, program *imagebuild.Program) er
 	}
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return fmt.Errorf("it has no file %s, which its action.yml names", c.action.Image)
+	}
+
+	if socket := r.job.Docker.PrivateSocket; socket != "" {
+		program.Aliases[enginesocket.StandardPath] = socket
 	}
 	p.Container, p.KeepLayers = r.job.Docker.Builder, true
 	p.Build = &imagebuild.Request{Build: BuildOf(filepath.Dir(file), file), Cache: CacheName(file), Program: program}

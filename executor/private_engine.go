@@ -80,8 +80,11 @@ func privateEngineEnv(t Task) []string {
 	if !hasPrivateEngine(t) || job.Env["DOCKER_HOST"] != "" || slices.ContainsFunc(job.Services, isPrivileged) {
 		return nil // the job uses another engine
 	}
-	// Ryuk would only remove containers that end with the job anyway.
-	return []string{"TESTCONTAINERS_HOST_OVERRIDE=localhost", "TESTCONTAINERS_RYUK_DISABLED=true"}
+	return []string{
+		"TESTCONTAINERS_HOST_OVERRIDE=localhost",
+		"TESTCONTAINERS_RYUK_DISABLED=true", // it would only remove containers that end with the job anyway
+		"BUILDKIT_NO_CLIENT_TOKEN=true",     // the engine fetches a registry's tokens, with the node's certificates
+	}
 }
 
 // shareEngine gives the step containers of commands and actions the socket of the job's engine. The former also get the

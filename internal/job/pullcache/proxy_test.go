@@ -106,6 +106,15 @@ func TestPullNever(t *testing.T) {
 			t.Errorf("%s: got %s", request, got.status)
 		}
 	}
+
+	// BuildKit shows no message for 404. A client that looks for an image's signatures or attestations needs that status.
+	for path, want := range map[string]int{
+		"manifests/2": http.StatusForbidden, "manifests/" + strings.Replace(layer, ":", "-", 1): http.StatusNotFound,
+	} {
+		if got := j.send("HEAD https://mirrored.test/v2/public/api/" + path); got.code != want {
+			t.Errorf("%s: got %s, want %d", path, got.status, want)
+		}
+	}
 	if requests.Load() > 0 {
 		t.Errorf("the registries got %d requests", requests.Load())
 	}

@@ -53,7 +53,7 @@ func (p *Proxy) pull(w http.ResponseWriter, r *http.Request, d read, own *token)
 		}
 	}
 	if !mayPull {
-		refuse(w, r, mirrorErr)
+		refuse(w, r, d, mirrorErr)
 		return
 	}
 
@@ -81,14 +81,20 @@ func (p *Proxy) pull(w http.ResponseWriter, r *http.Request, d read, own *token)
 }
 
 // refuse answers a pull that --pull never forbids. mirrorErr is the error of the last mirror, if there is one.
-func refuse(w http.ResponseWriter, r *http.Request, mirrorErr error) {
+func refuse(w http.ResponseWriter, r *http.Request, d read, mirrorErr error) {
 	host := registry.NameOf(r.URL.Host)
 	if mirrorErr == nil {
 		writeFailure(w, r, http.StatusForbidden, registry.PullNeverMessage(host))
 		return
 	}
-	writeFailure(w, r, registry.StatusOf(mirrorErr),
-		"narwhal runs with --pull never, and the mirror of "+host+" failed: "+mirrorErr.Error())
+
+	// For 404, BuildKit reports only that the registry lacks the image. Tags that are derived from a digest name optional
+	// data, such as signatures, and clients expect 404 for those.
+	status := registry.StatusOf(mirrorErr)
+	if status == http.StatusNotFound && d.kind == "manifests" && !strings.HasPrefix(d.reference, "sha256-") {
+		status = http.StatusForbidden
+	}
+	writeFailure(w, r, status, "narwhal runs with --pull never, and the mirror of "+host+" failed: "+mirrorErr.Error())
 }
 
 func (p *Proxy) isPaused(mirror registry.Mirror) bool {

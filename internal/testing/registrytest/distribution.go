@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,15 +47,21 @@ const (
 	Password = "registry-password-1f6c"
 )
 
-// Distribution is Debian's docker-registry, for tests that push. It has three addresses, and requires User and Password
+// Distribution is Debian's docker-registry, for tests that push. It has four addresses, and requires User and Password
 // at each. It starts with the image base:1, which has busybox.
 type Distribution struct {
 	Secure string // on Docker's default bridge, where containers reach it, with a certificate from CA
+	Token  string // like Secure, but clients exchange their password for a token
 	Plain  string // on that bridge, without TLS
 	Local  string // on loopback, where the engine does not require TLS
 	CAFile string
 	CA     string // PEM
+
+	sent atomic.Int64
 }
+
+// TakeSent returns the number of bytes that the registry has sent since the last call.
+func (d *Distribution) TakeSent() int64 { return d.sent.Swap(0) }
 
 // NewDistribution runs a registry until the test ends, and then removes its images from the Docker engine.
 func NewDistribution(t testing.TB) *Distribution {
@@ -68,11 +76,11 @@ func NewDistribution(t testing.TB) *Distribution {
 	must(t, err)
 	ca, err := os.ReadFile(cert.CAFile)
 	must(t, err)
-	d := &Distribution{
-		Secure: serve(t, handler, gateway, &tls.Config{Certificates: []tls.Certificate{pair}}),
-		Plain:  serve(t, handler, gateway, nil), Local: serve(t, handler, "127.0.0.1", nil),
-		CAFile: cert.CAFile, CA: string(ca),
-	}
+	d := &Distribution{CAFile: cert.CAFile, CA: string(ca)}
+	d.Secure = d.serve(t, handler, gateway, &tls.Config{Certificates: []tls.Certificate{pair}})
+	d.Token = d.serve(t, withTokens(handler), gateway, &tls.Config{Certificates: []tls.Certificate{pair}})
+	d.Plain = d.serve(t, handler, gateway, nil)
+	d.Local = d.serve(t, handler, "127.0.0.1", nil)
 	t.Cleanup(func() { must(t, removePulledImages(d.Local)) })
 	d.pushBase(t)
 	return d
@@ -132,6 +140,25 @@ func socketProxy(socket string) http.Handler {
 	}
 }
 
+// withTokens puts a token server in front of a registry that requires a password. Its tokens are the encoded logins.
+func withTokens(registry http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		token, hasToken := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+		switch {
+		case r.URL.Path == "/token":
+			user, password, _ := r.BasicAuth()
+			login := cmp.Or(user, r.FormValue("username")) + ":" + cmp.Or(password, r.FormValue("password"))
+			_, _ = fmt.Fprintf(w, `{"token": %[1]q, "access_token": %[1]q}`, base64.StdEncoding.EncodeToString([]byte(login)))
+		case hasToken:
+			r.Header.Set("Authorization", "Basic "+token)
+			registry.ServeHTTP(w, r)
+		default:
+			w.Header().Set("WWW-Authenticate", `Bearer realm="https://`+r.Host+`/token",service="test"`)
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	})
+}
+
 // bridgeGateway returns the host's address on Docker's default bridge.
 func bridgeGateway(t testing.TB) string {
 	c, err := docker.NewClientWithOpts(docker.FromEnv, docker.WithAPIVersionNegotiation())
@@ -148,10 +175,10 @@ func bridgeGateway(t testing.TB) string {
 }
 
 // serve serves handler on a free port of ip, and returns the address. config is nil for plain HTTP.
-func serve(t testing.TB, handler http.Handler, ip string, config *tls.Config) string {
+func (d *Distribution) serve(t testing.TB, handler http.Handler, ip string, config *tls.Config) string {
 	listener, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
 	must(t, err)
-	server := &httptest.Server{Listener: listener, TLS: config, Config: &http.Server{
+	server := &httptest.Server{Listener: countingListener{listener, &d.sent}, TLS: config, Config: &http.Server{
 		Handler: handler, ErrorLog: log.New(io.Discard, "", 0), ReadHeaderTimeout: time.Minute,
 	}}
 	if config != nil {

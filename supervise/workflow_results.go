@@ -75,7 +75,7 @@ func (s *actionServices) beforeAction(
 	}
 
 	extra = server.Env(uses, func(name string) string { return lookupEnv(env, name) })
-	if changed := nativedocker.WithoutGitHubCache(uses, env); changed != nil {
+	if changed := nativedocker.WithoutGitHubCache(uses, env); main && changed != nil { // only that stage builds
 		s.tools.Printf("the cache type=gha is not used, because BuildKit cannot reach it; use type=registry")
 		extra = append(extra, changed...)
 	}

@@ -38,6 +38,8 @@ func TestTable(t *testing.T) {
 func TestPackages(t *testing.T) {
 	for _, test := range []struct{ system, command, want string }{
 		{"debian12", "aws", "awscli"},
+		{"debian12", "autoreconf", "autoconf automake libtool pkg-config"}, // it reads their macros
+		{"ubuntu22", "go", "golang-1.23-go ca-certificates"},
 		{"ubuntu22", "aws", "awscli"},
 		{"ubuntu24", "aws", ""},
 		{"ubuntu26", "aws", ""},

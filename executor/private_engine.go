@@ -24,8 +24,11 @@ import (
 // engineStartedFile is created in the attempt's directory before the engine's sidecar.
 const engineStartedFile = "engine-started"
 
-// sharedEngineSocket is the path of the engine's socket in all of the job's containers.
+// sharedEngineSocket is the path of the engine's socket. All of the job's containers have it.
 const sharedEngineSocket = containerJobDir + "/" + supervise.SocketsDir + "/" + enginesocket.ClientFile
+
+// stepEngineSocket replaces sharedEngineSocket in the step containers of commands. It refuses binds of stepOwnedPaths.
+const stepEngineSocket = containerJobDir + "/" + supervise.SocketsDir + "/" + enginesocket.StepClientFile
 
 // The directories of the job's image that its engine may share.
 const (
@@ -98,11 +101,13 @@ func (d *Docker) shareEngine(ctx context.Context, t Task, job string, specs []co
 		return fmt.Errorf("inspect container: %w", err)
 	}
 
-	host := "DOCKER_HOST=unix://" + sharedEngineSocket
 	for i := range specs {
 		spec := &specs[i]
-		if spec.commands || spec.action {
-			spec.config.Env = append(spec.config.Env, host)
+		switch {
+		case spec.commands:
+			spec.config.Env = append(spec.config.Env, "DOCKER_HOST=unix://"+stepEngineSocket)
+		case spec.action:
+			spec.config.Env = append(spec.config.Env, "DOCKER_HOST=unix://"+sharedEngineSocket)
 		}
 		for _, m := range found.Mounts {
 			if spec.commands && m.Type == mount.TypeVolume && m.Destination == containerTempDir {
@@ -111,6 +116,20 @@ func (d *Docker) shareEngine(ctx context.Context, t Task, job string, specs []co
 		}
 	}
 	return nil
+}
+
+// stepOwnedPaths returns the paths at which a step container can have other files than the job's container.
+func stepOwnedPaths(t Task) []string {
+	paths := []string{rootHome, otherHomes}
+	for _, step := range t.Work.Spec.Steps {
+		if step.Host == nil {
+			continue
+		}
+		for _, v := range step.Host.Volumes {
+			paths = append(paths, v.Target)
+		}
+	}
+	return paths
 }
 
 // watchEngineRequest starts the job's engine if its supervisor asks for it. After stop has returned, no sidecar is created.

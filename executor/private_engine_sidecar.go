@@ -82,7 +82,7 @@ func (d *Docker) describeSidecar(t Task, job container.InspectResponse) (*engine
 	s := &engineSidecar{mounts: d.binaryMounts(), config: engine.Config{
 		Command: d.superviseCommand("--engine-daemon", "/"), Workspace: containerWorkspace,
 		DiskBytes: t.Work.Spec.Resources.Disk, OOMScore: t.oomScore(containerOOMScore, stepOOMScore),
-		Network: engineNetwork(t), JobContainer: d.containerName(t),
+		Network: engineNetwork(t), JobContainer: d.containerName(t), NotSharedWithSteps: stepOwnedPaths(t),
 	}}
 	s.mounts = append(s.mounts, mount.Mount{Type: mount.TypeVolume, Target: engine.DataDir,
 		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels(t, label.RoleVolume, "")}})

@@ -79,6 +79,21 @@ func TestPrivateEngineBuildsAndSharesFiles(t *testing.T) {
 	h.expectNoEngines(t)
 }
 
+// A container that gets an empty directory instead of the step's files can let a check of them pass.
+func TestPrivateEngineRefusesFilesThatItLacks(t *testing.T) {
+	t.Parallel()
+	h := newEngines(t)
+	const mount = `mkdir %[1]s; touch %[1]s/f; docker run --rm -v %[1]s:/d bb ls /d 2>&1 | grep -o 'cannot mount [^,]*' || echo mounted`
+	task := h.engineTask(t,
+		fmt.Sprintf(mount, "/dev/shm/data"),
+		fmt.Sprintf(mount, "/root/step"),
+		fmt.Sprintf(mount, "/root/job"),
+		"docker run --rm -v /dev/shm:/dev/shm bb true")
+	task.Work.Spec.Steps[2].Image = deriveFrom(t, clientImage, "ENV STEP=1")
+
+	wantPassed(t, task, h.run(t, task), "cannot mount /dev/shm/data\ncannot mount /root/step\nmounted\n")
+}
+
 // deriveFrom creates an image with a Dockerfile instruction.
 func deriveFrom(t *testing.T, base, instruction string) string {
 	t.Helper()

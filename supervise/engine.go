@@ -26,7 +26,7 @@ func (r *run) serveEngine(ctx context.Context) (_ context.Context, stop func(), 
 	if !r.task.Engine {
 		return ctx, func() {}, nil
 	}
-	if err := enginesocket.Link(r.task.SocketDir); err != nil {
+	if err := enginesocket.Link(filepath.Join(r.task.SocketDir, enginesocket.ClientFile)); err != nil {
 		return nil, nil, fmt.Errorf("create %s: %w", enginesocket.StandardPath, err)
 	}
 
@@ -61,9 +61,12 @@ func (r *run) engineResult(f *enginesocket.Failure) exitResult {
 // linkEngine gives a step container the job's Docker socket at the standard path, and returns environ without the
 // DOCKER_HOST that the executor has set for it. A container that does not run as root keeps that variable instead.
 func linkEngine(socketDir string, environ []string) []string {
-	host := "DOCKER_HOST=unix://" + filepath.Join(socketDir, enginesocket.ClientFile)
-	if !slices.Contains(environ, host) || enginesocket.Link(socketDir) != nil {
-		return environ
+	for _, name := range []string{enginesocket.ClientFile, enginesocket.StepClientFile} {
+		socket := filepath.Join(socketDir, name)
+		host := "DOCKER_HOST=unix://" + socket
+		if slices.Contains(environ, host) && enginesocket.Link(socket) == nil {
+			return slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return entry == host })
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return entry == host })
+	return environ
 }

@@ -170,11 +170,13 @@ var machinePaths = []string{
 func (e *Private) checkSource(source string) error {
 	contains := func(dir string) bool { return isIn(source, dir) }
 	isShared := slices.ContainsFunc(e.Shared, contains) && !slices.ContainsFunc(e.NotShared, contains)
-	if isShared || source == e.ObjectsSource || slices.ContainsFunc(machinePaths, contains) {
+	isOfMachine := slices.ContainsFunc(machinePaths, contains) && !strings.HasPrefix(source, "/dev/shm/")
+	if isShared || isOfMachine || source == e.ObjectsSource {
 		return nil
 	}
-	return fmt.Errorf("the job's private engine cannot mount %s, because it shares only the workspace, HOME and /tmp "+
-		"with the job, without the volumes below them; move the files to one of those, or use a named volume", source)
+	return fmt.Errorf("the job's private engine cannot mount %s, because it has only the workspace, /tmp, and the HOME "+
+		"in /root or /home of the job's main container, without the volumes below them; "+
+		"move the files to the workspace or /tmp, or use a named volume", source)
 }
 
 // isIn reports whether a clean path is dir or is below it.

@@ -34,6 +34,8 @@ type Config struct {
 	Shared []Share `json:"shared"`
 	// NotShared lists the job's other mounts, which may be below a shared directory.
 	NotShared []string `json:"not_shared,omitempty"`
+	// NotSharedWithSteps lists the further paths at which a step with a container of its own has other files.
+	NotSharedWithSteps []string `json:"not_shared_with_steps,omitempty"`
 	// SocketDir is the mount of the directory with the supervisor's sockets.
 	SocketDir string `json:"socket_dir"`
 	// Objects is the directory from which the checkout in Workspace borrows git objects. It may be empty.

@@ -9,6 +9,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -43,12 +44,13 @@ func Sidecar(ctx context.Context, in io.Reader, out io.Writer) error {
 }
 
 type sidecar struct {
-	cfg     Config
-	daemon  *daemonProcess
-	job     *network // this process's own
-	engine  *network
-	ports   *portMirror
-	clients net.Listener
+	cfg    Config
+	daemon *daemonProcess
+	job    *network // this process's own
+	engine *network
+	ports  *portMirror
+
+	clients, stepClients net.Listener
 
 	background sync.WaitGroup // not waited for
 }
@@ -121,6 +123,9 @@ func (s *sidecar) start(ctx context.Context) error {
 	s.ports.sync()
 	s.background.Go(func() { s.ports.run(ctx) })
 
+	if s.stepClients, _, err = jobsocket.Listen(s.cfg.SocketDir, enginesocket.StepSidecarFile); err != nil {
+		return err
+	}
 	s.clients, _, err = jobsocket.Listen(s.cfg.SocketDir, enginesocket.SidecarFile)
 	return err
 }
@@ -149,7 +154,10 @@ func (s *sidecar) serve(ctx context.Context) error {
 	}
 	_ = clients.SetDeadline(time.Time{})
 
-	s.background.Go(func() { s.serveClients(ctx, clients) })
+	s.background.Go(func() { s.serveClients(ctx, clients, s.cfg.NotShared) })
+	s.background.Go(func() {
+		s.serveClients(ctx, s.stepClients.(*net.UnixListener), slices.Concat(s.cfg.NotShared, s.cfg.NotSharedWithSteps))
+	})
 	s.background.Go(func() {
 		_, _ = io.Copy(io.Discard, supervisor) // an error also means that the job has ended
 		s.daemon.stop()
@@ -159,10 +167,10 @@ func (s *sidecar) serve(ctx context.Context) error {
 	return nil
 }
 
-func (s *sidecar) serveClients(ctx context.Context, clients *net.UnixListener) {
+func (s *sidecar) serveClients(ctx context.Context, clients *net.UnixListener, notShared []string) {
 	proxy := &dockerproxy.Private{
 		Engine: daemonSocket, Workspace: s.cfg.Workspace, Objects: s.cfg.Objects, ObjectsSource: ObjectsDir,
-		NotShared: s.cfg.NotShared, JobContainer: s.cfg.JobContainer, SyncPorts: s.ports.sync,
+		NotShared: notShared, JobContainer: s.cfg.JobContainer, SyncPorts: s.ports.sync,
 	}
 	for _, share := range s.cfg.Shared {
 		proxy.Shared = append(proxy.Shared, share.Target)

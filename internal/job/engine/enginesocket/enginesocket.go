@@ -27,6 +27,10 @@ const (
 	ClientFile  = "docker.sock" // the supervisor's, for the steps
 	SidecarFile = "engine.sock" // the sidecar's, for the supervisor
 	nodeFile    = "engine-request.sock"
+
+	// The same for a step with a container of its own, which shares fewer files with the engine.
+	StepClientFile  = "docker-step.sock"
+	StepSidecarFile = "engine-step.sock"
 )
 
 // StandardPath is where Docker's clients look for the socket.

@@ -37,40 +37,42 @@ type Socket struct {
 	ready  chan struct{} // closed when the engine is running
 }
 
-// Listen creates the socket ClientFile in dir. It calls fail if the engine does not start or stops by itself, at the latest
-// during Close.
+// Listen creates the sockets ClientFile and StepClientFile in dir. It calls fail if the engine does not start or stops by
+// itself, at the latest during Close.
 func Listen(ctx context.Context, dir string, fail func(*Failure)) (*Socket, error) {
-	clients, closeClients, err := jobsocket.Listen(dir, ClientFile)
-	if err != nil {
-		return nil, err
-	}
-	nodes, closeNodes, err := jobsocket.Listen(dir, nodeFile)
-	if err != nil {
-		closeClients()
-		return nil, err
-	}
-
 	s := &Socket{
-		dir: dir, fail: fail, relays: portrelay.NewGroup(ctx), closeListeners: []func(){closeClients, closeNodes},
+		dir: dir, fail: fail, relays: portrelay.NewGroup(ctx),
 		wanted: make(chan struct{}), ready: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx)) // cleanup steps use the engine
 	s.want = sync.OnceFunc(func() { close(s.wanted) })
 
-	s.relays.Serve(clients, s.dial)
-	s.background.Go(func() { s.run(nodes) })
+	listeners := make(map[string]net.Listener)
+	for _, name := range []string{ClientFile, StepClientFile, nodeFile} {
+		l, closeListener, err := jobsocket.Listen(dir, name)
+		if err != nil {
+			s.Close()
+			return nil, err
+		}
+		listeners[name] = l
+		s.closeListeners = append(s.closeListeners, closeListener)
+	}
+
+	s.relays.Serve(listeners[ClientFile], s.dialer(SidecarFile))
+	s.relays.Serve(listeners[StepClientFile], s.dialer(StepSidecarFile))
+	s.background.Go(func() { s.run(listeners[nodeFile]) })
 	return s, nil
 }
 
-// Link makes the socket in dir available at StandardPath of the caller's container. That needs root.
-func Link(dir string) error {
+// Link makes a socket available at StandardPath of the caller's container. That needs root.
+func Link(socket string) error {
 	if err := os.MkdirAll(filepath.Dir(StandardPath), 0o755); err != nil {
 		return err
 	}
 	if err := os.Remove(StandardPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.Symlink(filepath.Join(dir, ClientFile), StandardPath)
+	return os.Symlink(socket, StandardPath)
 }
 
 // Close stops the engine, and returns when its containers have ended.
@@ -84,14 +86,16 @@ func (s *Socket) Close() {
 	s.background.Wait()
 }
 
-// dial connects a client to the engine, when that is running.
-func (s *Socket) dial(ctx context.Context, _ string) (net.Conn, error) {
-	s.want()
-	select {
-	case <-s.ready:
-		return jobsocket.Dial(ctx, filepath.Join(s.dir, SidecarFile))
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// dialer returns a function that connects a client to one of the sidecar's sockets, when the engine is running.
+func (s *Socket) dialer(name string) portrelay.Dial {
+	return func(ctx context.Context, _ string) (net.Conn, error) {
+		s.want()
+		select {
+		case <-s.ready:
+			return jobsocket.Dial(ctx, filepath.Join(s.dir, name))
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 }
 

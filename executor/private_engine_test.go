@@ -94,6 +94,16 @@ func TestPrivateEngineRefusesFilesThatItLacks(t *testing.T) {
 	wantPassed(t, task, h.run(t, task), "cannot mount /dev/shm/data\ncannot mount /root/step\nmounted\n")
 }
 
+func TestPrivateEngineRunsContainersWithLimits(t *testing.T) {
+	t.Parallel()
+	h := newEngines(t)
+	task := h.engineTask(t,
+		"docker run --rm --cpus 0.5 bb echo cpus",
+		"docker run --rm --ulimit memlock=-1:-1 --ulimit nofile=500:2000000 bb sh -c 'ulimit -Sn'")
+
+	wantPassed(t, task, h.run(t, task), "cpus\n500\n")
+}
+
 // deriveFrom creates an image with a Dockerfile instruction.
 func deriveFrom(t *testing.T, base, instruction string) string {
 	t.Helper()

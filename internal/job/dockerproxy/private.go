@@ -120,6 +120,7 @@ func (e *Private) editContainer(_ context.Context, body object) error {
 	return updateObject(body, "HostConfig", func(config object) error {
 		return errors.Join(
 			update(config, "Privileged", func(bool) (bool, error) { return false, nil }),
+			fitLimits(config),
 			update(config, "Binds", func(binds []string) ([]string, error) { return e.withObjects(binds, sources), nil }),
 		)
 	})

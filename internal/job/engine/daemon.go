@@ -24,6 +24,7 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
+	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/diskusage"
@@ -37,7 +38,6 @@ const (
 	// innerSocket is the socket that the engine's containers can mount.
 	innerSocket = "/run/docker.sock"
 
-	maxOpenFiles = 1 << 20
 	pingInterval = 5 * time.Millisecond
 	// outputTimeout limits the wait for the last output of dockerd, because containerd keeps the pipe open.
 	outputTimeout = time.Second
@@ -186,7 +186,7 @@ func setLimits(cfg daemonConfig) error {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		return err
 	}
-	files.Max = min(files.Max, maxOpenFiles)
+	files.Max = min(files.Max, dockerproxy.MaxOpenFiles)
 	files.Cur = files.Max
 
 	return errors.Join(

@@ -34,6 +34,9 @@ var (
 	privilegedCommand = lazyregexp.New(commandStart +
 		`(?:(docker +(?:container +)?(?:run|create))\b[^;&|\n]* (--privileged)(?:=true)?(?:\s|$)` +
 		`|(kind create cluster|k3d cluster create|minikube start))`)
+	// containerCommand matches the commands that name the job's container, or that of a service.
+	containerCommand = lazyregexp.New(`(?m)^[^#\n]*?\b(docker +(?:exec|cp|logs|inspect|kill|restart|start|stop))\b[^;&|\n]*` +
+		`\bjob\.(?:container|services[.\[]\S+)\.id\b` + unhandled)
 
 	emulatorAction = lazyregexp.New(`^(vmactions/.*-vm|cross-platform-actions/action|reactivecircus/android-emulator-runner)$`)
 	clusterAction  = lazyregexp.New(`^(helm/kind-action|engineerd/setup-kind|medyagh/setup-minikube|absaoss/k3d-action)$`)
@@ -110,4 +113,13 @@ func findPrivilegedContainer(s step) (name, problem string) {
 	name = cmp.Or(clusterAction.FindString(s.action), groups(privilegedCommand.FindStringSubmatch(s.script)))
 	return name, "needs a privileged container, which a job's private engine cannot start; grant the capability docker " +
 		"instead of engine, which gives root access to the host, or leave the job to the forge"
+}
+
+func findServiceContainer(s step) (name, problem string) {
+	if s.job.HostEngine {
+		return "", ""
+	}
+
+	return groups(containerCommand.FindStringSubmatch(s.script)),
+		"names a container that is not in the job's private engine; connect to the service's port, or start it with `docker run`"
 }

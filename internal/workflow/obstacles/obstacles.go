@@ -45,8 +45,8 @@ type step struct {
 
 // finders return an empty name if the step has no obstacle of their kind.
 var finders = []func(step) (name, problem string){
-	findSystemService, findKernelChange, findRootPrivilege, findVirtualMachine, findPrivilegedContainer, findGitHubToken,
-	findMissingTool, findMissingSoftware,
+	findSystemService, findKernelChange, findRootPrivilege, findVirtualMachine, findPrivilegedContainer, findServiceContainer,
+	findGitHubToken, findMissingTool, findMissingSoftware,
 }
 
 // InPlannedJob is Find for a job of a workflow, and the steps that it may run.

@@ -59,6 +59,10 @@ func TestFind(t *testing.T) {
 		`{run: "docker run --privileged=false a"}`:           "",
 		`{uses: helm/kind-action@v1}, {run: kubectl get po}`: "helm/kind-action",
 
+		`{run: "docker exec -i ${{ job.services.db.id }} psql <a.sql"}`: "docker exec",
+		`{run: "docker logs ${{ job.services.db.id }} || true"}`:        "",
+		`{run: "docker run --network ${{ job.container.network }} a"}`:  "",
+
 		`{uses: pypa/gh-action-pypi-publish@release/v1}`:                      "pypa/gh-action-pypi-publish",
 		`{uses: pypa/gh-action-pypi-publish@v1, with: {password: a}}`:         "",
 		`{uses: codecov/codecov-action@v5, with: {use_oidc: true}}`:           "codecov/codecov-action",

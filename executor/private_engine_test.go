@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/supervise"
 )
 
 // The images of `scripts/images.sh engine`.
@@ -289,5 +290,24 @@ func TestPrivateEngineInWarmContainer(t *testing.T) {
 			t.Error("the job did not run in the warm container")
 		}
 		wantPassed(t, task, wait(t, run), "/t/used\n")
+	}
+}
+
+// A resumed job would get an empty engine, and pull an older image of the tag that it had built.
+func TestNoCheckpointAfterEngineWasUsed(t *testing.T) {
+	t.Parallel()
+	h := newEngines(t)
+	task := h.engineTask(t, importBusybox, "true")
+	task.Work.Spec.Steps[0].Command[0] = "true"
+	task.Work.Spec.Steps[0].Checkpoint = true
+	task.Work.Spec.Steps[1].Checkpoint = true
+	task.CheckpointLimit = 1 << 20
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+
+	for step, want := range []bool{true, false} {
+		_, err := os.Stat(filepath.Join(task.Dir, supervise.OutDir, supervise.CheckpointFile(step)))
+		if (err == nil) != want {
+			t.Errorf("step %d: want a checkpoint: %t, got the error %v", step, want, err)
+		}
 	}
 }

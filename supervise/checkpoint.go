@@ -65,13 +65,20 @@ type savedStep struct {
 // saveCheckpoint packs the checkpoint after step i. No step may be running. A failure is a warning, and does not fail the
 // job.
 func (r *run) saveCheckpoint(ctx context.Context, i int) {
+	name := "the checkpoint after step " + r.label(i)
+	if r.engine != nil && r.engine.Used() { // a resumed job would pull an older image in place of one that it has built
+		r.warnf("%s was not saved: it cannot hold the images and containers of the job's Docker engine; "+
+			"move the later steps to another job", name)
+		return
+	}
+
 	if r.ownership != nil { // another user's files may be unreadable
 		defer r.ownership.acquire(r.ownership.job)()
 	}
 	if r.host.inContainer() { // the buffers of the compressor count toward the memory limit of the later steps
 		defer debug.FreeOSMemory()
 	}
-	start, name := time.Now(), "the checkpoint after step "+r.label(i)
+	start := time.Now()
 	sum, err := r.writeCheckpoint(ctx, i)
 	switch {
 	case ctx.Err() != nil:

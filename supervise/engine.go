@@ -38,6 +38,7 @@ func (r *run) serveEngine(ctx context.Context) (_ context.Context, stop func(), 
 		cancel(nil)
 		return nil, nil, err
 	}
+	r.engine = socket
 	return ctx, socket.Close, nil
 }
 

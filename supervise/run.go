@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/addmask"
+	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
 	"github.com/codepr/narwhal/internal/job/reportfinder"
 	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/lib/display"
@@ -50,9 +51,10 @@ type run struct {
 	stepLogs   []*commands.Stream // by step; nil for scripts and actions
 
 	stepContainers *stepContainers
-	apiProxy       *apiproxy.Proxy // nil unless the job has actions
-	tools          *toolServer     // nil unless the job installs missing tools
-	ownership      *ownership      // nil unless Task.Chown is set
+	apiProxy       *apiproxy.Proxy      // nil unless the job has actions
+	tools          *toolServer          // nil unless the job installs missing tools
+	ownership      *ownership           // nil unless Task.Chown is set
+	engine         *enginesocket.Socket // nil unless the job has a private engine
 	sudo           sudoServer
 	values         *jobValues
 	runtime        *runtimeSteps // nil without Task.Runtime

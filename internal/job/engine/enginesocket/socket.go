@@ -75,6 +75,16 @@ func Link(socket string) error {
 	return os.Symlink(socket, StandardPath)
 }
 
+// Used reports whether a client has connected.
+func (s *Socket) Used() bool {
+	select {
+	case <-s.wanted:
+		return true
+	default:
+		return false
+	}
+}
+
 // Close stops the engine, and returns when its containers have ended.
 func (s *Socket) Close() {
 	s.cancel()

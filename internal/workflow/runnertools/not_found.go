@@ -31,7 +31,8 @@ func NotFound(lines []byte) (commands []string) {
 	}
 
 	for line := range bytes.Lines(lines) {
-		if len(line) > maxLine || !hasSign(line) {
+		isDebug := bytes.HasPrefix(line, []byte("::debug::")) // actions/cache reports an optional zstd in this way
+		if len(line) > maxLine || isDebug || !hasSign(line) {
 			continue
 		}
 		if match := notFound.FindSubmatch(line); match != nil {

@@ -145,6 +145,7 @@ func TestNotFound(t *testing.T) {
 		"FileNotFoundError: [Errno 2] No such file or directory: 'cmake'": "cmake",
 
 		"FileNotFoundError: [Errno 2] No such file or directory: 'data'": "",
+		"::debug::Unable to locate executable file: zstd. Please verify": "",
 		"error: user: not found":                       "",
 		"cat: notes: No such file or directory":        "",
 		"sh: 1: ./configure: not found":                "",

@@ -53,6 +53,8 @@ var sudoChecks = []profileCheck{
 	{`A=kept sudo -E B=set sh -c 'echo "$A $B $HOME"'`, "kept set ~"},
 	{`sudo -u nobody -- sh -c 'id -un; sudo true 2>&1 || true'`, "sudo: user 65534 may not use sudo; only the job's own user may"},
 	{`A=1 sudo -s printf '[%s]' 'a b' '' '$A' '; é'; sudo -i pwd`, "[a b][][1][; é]/root"},
+	{`umask 077; echo mask $(sudo sh -c umask)`, "mask 0077"},
+	{`mkdir -p /usr/local/lib/node_modules/tool; echo global package`, "global package"},
 	{`sudo sh -c 'exit 7' || a=$?; sudo no-such-tool || echo "codes $a $?"`, "codes 7 127"},
 	{`sudo sh -c 'trap "echo terminated; exit" TERM; touch c; while sleep 0.05; do :; done; sleep 9' &
 		until [ -e c ]; do sleep 0.05; done; kill $!; wait`, "terminated"},

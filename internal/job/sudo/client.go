@@ -47,7 +47,8 @@ func callServer(args, env []string) (int, error) {
 	defer func() { _ = conn.Close() }()
 
 	caller := fmt.Sprintf("%s=%d:%d", callerVariable, os.Getuid(), os.Getgid())
-	req := request{Args: args, Env: append([]string{caller}, env...), Dir: "/"}
+	umask := fmt.Sprintf("%s=%o", umaskVariable, syscall.Umask(0)) // this process creates no file
+	req := request{Args: args, Env: append([]string{caller, umask}, env...), Dir: "/"}
 	if dir, err := os.Getwd(); err == nil { // a step can delete its directory
 		req.Dir = dir
 	}

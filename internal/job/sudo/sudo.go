@@ -20,8 +20,11 @@ import (
 	passwd "github.com/moby/sys/user"
 )
 
-// callerVariable has the caller's UID:GID in a command that the server has started.
-const callerVariable = "NARWHAL_SUDO_CALLER"
+// The variables that describe the caller in a command that the server has started.
+const (
+	callerVariable = "NARWHAL_SUDO_CALLER" // UID:GID
+	umaskVariable  = "NARWHAL_SUDO_UMASK"  // in octal
+)
 
 // Main runs sudo with the given arguments and variables, and returns its exit code. It may replace this process instead.
 func Main(args, env []string) int {
@@ -55,6 +58,10 @@ func (o *options) execute(env []string) error {
 	for _, entry := range env {
 		if id, ok := strings.CutPrefix(entry, callerVariable+"="); ok {
 			callerID = id
+		}
+		var umask int
+		if _, err := fmt.Sscanf(entry, umaskVariable+"=%o", &umask); err == nil {
+			syscall.Umask(umask | 0o022) // like a real sudo
 		}
 	}
 	caller, err := lookup(callerID, "")
@@ -102,6 +109,7 @@ func (o *options) environment(env []string, caller, target account) []string {
 	}
 
 	unset(callerVariable)
+	unset(umaskVariable)
 	set("USER", target.name)
 	set("LOGNAME", target.name)
 	set("SUDO_USER", caller.name)

@@ -19,8 +19,11 @@ const (
 	firstID = 1001
 )
 
+// npmGlobalDir has the packages of "npm install -g". Debian's npm does not create it.
+const npmGlobalDir = "/usr/local/lib/node_modules"
+
 // writableDirs has the system directories to which the user can write on GitHub's machine.
-var writableDirs = []string{"/opt", localBin, "/usr/local/lib/node_modules", "/usr/share"}
+var writableDirs = []string{"/opt", localBin, npmGlobalDir, "/usr/share"}
 
 // AddUser adds User to the container unless the image has it, and returns its UID. Call it before Apply.
 func AddUser() (uid int, err error) {
@@ -75,6 +78,8 @@ func equipUser(spec *Spec) error {
 	if exists("/root") {
 		err = errors.Join(err, os.Chmod("/root", 0o755))
 	}
+
+	err = errors.Join(err, os.MkdirAll(npmGlobalDir, 0o755))
 
 	// Only directories change their owner. For a file, the engine would copy its content.
 	tools, _ := filepath.Glob(filepath.Join(spec.ToolCache, "*")) // the pattern is valid

@@ -30,6 +30,10 @@ func TestMissingTools(t *testing.T) {
 			"failure":    (*workflowSuite).testToolFailure,
 			"setup-node": (*workflowSuite).testYarnProbe,
 			"turned off": (*workflowSuite).testToolsOff,
+			"pip":        (*workflowSuite).testPipProbes,
+			"indirect":   (*workflowSuite).testToolInstalledAsDependency,
+			"dpkg":       (*workflowSuite).testPackageScriptFindsNoShim,
+			"no lists":   (*workflowSuite).testToolAfterListsAreDeleted,
 			"dependency": (*workflowSuite).testCachedPackagesLackDependency,
 		})
 	})
@@ -40,18 +44,18 @@ const localSource = `
 - run: sudo sh -c 'echo "deb [trusted=yes] copy:/srv/packages ./" >/etc/apt/sources.list'`
 
 // localPackages returns a step that fills localSource. Each program prints its name, the version, its arguments and its
-// input, and exits with $CODE. All but library depend on library.
+// input, and exits with $CODE. yamllint depends on python3, and the others on library.
 func localPackages(version string) string {
 	return localSource + fmt.Sprintf(`
 - run: |
     sudo sh -e >/dev/null <<'END'
     mkdir /srv/packages; cd /srv/packages
-    for name in library cmake jq gh yarnpkg zip; do
+    for name in library cmake jq gh yarnpkg zip yamllint python3 python3-pip python3-venv; do
       mkdir -p $name/DEBIAN $name/usr/bin; chmod 755 $name/DEBIAN
       printf '#!/bin/sh\necho %%s %[1]s "$@" $(cat); exit $CODE' $name >$name/usr/bin/$name; chmod +x $name/usr/bin/$name
       [ $name != zip ] || rm zip/usr/bin/zip
       printf 'Package: %%s\nVersion: %[1]s\nArchitecture: all\nMaintainer: t\nDescription: t\n' $name >$name/DEBIAN/control
-      [ $name = library ] || echo 'Depends: library' >>$name/DEBIAN/control
+      case $name in library) ;; yamllint) echo 'Depends: python3' ;; *) echo 'Depends: library' ;; esac >>$name/DEBIAN/control
       dpkg-deb -b $name $name.deb; cat $name/DEBIAN/control >>Packages
       printf 'Filename: ./%%s\nSize: %%s\nSHA256: %%.64s\n\n' $name.deb $(stat -c %%s $name.deb) "$(sha256sum $name.deb)" >>Packages
     done
@@ -147,6 +151,41 @@ func (s *workflowSuite) testYarnProbe(_ *testing.T, r workflowRepo) {
 - uses: actions/setup-node@v1
 - {uses: actions/setup-node@v1, with: {cache: yarn}}`), fsm.Passed)
 	r.wantLines(b, "ci/test", "no yarn", "yarnpkg 1 --version")
+}
+
+// testPipProbes gives a shell the command line of pip. The package repository lacks the tools, so an installation fails.
+func (s *workflowSuite) testPipProbes(t *testing.T, r workflowRepo) {
+	const probes = `
+- run: |
+    echo 'rustc --version || lsb_release -a || echo "probes ended with $?"' >%[1]s
+    (exec -a /usr/bin/python3 bash ./%[1]s install requests)`
+
+	b := r.run(oneJob("ubuntu-latest", localPackages("1")+fmt.Sprintf(probes, "pip3")), fsm.Passed)
+	r.wantLines(b, "ci/test", "probes ended with 127")
+
+	b = r.run(oneJob("ubuntu-latest", localPackages("1")+fmt.Sprintf(probes, "pipeline.py")), fsm.Failed)
+	wantOutput(t, r.testLog(b), "lacks rustc; installing")
+}
+
+// testToolInstalledAsDependency gets python3 through yamllint, so that the shim of python3 is never called.
+func (s *workflowSuite) testToolInstalledAsDependency(_ *testing.T, r workflowRepo) {
+	const calls = "\n- run: yamllint; python3-venv"
+	r.wantLines(r.run(oneJob("ubuntu-latest", localPackages("1")+calls), fsm.Passed), "ci/test", "python3-venv 1")
+	r.wantLines(r.run(oneJob("ubuntu-latest", localSource+calls), fsm.Passed), "ci/test", "python3-venv 1")
+}
+
+func (s *workflowSuite) testToolAfterListsAreDeleted(_ *testing.T, r workflowRepo) {
+	b := r.run(oneJob("ubuntu-latest", localPackages("1")+"\n- run: apt-get update; rm -rf /var/lib/apt/lists/*; jq"), fsm.Passed)
+	r.wantLines(b, "ci/test", "jq 1")
+}
+
+func (s *workflowSuite) testPackageScriptFindsNoShim(_ *testing.T, r workflowRepo) {
+	b := r.run(oneJob("ubuntu-latest", localPackages("1")+`
+- run: |
+    cd /srv/packages
+    printf '#!/bin/sh\nif command -v jq; then jq; else echo no jq; fi' >library/DEBIAN/postinst; chmod 755 library/DEBIAN/postinst
+    dpkg-deb -b library probe.deb; sudo dpkg -i probe.deb`), fsm.Passed)
+	r.wantLines(b, "ci/test", "no jq")
 }
 
 func (s *workflowSuite) testToolsOff(t *testing.T, r workflowRepo) {

@@ -54,6 +54,9 @@ func (r *run) newToolServer() *toolServer {
 	if err := runnertools.ExtendSudoPath(func(path string) string { return s.withShims(path, nil) }); err != nil {
 		r.log.Printf("sudo will not find the tools that the image lacks: %v", err)
 	}
+	if err := runnertools.HideFromDpkg(s.shims); err != nil {
+		r.log.Printf("the scripts of packages may call tools that the image lacks: %v", err)
+	}
 	return s
 }
 
@@ -121,7 +124,9 @@ func (s *toolServer) provide(ctx context.Context, command string) (path string, 
 	s.mu.Lock()
 	proxies := s.proxies
 	s.mu.Unlock()
+	missing := missingTools(s.release)
 	if path, err = s.run.installTool(ctx, tool, command, s.release, proxies); err == nil {
+		s.run.completeTools(ctx, missing, s.release, proxies)
 		return path, nil
 	}
 

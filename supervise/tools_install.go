@@ -4,6 +4,7 @@ package supervise
 // need shows only in a step. Instead, the package files go into the tool cache, whose scopes keep trust levels apart.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,32 +46,78 @@ type toolInstallation struct {
 	dir      string // has the package files
 }
 
+func (r *run) newToolInstallation(tool runnertools.Tool, release runnertools.Release, proxies []string) *toolInstallation {
+	in := &toolInstallation{run: r, packages: tool.Packages(release), env: mergeEnv(r.host.env, proxies, installEnv, systemEnv)}
+	in.pm, in.path = findInstaller(systemEnv)
+	return in
+}
+
+// missingTools returns the tools of several packages that the container lacks.
+func missingTools(release runnertools.Release) (missing []runnertools.Tool) {
+	for _, tool := range runnertools.All() {
+		if tool.Installs(release) && len(tool.Packages(release)) > 1 && findTool(tool, tool.Commands[0]) == "" {
+			missing = append(missing, tool)
+		}
+	}
+	return missing
+}
+
+// completeTools installs the other packages of those missing tools that have appeared as a dependency. Their shims are
+// now hidden, so the python3 that comes with npm would otherwise never get pip and venv.
+func (r *run) completeTools(ctx context.Context, missing []runnertools.Tool, release runnertools.Release, proxies []string) {
+	for _, tool := range missing {
+		if findTool(tool, tool.Commands[0]) == "" {
+			continue
+		}
+
+		in := r.newToolInstallation(tool, release, proxies)
+		i := slices.IndexFunc(in.packages, func(name string) bool { return in.version(ctx, name) == "" })
+		if i < 0 {
+			continue
+		}
+		// The step may never call this tool, so it continues after an error, which installAndLog has logged.
+		_ = in.installAndLog(ctx, release, in.packages[i]+", which belongs to "+tool.Commands[0])
+	}
+}
+
 // installTool installs the packages of a tool, and returns the path of its command.
 func (r *run) installTool(
 	ctx context.Context, tool runnertools.Tool, command string, release runnertools.Release, proxies []string,
 ) (path string, err error) {
-	in := &toolInstallation{run: r, packages: tool.Packages(release), env: mergeEnv(r.host.env, proxies, installEnv, systemEnv)}
-	if in.pm, in.path = findInstaller(systemEnv); in.pm.files == nil {
+	in := r.newToolInstallation(tool, release, proxies)
+	if in.pm.files == nil {
 		return "", errors.New("its package manager is not the one of its distribution")
 	}
-	if in.dir, err = os.MkdirTemp(r.task.Workflow.Root, "_packages"); err != nil {
-		return "", fmt.Errorf("its packages cannot be stored: %w", err)
-	}
-	defer func() { _, _ = in.asRoot(ctx, "rm", "-rf", in.dir) }() // or else with the job's directory
-
-	names, started := strings.Join(in.packages, ", "), time.Now()
-	r.log.Printf("%s lacks %s; installing %s with %s", r.task.where(), command, names, in.pm.name)
-	source, err := in.install(ctx, release)
-	if err != nil {
-		r.log.Printf("%v", err)
-		return "", fmt.Errorf("%s could not install %s: %s", in.pm.name, names, lastLine(err.Error()))
+	if err := in.installAndLog(ctx, release, command); err != nil {
+		return "", err
 	}
 	if path = findTool(tool, command); path == "" {
 		return "", fmt.Errorf("so does its package %s", in.packages[0])
 	}
-
-	r.log.Printf("installed %s %s%s in %.1fs", in.packages[0], in.version(ctx), source, time.Since(started).Seconds())
 	return path, nil
+}
+
+// installAndLog installs the packages. lacking names what the image lacks.
+func (in *toolInstallation) installAndLog(ctx context.Context, release runnertools.Release, lacking string) (err error) {
+	r := in.run
+	if in.dir, err = os.MkdirTemp(r.task.Workflow.Root, "_packages"); err != nil {
+		err = fmt.Errorf("its packages cannot be stored: %w", err)
+		r.log.Printf("%s lacks %s, and %v", r.task.where(), lacking, err)
+		return err
+	}
+	defer func() { _, _ = in.asRoot(ctx, "rm", "-rf", in.dir) }() // or else with the job's directory
+
+	names, started := strings.Join(in.packages, ", "), time.Now()
+	r.log.Printf("%s lacks %s; installing %s with %s", r.task.where(), lacking, names, in.pm.name)
+	source, err := in.install(ctx, release)
+	if err != nil {
+		r.log.Printf("%v", err)
+		return fmt.Errorf("%s could not install %s: %s", in.pm.name, names, lastLine(err.Error()))
+	}
+
+	version := cmp.Or(in.version(ctx, in.packages[0]), "(unknown version)")
+	r.log.Printf("installed %s %s%s in %.1fs", in.packages[0], version, source, time.Since(started).Seconds())
+	return nil
 }
 
 func lastLine(text string) string { return text[strings.LastIndexByte(text, '\n')+1:] }
@@ -148,12 +195,13 @@ func (in *toolInstallation) files() []string {
 	return names
 }
 
-func (in *toolInstallation) version(ctx context.Context) string {
-	version, err := in.asRoot(ctx, append(slices.Clip(in.pm.files.version), in.packages[0])...)
-	if version, _, _ = strings.Cut(version, " "); err != nil || version == "" {
-		return "(unknown version)"
+// version returns the version of a package, or "" if it is not installed.
+func (in *toolInstallation) version(ctx context.Context, name string) string {
+	version, err := in.asRoot(ctx, append(slices.Clip(in.pm.files.version), name)...)
+	if version, _, _ = strings.Cut(version, " "); err != nil {
+		return ""
 	}
-	return strings.TrimPrefix(version, in.packages[0]+"-")
+	return strings.TrimPrefix(version, name+"-")
 }
 
 // asRoot runs a command of the system, and returns its output.

@@ -2,7 +2,7 @@
 # narwhal puts this script before apt, apt-cache and apt-get. GitHub's machine has the package lists, and images delete
 # them. The script downloads them once, before the first command that needs them.
 program=/usr/bin/${0##*/}
-updated=/var/lib/apt/narwhal-updated
+updated=/var/lib/apt/lists/narwhal-updated # a step that deletes the lists deletes it too
 export DEBIAN_FRONTEND="${DEBIAN_FRONTEND:-noninteractive}"
 [ ! -e $updated ] || exec "$program" "$@"
 

@@ -80,6 +80,7 @@ func (f settingFlags) hasOwnSecret(repo string) bool {
 
 // describe returns a setting with the value that applies to a repository or group, or to the cluster if repo is empty.
 func (f settingFlags) describe(state *fsm.State, repo string, d settings.Definition) Setting {
+	d.Default = settings.For(state, repo).Default(d)
 	v := Setting{
 		Name: d.Name, Summary: d.Summary, Kind: string(d.Kind), Scope: string(d.Scope), Secret: d.Secret,
 		Restricted: d.Restricted, Default: d.Default, Value: d.Default, HasValue: d.Default != "", Source: SourceDefault,

@@ -48,7 +48,8 @@ type Repo struct {
 	ComparedAt time.Time `json:"compared_at,omitzero"`
 
 	// SkipsUnsupported is true if the jobs and steps that need Windows, macOS or a service of GitHub are not run here
-	// by default. In a repository from before state version 12, they are errors unless a rule skips them.
+	// by default. In a repository from before state version 12, they are errors unless a rule skips them, and the setting
+	// install-tools is off by default.
 	SkipsUnsupported bool `json:"skips_unsupported,omitempty"`
 
 	// RunNumbers has the number of each workflow's latest run.

@@ -130,7 +130,8 @@ func (s *toolServer) provide(ctx context.Context, command string) (path string, 
 		return path, nil
 	}
 
-	message := fmt.Sprintf("%s lacks %s, and %v; correct that, or use an image that has it", s.run.task.where(), command, err)
+	message := fmt.Sprintf("%s lacks %s, and %v; correct that, use an image that has it, or turn off the setting install-tools",
+		s.run.task.where(), command, err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failures = append(s.failures, toolFailure{command, message})

@@ -35,7 +35,19 @@ func (v Values) Text(name string) (string, bool) {
 	if d.Flag {
 		return "", false
 	}
-	return d.Default, d.Default != ""
+	text := v.Default(d)
+	return text, text != ""
+}
+
+// Default returns the value that applies if none is stored. A repository from before state version 12 installs no tools,
+// because its jobs may have no package mirror, and have passed without them.
+func (v Values) Default(d Definition) string {
+	if state, ok := v.state.(*fsm.State); ok && d.Name == InstallTools {
+		if repo, exists := state.Repo(v.repo); exists && !repo.SkipsUnsupported {
+			return "false"
+		}
+	}
+	return d.Default
 }
 
 // List returns a setting of KindList.

@@ -4,6 +4,7 @@ package executor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -12,8 +13,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
@@ -60,6 +63,24 @@ func (c BuilderConfig) Validate() error {
 
 func (c BuilderConfig) image() string { return cmp.Or(c.Image, imagebuild.DefaultImage) }
 
+// formerBuilderImage was the default of 211aa235. It has the same version of buildah.
+const formerBuilderImage = "quay.io/buildah/stable:v1.43.2"
+
+// imageOn returns the builder's image on an engine. If that has only the former default, it is used, because the node may
+// be unable to pull another.
+func (c BuilderConfig) imageOn(ctx context.Context, api client.ImageAPIClient) string {
+	if c.image() != imagebuild.DefaultImage {
+		return c.image()
+	}
+
+	if _, err := api.ImageInspect(ctx, imagebuild.DefaultImage); errdefs.IsNotFound(err) {
+		if _, err := api.ImageInspect(ctx, formerBuilderImage); err == nil {
+			return formerBuilderImage
+		}
+	}
+	return imagebuild.DefaultImage
+}
+
 // profile returns the builder's AppArmor profile, or "" for the engine's default.
 func (c BuilderConfig) profile(engine Engine) string {
 	return imagebuild.SelectProfile(c.AppArmor, engine.appArmor, os.DirFS("/sys"))
@@ -93,8 +114,11 @@ func LayerCaches(spec *pipeline.Job) (caches []Cache) {
 func (d *Docker) builderConfig() *BuilderConfig { return cmp.Or(d.cfg.Builder, &BuilderConfig{}) }
 
 // withBuilder returns a copy of t whose build steps have the builder's image, and none of the job's container settings.
-func (d *Docker) withBuilder(t Task) Task {
+func (d *Docker) withBuilder(ctx context.Context, t Task) Task {
 	t.builderImage = d.builderConfig().image()
+	if needsBuilder := t.Work.Spec.BuildsImages() || dockerUse(t.Work.Spec).Builder; needsBuilder && d.cfg.PullPolicy != PullAlways {
+		t.builderImage = d.builderConfig().imageOn(ctx, d.api)
+	}
 	if !t.Work.Spec.BuildsImages() {
 		return t
 	}

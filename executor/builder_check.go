@@ -32,7 +32,7 @@ func (c BuilderConfig) Check(ctx context.Context, host, cluster string, node fsm
 	if err != nil {
 		return imagebuild.Setup{}, err
 	}
-	setup := imagebuild.Setup{Image: c.image(), AppArmor: engine.appArmor, Profile: c.profile(engine)}
+	setup := imagebuild.Setup{Image: c.imageOn(ctx, api), AppArmor: engine.appArmor, Profile: c.profile(engine)}
 	if engine.appArmor {
 		setup.LoadedProfiles = imagebuild.LoadedProfiles(os.DirFS("/sys"))
 	}

@@ -230,7 +230,7 @@ func (d *Docker) start(ctx context.Context, t Task) (Run, error) {
 	if failed := cmp.Or(checkSecretsSize(t), t.loadWorkflow()); failed != nil {
 		return finishedRun{*failed}, nil
 	}
-	t = d.withBuilder(t)
+	t = d.withBuilder(ctx, t)
 	defer d.warm.TrackStart()()
 	hold := d.store.Hold()
 	defer hold.Release()

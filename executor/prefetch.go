@@ -48,7 +48,7 @@ func (d *Docker) Prefetch(ctx context.Context, t Task) (stop func()) {
 	if t.check() != nil {
 		return func() {} // Start reports the error
 	}
-	t = d.withBuilder(t)
+	t = d.withBuilder(ctx, t)
 	ctx, cancel := context.WithCancel(ctx)
 	p := d.prefetches.add(t.Ref)
 	var running sync.WaitGroup

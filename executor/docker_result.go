@@ -103,7 +103,7 @@ func (r *dockerRun) finish(ctx context.Context, o fsm.Outcome) error {
 	case r.d.releases.Load() >= maxReleases:
 		return r.release(ctx)
 	}
-	if hasSidecars(r.t) || r.t.startedEngine() {
+	if hasSidecars(r.t) || r.t.StartedEngine() {
 		if err := touch(filepath.Join(r.t.Dir, sidecarsKilledFile)); err != nil { // the disk may be full
 			return r.cleanUp(ctx)
 		}

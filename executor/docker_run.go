@@ -141,7 +141,7 @@ func (r *dockerRun) recordOutcome(o fsm.Outcome, supervised bool) error {
 
 // cleanUp removes all of the attempt's resources except its directory.
 func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
-	if r.t.startedEngine() { // it mounts the volumes of the job's container
+	if r.t.StartedEngine() { // it mounts the volumes of the job's container
 		err = r.d.removeAndWait(ctx, r.d.engineSidecarName(r.t))
 	}
 	if needsParentCgroup(r.t) {

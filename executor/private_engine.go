@@ -43,8 +43,8 @@ var engineDirs = []string{containerTempDir, rootHome, runnerHome, otherHomes}
 // hasPrivateEngine reports whether the job gets its own engine. A job that asks for the host's has only that one.
 func hasPrivateEngine(t Task) bool { return t.Work.Engine && t.Work.Spec != nil && !usesDocker(t) }
 
-// startedEngine reports whether the attempt may have an engine's sidecar.
-func (t Task) startedEngine() bool {
+// StartedEngine reports whether the attempt has used its private engine, and so may have a sidecar.
+func (t Task) StartedEngine() bool {
 	if !hasPrivateEngine(t) {
 		return false
 	}

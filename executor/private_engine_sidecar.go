@@ -176,7 +176,7 @@ func (d *Docker) createSidecar(
 	}
 
 	name := d.engineSidecarName(t)
-	if t.startedEngine() { // an earlier process has not completed the start
+	if t.StartedEngine() { // an earlier process has not completed the start
 		if err := d.removeAndWait(ctx, name); err != nil {
 			return "", err
 		}

@@ -326,6 +326,10 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	r.checkDiskAfter(&o)
 	r.addEngineHint(&o, &a.work)
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
+	if o.Reuse != nil && t.StartedEngine() {
+		sysLog.logf("reuse: the job has used its Docker engine, whose images narwhal cannot compare, so it stores no result")
+		o.Reuse = nil
+	}
 	sysLog.maskSecrets(ended)
 	return r.archives.collect(a.ctx, ended, o, sysLog.logf)
 }

@@ -33,10 +33,11 @@ var _ imageResolver = (*executor.Docker)(nil)
 
 // knownInputs returns the inputs that need no I/O.
 func (r *Runner) knownInputs(t *executor.Task) *reuse.Inputs {
-	return &reuse.Inputs{
-		Work: &t.Work, Builtin: t.BuiltinVariables(),
-		Platform: r.cfg.Node.Executor + " " + runtime.GOOS + "/" + runtime.GOARCH,
+	platform := r.cfg.Node.Executor + " " + runtime.GOOS + "/" + runtime.GOARCH
+	if t.Work.Engine { // tests may be skipped without one
+		platform += " engine"
 	}
+	return &reuse.Inputs{Work: &t.Work, Builtin: t.BuiltinVariables(), Platform: platform}
 }
 
 // inputCommit fetches and returns the commit that has the job's input files. It fetches nothing if there are none.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -96,4 +97,39 @@ func TestReuseReportComesFromTheNode(t *testing.T) {
 		}
 	}
 	n.shutdown()
+}
+
+// Without an engine, tests that need Docker may be skipped. With one, a job pulls and pushes images that no key covers.
+func TestReuseAndThePrivateEngine(t *testing.T) {
+	n := newTestNode(t)
+	n.adjust = func(c *Config) {
+		c.Results = fakeResults{result: fsm.JobResult{Failed: true}}
+		c.Node.Allow = pipeline.Allowlist{"engine"}
+	}
+	n.start()
+
+	run := func(r fsm.AttemptRef, hasEngine, usesEngine bool) *fsm.ReuseReport {
+		a := reusableJob(r)
+		a.Work.Engine = hasEngine
+		n.leader.assign(a)
+		n.exec.awaitRun(t, r)
+		if usesEngine {
+			if err := os.WriteFile(filepath.Join(n.r.dir(r), "engine-started"), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.exec.exit(r, passed())
+		return n.leader.awaitOutcome(t, r).Reuse
+	}
+
+	without := run(ref(1, 1, 7), false, false)
+	if again := run(ref(2, 1, 8), false, false); again.Key != without.Key {
+		t.Fatal("equal jobs have different keys")
+	}
+	if with := run(ref(3, 1, 9), true, false); with.Key == without.Key {
+		t.Error("a job with an engine has the key of one without")
+	}
+	if used := run(ref(4, 1, 10), true, true); used != nil {
+		t.Errorf("a job that has used its engine stores the result %+v", used)
+	}
 }

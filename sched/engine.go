@@ -4,10 +4,12 @@ package sched
 // it one, unless none of them could run it. The jobs of workflows take turns on the engine of a host.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // withholdsEngine reports whether the class's jobs would lack a private engine on n, and could have one elsewhere.
@@ -32,10 +34,32 @@ func (class *jobClass) findEngineHosts() func(*fsm.Node) bool {
 		return hasEngine(n) && fits(j.Request(), n.Capacity) && n.Matches(j.Spec.Labels) && n.Allows(j) &&
 			lastingRefusal(s, n, j) == ""
 	}
-	if slices.ContainsFunc(class.sel.nodes, couldRun) || slices.ContainsFunc(poolNodes(s), couldRun) {
+	if slices.ContainsFunc(class.sel.nodes, couldRun) || slices.ContainsFunc(poolNodes(s), couldRun) ||
+		slices.ContainsFunc(class.absentWorkers(), couldRun) {
 		return hasEngine
 	}
 	return nil
+}
+
+// absentWorkers returns a worker that fits the class's jobs for each reusable token that has none at the moment. An ephemeral
+// worker leaves after its job, and the next one joins later.
+func (class *jobClass) absentWorkers() (workers []*fsm.Node) {
+	s, j := class.sel.state, class.job
+	b, _ := s.Build(j.ID.Build)
+	labels := map[string]string{"os": "linux", "arch": cmp.Or(j.Spec.Labels["arch"], "amd64")}
+
+	for token := range s.WorkerTokens() {
+		isExpired := !token.Expires.IsZero() && token.Expires.Before(b.CreatedAt)
+		if token.SingleUse || token.Pool != "" || isExpired || !slices.Contains(token.Allow, string(pipeline.CapEngine)) {
+			continue
+		}
+
+		id := token.ID()
+		if !slices.ContainsFunc(class.sel.nodes, func(n *fsm.Node) bool { return n.Worker != nil && n.Worker.Token == id }) {
+			workers = append(workers, new(token.Registration(fsm.Node{Capacity: j.Request(), Allow: token.Allow, Labels: labels})))
+		}
+	}
+	return workers
 }
 
 // engineReason returns the reason for a node for which withholdsEngine is true.

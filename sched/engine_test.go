@@ -46,6 +46,9 @@ func TestPrivateEngine(t *testing.T) {
 	small := []fsm.Command{addNode("x", func(n *fsm.Node) { n.Allow, n.Capacity.Memory = allowsEngine, 1<<20 })}
 	reserved := []fsm.Command{addNode("x", func(n *fsm.Node) { n.Allow, n.ReservedFor = allowsEngine, []string{"acme/web"} })}
 	process := append(slices.Clone(engineNode), addNode("p", func(n *fsm.Node) { n.Executor = "process" }))
+	expired := workerToken("ci", fsm.TrustProtected)
+	expired.Allow = allowsEngine
+	expired.Expires = time.Unix(1, 0)
 	pool := []fsm.Command{{SetPools: &fsm.SetPools{Pools: []fsm.PoolSpec{{
 		Name: "vm", Trust: []fsm.TrustLevel{fsm.TrustProtected}, Executor: "docker", Max: 1, Allow: allowsEngine,
 		Size: pipeline.Resources{CPU: 1000, Memory: 1 << 30},
@@ -57,6 +60,7 @@ func TestPrivateEngine(t *testing.T) {
 		change      func(*fsm.Commit)
 		label       string
 		node        fsm.NodeID // empty if the job waits
+		noHost      bool       // it waits for a host to join
 		engine      bool
 		notice      string
 	}{
@@ -70,6 +74,10 @@ func TestPrivateEngine(t *testing.T) {
 		{name: "pool", grant: "engine", hosts: pool},
 		{name: "worker", grant: "engine", hosts: engineWorker(fsm.TrustProtected, false), node: "worker_w", engine: true},
 		{name: "worker of another level", grant: "engine", hosts: engineWorker(fsm.TrustFork, true), node: "n", notice: "--allow engine"},
+		{name: "between two ephemeral workers", grant: "engine", hosts: engineWorker(fsm.TrustProtected, true)[:1], noHost: true},
+		{name: "token without the label", grant: "engine", hosts: append(engineWorker(fsm.TrustProtected, true)[:1], process[1]),
+			label: "p", node: "p", notice: "without containers"},
+		{name: "expired token", grant: "engine", hosts: []fsm.Command{addToken(expired)}, node: "n", notice: "--allow engine"},
 		{name: "no host", grant: "engine", node: "n", notice: "--allow engine"},
 		{name: "small host", grant: "engine", hosts: small, node: "n", notice: "--allow engine"},
 		{name: "reserved host", grant: "engine", hosts: reserved, node: "n", notice: "--allow engine"},
@@ -95,7 +103,8 @@ func TestPrivateEngine(t *testing.T) {
 				j, _ := s.Job(firstJob)
 				reasons := Why(s, connectedFleet(s), time.Now(), j)[0]
 				explains := func(r fsm.Reason) bool { return r.Node == "n" && strings.Contains(r.Message, "--allow engine") }
-				if len(placed) > 0 || !slices.ContainsFunc(reasons, explains) || reasons[len(reasons)-1].Code == fsm.ReasonNoNodes {
+				noHost := reasons[len(reasons)-1].Code == fsm.ReasonNoNodes
+				if len(placed) > 0 || !slices.ContainsFunc(reasons, explains) || noHost != c.noHost {
 					t.Fatalf("placements %+v, reasons %+v", placed, reasons)
 				}
 				return

@@ -25,6 +25,7 @@ type dockerUse struct {
 	engine         bool // a step uses an engine at GitHub
 	mountsSocket   bool // the job's container mounts the socket of the private engine
 	exceedsBuilder bool // a step that may run does not work with only the builder
+	ownBuilder     bool // an earlier step has selected a builder of Buildx that is not the engine's
 	dockerfiles    bool
 	images         []string
 	required       []string // the images of the steps that are not optional
@@ -51,7 +52,15 @@ func (u *dockerUse) addStep(f frame, step *workflow.Step) {
 	}
 
 	isSkipped := f.optional && f.reached == expr.False
-	u.exceedsBuilder = u.exceedsBuilder || !isSkipped && (needsEngine || action.MayNeedEngine(unknown))
+	if action == dockerinputs.SetupBuildx && !isSkipped {
+		u.ownBuilder = f.reached == expr.True && dockerinputs.SelectsOwnBuilder(known, unknown)
+	}
+
+	// The engine's own builder leaves the image there. Without it, a later step would pull an older image of that tag.
+	loadsImage := action == dockerinputs.BuildPush && !u.ownBuilder && !dockerinputs.Pushes(known)
+	if !isSkipped && (needsEngine || loadsImage || action.MayNeedEngine(unknown)) {
+		u.exceedsBuilder = true
+	}
 
 	switch {
 	case f.optional:

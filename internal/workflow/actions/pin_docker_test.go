@@ -52,9 +52,10 @@ func TestPinGivesOnlyGrantedDocker(t *testing.T) {
 
 func TestPinWithPrivateEngine(t *testing.T) {
 	const login, qemu, build = "docker/login-action@v1", "docker/setup-qemu-action@v1", "docker/build-push-action@v1"
+	const buildx = "docker/setup-buildx-action@v1"
 	const load, twoPlatforms = build + "\nwith: {load: true}", build + "\nwith: {platforms: 'amd64,arm64'}"
 	w := newWorld(t)
-	for _, repo := range []string{"docker/login-action", "docker/setup-qemu-action", "docker/build-push-action"} {
+	for _, repo := range []string{"docker/login-action", "docker/setup-qemu-action", "docker/setup-buildx-action", "docker/build-push-action"} {
 		w.commit(repo, "1", "action.yml", "runs: {using: node24, main: a.js}")
 	}
 	n := w.node()
@@ -78,9 +79,14 @@ func TestPinWithPrivateEngine(t *testing.T) {
 		{nothing, []string{"./built"}, jobspec.Docker{}, 0},
 		{all, []string{login, build, "./cli"}, private, 2},
 		{all, []string{twoPlatforms}, both, 1},
-		{builder, []string{login, qemu, twoPlatforms}, native, 0},
-		{builder, []string{build + "\nwith: {tags: '${{ steps.a.outputs.tags }}'}"}, native, 0},
-		{builder, []string{build, "./cli\nif: false"}, native, 0},
+		{builder, []string{login, qemu, buildx, twoPlatforms}, native, 0},
+		{builder, []string{build + "\nwith: {push: true, tags: '${{ steps.a.outputs.tags }}'}"}, native, 0},
+		{builder, []string{buildx, build, "./cli\nif: false"}, native, 0},
+		// The driver "docker" leaves the image in the engine, where a Makefile may look for it.
+		{builder, []string{build}, private, 1},
+		{builder, []string{buildx + "\nwith: {driver: docker}", build}, private, 2},
+		{builder, []string{buildx + "\nif: steps.a.outputs.x", build}, private, 2},
+		{builder, []string{build + "\nwith: {push: '${{ steps.a.outputs.push }}'}"}, private, 1},
 		{builder, []string{build, "./cli"}, private, 1},
 		{builder, []string{build + "\nwith: {load: '${{ steps.a.outputs.load }}'}"}, private, 1},
 		{builder, []string{load, twoPlatforms}, both, 1},

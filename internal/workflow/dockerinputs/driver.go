@@ -17,6 +17,19 @@ func (a Action) MayNeedEngine(unknown []string) bool {
 	return a == BuildPush && slices.ContainsFunc(unknown, needsEngine)
 }
 
+// SelectsOwnBuilder reports whether the inputs of SetupBuildx select a builder that keeps its images out of the engine.
+func SelectsOwnBuilder(with expr.Value, unknown []string) bool {
+	in := inputs{with}
+	isKnown := !slices.Contains(unknown, "driver") && !slices.Contains(unknown, "use")
+	return isKnown && in.text("driver") != "docker" && !strings.EqualFold(in.text("use"), "false")
+}
+
+// Pushes reports whether the inputs of BuildPush have "push: true".
+func Pushes(with expr.Value) bool {
+	pushes, _ := inputs{with}.flag("push") // the step reports an invalid value
+	return pushes
+}
+
 // DriverLimit describes the part of the inputs of BuildPush that the builder supports, and the driver "docker" does not.
 // It returns "" if there is none.
 func DriverLimit(with expr.Value) string {

@@ -90,7 +90,7 @@ func whyNoEngine(job *pipeline.Job, refused jobspec.DockerRefusals) string {
 	mayUseHost := job.Workflow != nil && refused.Engine == ""
 
 	switch private := withRetryAdvice(refused.PrivateEngine); {
-	case private != "" && mayUseHost:
+	case private != "" && mayUseHost && !dockerUse(job).PrivateEngine:
 		return private + "; for the host's engine, " + nameCommand
 	case private != "":
 		return private

@@ -37,8 +37,6 @@ func (r *reader) generate(n *yaml.Node) *Generate {
 			switch p, err := ParsePermission(s.text); {
 			case p == sharedDocker:
 				r.errorf(s.at, "generate.allow: %s is a setting of a node; write docker", p)
-			case p.Capability == CapEngine:
-				r.errorf(s.at, "generate.allow: every job of a repository with the grant engine has one; remove this entry")
 			case err != nil && !slices.Contains(generateOptions, s.text):
 				r.errorf(s.at, "generate.allow: %v; other valid entries: %s", err, strings.Join(generateOptions, ", "))
 			}

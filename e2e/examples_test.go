@@ -46,12 +46,12 @@ var (
 // results and step output with examplesGolden. The images are stubs, whose programs print how they were called.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	needs.Docker(t, "debian", "buildah")
+	needs.Docker(t, "debian", "buildah", "engine")
 	hostDir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(hostDir, "datasets", "orders"), 0o755))
 	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
 		"--label", "zone=dmz", "--cpu", "8", "--memory", "16Gi", "--warm", "0", "--default-image", stubImagePrefix + "ubuntu",
-		"--allow", "docker,image-build,volumes=" + hostDir,
+		"--allow", "docker,engine,image-build,volumes=" + hostDir, "--engine-image", privateEngineImage,
 		"--builder-image", builderImage, "--insecure-registry", stubRegistry,
 	}})
 	c := anyNode(t, tc)
@@ -226,6 +226,9 @@ func (x *example) start(t *testing.T, tc *testcluster.Cluster, repoFiles map[str
 	t.Helper()
 	c, ctx := anyNode(t, tc), deadline(t, waitTimeout)
 	r, sha := x.commit(t, c, repoFiles)
+	if strings.Contains(x.title, ", A private engine,") {
+		must(t, c.SetSetting(ctx, r.Name, "capabilities", "engine"))
+	}
 	if strings.Contains(x.file, "environment:") || strings.Contains(x.file, "trigger:") {
 		_, err := c.AddRepo(ctx, api.NewRepo{Name: r.Name, CloneURL: r.URL()})
 		must(t, err)

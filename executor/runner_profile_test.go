@@ -49,7 +49,7 @@ var debianChecks = []profileCheck{
 var sudoChecks = []profileCheck{
 	{`echo "$(id -un) $USER $HOME"; touch a $RUNNER_TEMP/b $RUNNER_TOOL_CACHE/a /opt/a /usr/local/bin/a; cd /root`, "USER USER ~"},
 	{`echo piped | sudo tee /etc/piped; sudo touch b; echo owners $(stat -c %U a b /etc/piped)`, "owners USER root root"},
-	{`sudo sh -c 'echo "$(id -u) $USER $HOME $SUDO_USER $PWD"'`, "0 root /root USER /narwhal/src/work/api"},
+	{`sudo sh -c 'test "$PWD" = "$1" && echo "$(id -u) $USER $HOME $SUDO_USER"' sh "$GITHUB_WORKSPACE"`, "0 root /root USER"},
 	{`A=kept sudo -E B=set sh -c 'echo "$A $B $HOME"'`, "kept set ~"},
 	{`sudo -u nobody -- sh -c 'id -un; sudo true 2>&1 || true'`, "sudo: user 65534 may not use sudo; only the job's own user may"},
 	{`A=1 sudo -s printf '[%s]' 'a b' '' '$A' '; é'; sudo -i pwd`, "[a b][][1][; é]/root"},

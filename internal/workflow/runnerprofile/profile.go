@@ -108,7 +108,7 @@ func createHome(home string) error {
 // workDir is the directory in Home that has the job's directories on GitHub's machine.
 const workDir = "work"
 
-// linkWork makes /home/runner/work/REPO/REPO lead to the workspace, and likewise for the job's other directories.
+// linkWork makes REPO/REPO in workDir lead to the workspace, and likewise for the job's other directories.
 func linkWork(spec *Spec) error {
 	work := filepath.Join(Home, workDir)
 	return errors.Join(

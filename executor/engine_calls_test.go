@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/executor/internal/jobnet"
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -132,10 +135,22 @@ func TestStaleNetworkEndpoints(t *testing.T) {
 	if err := d.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.RemoveNetwork(t.Context()); err == nil || !strings.Contains(err.Error(), "restart the engine") {
-		t.Errorf("RemoveNetwork error = %v, want advice to restart the engine", err)
+	errs := splitErrors(d.RemoveNetwork(t.Context()))
+	if len(errs) != 1 || !errors.Is(errs[0], jobnet.ErrStaleEndpoints) || !strings.Contains(errs[0].Error(), "restart the engine") {
+		t.Errorf("RemoveNetwork errors = %v, want advice to restart the engine", errs)
 	}
-	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
+
+	// The same refusal is another error while a container is on the network.
+	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
+	scope := label.Scope{Cluster: cluster, Node: h.node}
+	nets := jobnet.New(jobnet.Config{API: engineClient(t), Scope: scope, Pool: executor.DefaultPool})
+	if err := nets.RemoveShared(t.Context()); err == nil || errors.Is(err, jobnet.ErrStaleEndpoints) {
+		t.Errorf("removal of a network in use: error = %v, want the engine's refusal", err)
+	}
+	must(t, os.WriteFile(filepath.Join(task.Workspace, "go"), nil, 0o644))
+	expect(t, wait(t, run), fsm.Passed, "", "")
 }
 
 // The events only shorten the wait for a service. Podman sometimes ends their stream.

@@ -26,6 +26,11 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 )
 
+// ErrStaleEndpoints is returned for a network that the engine refuses to remove, because it counts endpoints that no
+// longer exist (moby/moby#42119). Old engines miscount when containers on one network start or exit at the same time.
+// No API call can correct the count.
+var ErrStaleEndpoints = errors.New("no container is on it; restart the engine to reset its endpoint count")
+
 // Config configures Networks.
 type Config struct {
 	API   *client.Client
@@ -260,7 +265,7 @@ func (n *Networks) SweepShared(ctx context.Context, containers []container.Summa
 func (n *Networks) Remove(ctx context.Context, nw network.Summary) error {
 	err := n.cfg.API.NetworkRemove(ctx, nw.ID)
 	if err != nil && n.hasStaleEndpoints(ctx, nw.ID, err) {
-		return fmt.Errorf("remove network: %w, but no container is on it; restart the engine to reset its endpoint count", err)
+		return fmt.Errorf("remove network: %s, but %w", err.Error(), ErrStaleEndpoints)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove network: %w", err)
@@ -269,8 +274,7 @@ func (n *Networks) Remove(ctx context.Context, nw network.Summary) error {
 	return nil
 }
 
-// hasStaleEndpoints reports whether the engine refuses to remove a network because it counts endpoints that no
-// longer exist (moby/moby#42119). No API call can fix that.
+// hasStaleEndpoints reports whether removeErr has the cause that ErrStaleEndpoints describes.
 func (n *Networks) hasStaleEndpoints(ctx context.Context, id string, removeErr error) bool {
 	if !strings.Contains(removeErr.Error(), "has active endpoints") {
 		return false

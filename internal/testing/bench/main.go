@@ -67,6 +67,7 @@ var benchmarks = map[string]benchmark{
 	"pages":      {run: pages},
 	"reuse":      {executor: "docker", run: reuseResults},
 	"workflow":   {executor: "docker", run: workflows},
+	"release":    {run: againstRelease},
 }
 
 func main() {

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/docker/docker/client"
-
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -33,6 +31,17 @@ func workflows(ctx context.Context, native *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
+	if err := b.enableWorkflows(ctx); err != nil {
+		return err
+	}
+	if err := compareRunSteps(ctx, native, b); err != nil {
+		return err
+	}
+	return b.actionOverhead(ctx)
+}
+
+// enableWorkflows lets the cluster run workflows, with the resources and the node of onFirstNode.
+func (b *bench) enableWorkflows(ctx context.Context) error {
 	for name, value := range map[string]string{
 		"workflows": "true", "actions-node-image": nodeImage, "allow-actions": "actions/checkout",
 		"runs-on": "ubuntu-* image=" + image + " cpu=1 memory=128Mi label.node=" + b.cluster.Nodes[0].Name,
@@ -41,44 +50,30 @@ func workflows(ctx context.Context, native *bench) (err error) {
 			return err
 		}
 	}
-	if err := compareRunSteps(ctx, native, b); err != nil {
-		return err
-	}
-	return b.actionOverhead(ctx)
+	return nil
+}
+
+// tenSteps returns a project whose narwhal.yml has one job of ten steps.
+func (b *bench) tenSteps() map[string]string {
+	return map[string]string{"narwhal.yml": b.onFirstNode() + "steps:\n" + strings.Repeat("  - command: echo step\n", 10)}
+}
+
+// tenWorkflowSteps returns the job of tenSteps as a workflow.
+func (b *bench) tenWorkflowSteps() map[string]string {
+	return map[string]string{workflowPath: workflowHeader + strings.Repeat("      - run: echo step\n", 10)}
 }
 
 // compareRunSteps times a job with a checkout and ten steps, from acceptance until the build has passed. The two
 // clusters alternate.
 func compareRunSteps(ctx context.Context, native, workflow *bench) error {
-	const steps, unmeasured = 10, 2 // the first rounds create mirrors, connections and networks
-	n := envInt("N", 40)
-	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
+	took, err := timeInTurn(ctx, [2]*bench{native, workflow}, [2]map[string]string{native.tenSteps(), workflow.tenWorkflowSteps()})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = docker.Close() }()
-	files := map[*bench]map[string]string{
-		native:   {"narwhal.yml": native.onFirstNode() + "steps:\n" + strings.Repeat("  - command: echo step\n", steps)},
-		workflow: {workflowPath: workflowHeader + strings.Repeat("      - run: echo step\n", steps)},
-	}
-	took := make(map[*bench][]float64)
-	logf("running %d jobs of each kind, alternating", n)
-	for i := range n + unmeasured {
-		for _, b := range []*bench{native, workflow} {
-			elapsed, err := b.timeCommit(ctx, fmt.Sprintf("steps-%d", i), files[b])
-			if err != nil {
-				return err
-			}
-			took[b] = append(took[b], milliseconds(elapsed))
-			if err := b.waitIdle(ctx, docker, 1); err != nil {
-				return err
-			}
-		}
-	}
-	base, got := percentile(took[native][unmeasured:], 50), percentile(took[workflow][unmeasured:], 50)
-	printMetric("native_p50_ms", base)
-	printMetric("workflow_p50_ms", got)
-	printMetric("ratio", got/base)
+
+	printMetric("native_p50_ms", took[0])
+	printMetric("workflow_p50_ms", took[1])
+	printMetric("ratio", took[1]/took[0])
 	return nil
 }
 

@@ -27,7 +27,7 @@ var mayImport = map[string]string{
 		internal/job/imagebuild internal/job/statustext internal/job/sudo internal/lib/stage internal/lib/textfile
 		internal/lib/tlstrust internal/node internal/node/acme internal/node/autoscale internal/node/https internal/settings
 		internal/worker internal/worker/remote joblog link pipeline replica runner supervise trace
-		cmd/narwhal/internal/durationflag internal/workflow/runnertools internal/job/engine`,
+		cmd/narwhal/internal/durationflag internal/workflow/runnertools internal/workflow/runnerprofile internal/job/engine`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source

@@ -1,6 +1,7 @@
 package executor_test
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -71,17 +72,13 @@ func TestRunnerProfile(t *testing.T) {
 	needs.Docker(t, "debian")
 	h := newDocker(t)
 	for _, image := range []string{busybox, profileImage} {
-		for user, home := range map[string]string{"root": "/root", "runner": "/home/runner"} {
+		for _, user := range []string{"root", "runner"} {
 			t.Run(image+"/"+user, func(t *testing.T) {
 				checks, updates := slices.Concat(profileChecks, sudoChecks), 0
 				if image == profileImage {
 					checks, updates = append(checks, debianChecks...), 1
 				}
-				var steps, lines []string
-				for _, check := range checks {
-					steps = append(steps, check.script)
-					lines = append(lines, strings.NewReplacer("~", home, "USER", user).Replace(check.want))
-				}
+				steps, lines := expandChecks(checks, user)
 
 				task := h.workflowTask(t, steps...)
 				task.Work.Spec.Image, task.Work.Spec.Workflow.AsRunner = image, user == "runner"
@@ -97,19 +94,46 @@ func TestRunnerProfile(t *testing.T) {
 	}
 }
 
-func TestRunnerUserInWarmContainer(t *testing.T) {
+// TestRunnerProfileInWarmContainer checks that a warm container gives both users the profile of a new one. For root, most
+// of it is older than the job.
+func TestRunnerProfileInWarmContainer(t *testing.T) {
 	t.Parallel()
+	needs.Root(t)
 	h := newPrimedWarm(t, nil)
-	h.expectLines(t, h.workflowTask(t, "true"))
+	for _, user := range []string{"root", "runner"} {
+		checks := append(slices.Clone(profileChecks),
+			profileCheck{`echo "$(id -un) $(sudo id -un) $(stat -c %U ~/.cache/ /home/runner/work)" | xargs`, "USER root USER USER"})
+		steps, lines := expandChecks(checks, user)
 
-	task := h.workflowTask(t, `echo "$(id -un) $(sudo id -un)"`)
-	task.Work.Spec.Workflow.AsRunner = true
-	if err := os.RemoveAll(task.Dir); err != nil {
-		t.Fatal(err)
+		h.warm = false
+		first := h.workflowTask(t, "true")
+		first.Work.Spec.Workflow.AsRunner = user == "runner"
+		h.expectLines(t, first)
+
+		task := h.workflowTask(t, steps...)
+		task.Work.Spec.Workflow.AsRunner = user == "runner"
+		must(t, os.RemoveAll(task.Dir))
+		t.Cleanup(h.prepare(t, task))
+		waiting, err := engineClient(t).ContainerInspect(t.Context(), slotContainer(t, task))
+		must(t, err)
+		_, err = os.Stat(fmt.Sprintf("/proc/%d/root/etc/pip.conf", waiting.State.Pid))
+		if isPreset := err == nil; isPreset != (user == "root") {
+			t.Errorf("%s: the waiting container has the profile: %v (%v)", user, isPreset, err)
+		}
+
+		h.warm = true
+		h.expectLines(t, task, lines...)
 	}
-	t.Cleanup(h.prepare(t, task))
-	h.warm = true
-	h.expectLines(t, task, "runner root")
+}
+
+// expandChecks returns the steps of checks, and the lines that they print for a user.
+func expandChecks(checks []profileCheck, user string) (steps, lines []string) {
+	home := map[string]string{"root": "/root", "runner": "/home/runner"}[user]
+	for _, check := range checks {
+		steps = append(steps, check.script)
+		lines = append(lines, strings.NewReplacer("~", home, "USER", user).Replace(check.want))
+	}
+	return steps, lines
 }
 
 func TestRunnerUserAvoidsTheImagesIDs(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/toolcache"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -94,7 +95,7 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	key.Image = cmp.Or(images[key.Image].withPackages, key.Image)
 	job := &pipeline.Job{Image: key.Image, Resources: t.Work.Spec.Resources, CPUBurst: t.Work.Spec.CPUBurst}
 	if key.Workflow {
-		job.Workflow = new(jobspec.Spec)
+		job.Workflow = &jobspec.Spec{AsRunner: key.AsRunner}
 	}
 	if key.Container {
 		job.Container = new(pipeline.Container)
@@ -203,6 +204,9 @@ func (d *Docker) warmSpec(t Task, s *warmpool.Slot) containerSpec {
 		spec.mounts = append(spec.mounts, readOnlyBind(filepath.Join(t.Dir, slotMirrors), s.Key.Mirrors))
 	}
 	spec.config.Entrypoint = d.superviseCommand(waitFlag, containerJobDir)
+	if replacesRunner(t.Work.Spec) && !s.Key.AsRunner {
+		spec.config.Entrypoint = d.superviseCommand(waitFlag, "--runner-profile", toolcache.StandardDir, containerJobDir)
+	}
 	return spec
 }
 

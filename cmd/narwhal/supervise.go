@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/sudo"
+	"github.com/codepr/narwhal/internal/workflow/runnerprofile"
 	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -25,6 +26,7 @@ func superviseCommand() *cobra.Command {
 	var (
 		satellite string
 		tool      string
+		toolCache string
 		warm      bool
 		guard     bool
 		builder   bool
@@ -100,6 +102,9 @@ func superviseCommand() *cobra.Command {
 			case shell:
 				code = supervise.ShellMain(cmd.Context(), args[0], os.Environ())
 			case warm:
+				if toolCache != "" {
+					runnerprofile.Preset(os.Getenv("HOME"), toolCache)
+				}
 				code = supervise.Await(cmd.Context(), args[0], os.Environ())
 			default:
 				code = supervise.Main(cmd.Context(), args[0], os.Environ())
@@ -117,6 +122,8 @@ func superviseCommand() *cobra.Command {
 		"kill the job described on standard input when the input closes or the node's lease expires")
 	cmd.Flags().BoolVar(&warm, "warm", false,
 		"run as a pre-warmed container: wait for the start signal, then read the secrets")
+	cmd.Flags().StringVar(&toolCache, "runner-profile", "",
+		"with --warm, first apply the settings of GitHub's runners, with the tool cache in this `directory`")
 	cmd.Flags().BoolVar(&shell, "shell", false,
 		"serve a shell session on standard input and output; an empty DIR uses the current environment")
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")

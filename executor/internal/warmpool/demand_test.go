@@ -2,11 +2,13 @@ package warmpool
 
 import (
 	"fmt"
+	"log/slog"
 	"maps"
 	"testing"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -96,5 +98,21 @@ func TestWarmHistoryIsBounded(t *testing.T) {
 	}
 	if _, oldest := p.uses[Key{Image: "0"}]; oldest || len(p.uses) != maxKeys {
 		t.Errorf("%d keys; the oldest is kept: %v", len(p.uses), oldest)
+	}
+}
+
+func TestHistoryKeepsEveryPartOfAKey(t *testing.T) {
+	t.Parallel()
+	cfg := Config{PerKey: 1, HistoryDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	job := &pipeline.Job{Image: "debian", Workflow: &jobspec.Spec{AsRunner: true}, Container: new(pipeline.Container)}
+	key := Key{Image: "debian", Objects: "/objects", Mirrors: "/mirrors", Workflow: true, Container: true, AsRunner: true, Engine: true}
+	before := New(cfg)
+	before.countUse(Use{Key: key, Job: job}, time.Now())
+	before.saveHistory()
+
+	after := New(cfg)
+	after.loadHistory()
+	if _, found := after.uses[key]; !found || len(after.uses) != 1 {
+		t.Errorf("keys after a restart = %+v, want %+v", after.uses, key)
 	}
 }

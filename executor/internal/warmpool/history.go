@@ -26,6 +26,7 @@ type historyEntry struct {
 	Job     *pipeline.Job `json:"job"` // only the limits, and the fields that KeyOf reads
 	Objects string        `json:"objects,omitempty"`
 	Mirrors string        `json:"mirrors,omitempty"`
+	Engine  bool          `json:"engine,omitempty"`
 	At      time.Time     `json:"at"`
 	Jobs    int           `json:"jobs"`
 }
@@ -33,9 +34,17 @@ type historyEntry struct {
 // Resume reads the history of an earlier process and starts the pool's loop. It must be called before the first
 // RecordUse.
 func (p *Pool) Resume(ctx context.Context) {
-	if p.cfg.PerKey == 0 || p.cfg.HistoryDir == "" {
+	if p.cfg.PerKey == 0 || p.cfg.HistoryDir == "" || !p.loadHistory() {
 		return
 	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.start(ctx)
+}
+
+// loadHistory adds the stored uses to the pool. It reports whether there is a history.
+func (p *Pool) loadHistory() bool {
 	var entries []historyEntry
 	data, err := os.ReadFile(filepath.Join(p.cfg.HistoryDir, historyFile))
 	if err == nil {
@@ -45,18 +54,20 @@ func (p *Pool) Resume(ctx context.Context) {
 		if !errors.Is(err, fs.ErrNotExist) {
 			p.cfg.Log.Warn("cannot read the history of warm containers; starting a new one", "error", err)
 		}
-		return
+		return false
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, e := range entries {
 		if e.Job != nil {
 			key := KeyOf(e.Job)
 			key.Objects, key.Mirrors = e.Objects, e.Mirrors
+			key.Engine = e.Engine
 			p.uses[key] = usage{at: e.At, job: e.Job, jobs: e.Jobs}
 		}
 	}
-	p.start(ctx)
+	return true
 }
 
 // saveHistory stores the pool's uses if they have changed.
@@ -84,7 +95,7 @@ func (p *Pool) takeHistory() (entries []historyEntry, changed bool) {
 	p.unsaved = false
 	for key, u := range p.uses {
 		entries = append(entries,
-			historyEntry{Job: u.job, Objects: key.Objects, Mirrors: key.Mirrors, At: u.at, Jobs: u.jobs})
+			historyEntry{Job: u.job, Objects: key.Objects, Mirrors: key.Mirrors, Engine: key.Engine, At: u.at, Jobs: u.jobs})
 	}
 	return entries, true
 }

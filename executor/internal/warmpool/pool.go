@@ -77,13 +77,18 @@ type Key struct {
 	// Workflow is set for a workflow's job, which has other capabilities. Container is set if it also has "container",
 	// which decides its user.
 	Workflow, Container bool
+	// AsRunner is set for a workflow's job whose steps run as the user runner, which has another home directory.
+	AsRunner bool
 	// Engine is set for a job with a private engine, which has more volumes.
 	Engine bool
 }
 
-// KeyOf returns a job's key, without Objects and Mirrors.
+// KeyOf returns a job's key, without Objects, Mirrors and Engine.
 func KeyOf(job *pipeline.Job) Key {
-	return Key{Image: job.Image, Workflow: job.Workflow != nil, Container: job.Workflow != nil && job.Container != nil}
+	if job.Workflow == nil {
+		return Key{Image: job.Image}
+	}
+	return Key{Image: job.Image, Workflow: true, Container: job.Container != nil, AsRunner: job.Workflow.AsRunner}
 }
 
 const (

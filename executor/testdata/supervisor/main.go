@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/sudo"
+	"github.com/codepr/narwhal/internal/workflow/runnerprofile"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -28,6 +29,9 @@ func main() {
 		exitWith(executor.Guard(ctx, os.Stdin))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--warm":
 		os.Exit(supervise.Await(ctx, args[2], os.Environ()))
+	case len(args) == 5 && args[0] == "supervise" && args[1] == "--warm" && args[2] == "--runner-profile":
+		runnerprofile.Preset(os.Getenv("HOME"), args[3])
+		os.Exit(supervise.Await(ctx, args[4], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--idle":
 		<-ctx.Done()
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--chown":

@@ -42,13 +42,24 @@ var homeDirs = []string{".cache", ".config", ".local", ".local/bin"}
 // Apply sets up this container, and sets the limits of this process for its children. It needs root. home is the
 // steps' HOME. After an error, the other parts are still applied.
 func (spec *Spec) Apply(home string) error {
-	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), linkWork(spec))
-	for _, dir := range []string{localBin, spec.ToolCache} {
-		err = errors.Join(err, os.MkdirAll(dir, 0o755))
-	}
-
+	err := errors.Join(applyCommon(home, spec.ToolCache), linkWork(spec))
 	if spec.AsRunner {
 		err = errors.Join(err, equipUser(spec))
+	}
+	return err
+}
+
+// Preset applies the parts that all jobs without AsRunner have in common, while a warm container waits for its job.
+// Apply then finds them in place. It repeats a part that has failed, and reports the error. home is the image's HOME.
+func Preset(home, toolCache string) {
+	_ = applyCommon(cmp.Or(home, "/root"), toolCache)
+}
+
+// applyCommon applies the parts that do not depend on the job's directories.
+func applyCommon(home, toolCache string) error {
+	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home))
+	for _, dir := range []string{localBin, toolCache, filepath.Join(Home, workDir)} {
+		err = errors.Join(err, os.MkdirAll(dir, 0o755))
 	}
 	return err
 }

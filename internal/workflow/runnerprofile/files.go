@@ -20,7 +20,12 @@ func create(path, text string, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)) // Chmod overrides the umask
+
+	err := errors.Join(os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)) // Chmod overrides the umask
+	if err != nil {
+		_ = os.Remove(path) // a later call would keep the truncated file
+	}
+	return err
 }
 
 // link creates a symbolic link and its directory. It keeps a file that the image has.

@@ -101,11 +101,11 @@ func TestWarmHistoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestHistoryKeepsEveryPartOfAKey(t *testing.T) {
+func TestHistoryKeepsKeys(t *testing.T) {
 	t.Parallel()
 	cfg := Config{PerKey: 1, HistoryDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	job := &pipeline.Job{Image: "debian", Workflow: &jobspec.Spec{AsRunner: true}, Container: new(pipeline.Container)}
-	key := Key{Image: "debian", Objects: "/objects", Mirrors: "/mirrors", Workflow: true, Container: true, AsRunner: true, Engine: true}
+	job := &pipeline.Job{Image: "debian", Workflow: &jobspec.Spec{AsRunner: true}}
+	key := Key{Image: "debian", Objects: "/objects", Mirrors: "/mirrors", Workflow: true, AsRunner: true, Engine: true}
 	before := New(cfg)
 	before.countUse(Use{Key: key, Job: job}, time.Now())
 	before.saveHistory()
@@ -114,5 +114,15 @@ func TestHistoryKeepsEveryPartOfAKey(t *testing.T) {
 	after.loadHistory()
 	if _, found := after.uses[key]; !found || len(after.uses) != 1 {
 		t.Errorf("keys after a restart = %+v, want %+v", after.uses, key)
+	}
+}
+
+func TestRunnerUserDoesNotSeparateJobsWithContainer(t *testing.T) {
+	t.Parallel()
+	keyOf := func(asRunner bool) Key {
+		return KeyOf(&pipeline.Job{Image: "debian", Workflow: &jobspec.Spec{AsRunner: asRunner}, Container: new(pipeline.Container)})
+	}
+	if with, without := keyOf(true), keyOf(false); with != without {
+		t.Errorf("the keys differ: %+v and %+v", with, without)
 	}
 }

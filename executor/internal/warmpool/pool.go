@@ -85,10 +85,13 @@ type Key struct {
 
 // KeyOf returns a job's key, without Objects, Mirrors and Engine.
 func KeyOf(job *pipeline.Job) Key {
-	if job.Workflow == nil {
+	switch {
+	case job.Workflow == nil:
 		return Key{Image: job.Image}
+	case job.Container != nil:
+		return Key{Image: job.Image, Workflow: true, Container: true}
 	}
-	return Key{Image: job.Image, Workflow: true, Container: job.Container != nil, AsRunner: job.Workflow.AsRunner}
+	return Key{Image: job.Image, Workflow: true, AsRunner: job.Workflow.AsRunner}
 }
 
 const (

@@ -26,6 +26,10 @@ const (
 	maxProblem          = 300 // bytes
 )
 
+// canceledProbeWait is how long a canceled check waits for its probe, which may still write to the data directory. A
+// disk that hangs must not block the shutdown.
+const canceledProbeWait = time.Second
+
 // healthMonitor probes the host. The probe depends on no pipeline and on no other host.
 type healthMonitor struct {
 	probe   func(context.Context) error
@@ -68,6 +72,10 @@ func (h *healthMonitor) check(ctx context.Context) {
 		err = fmt.Errorf("its disk or git did not respond within %s", probeTimeout)
 		defer h.hangs()
 	case <-ctx.Done():
+		select {
+		case <-result:
+		case <-time.After(canceledProbeWait):
+		}
 	}
 
 	if ctx.Err() == nil && !errors.Is(err, context.Canceled) {

@@ -52,6 +52,28 @@ func TestBrokenHostRefusesJobsUntilItsProbePasses(t *testing.T) {
 	}
 }
 
+// A probe writes to the data directory, so a check must not end before it. Only one that hangs is left behind.
+func TestCanceledCheckWaitsForItsProbe(t *testing.T) {
+	for duration, wantEnded := range map[time.Duration]bool{100 * time.Millisecond: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var ended atomic.Bool
+			ctx, cancel := context.WithCancel(t.Context())
+			h := &healthMonitor{probe: func(context.Context) error {
+				cancel()
+				time.Sleep(duration)
+				ended.Store(true)
+				return nil
+			}}
+
+			h.check(ctx)
+			if ended.Load() != wantEnded {
+				t.Errorf("a probe of %s has ended: %t, want %t", duration, ended.Load(), wantEnded)
+			}
+			time.Sleep(2 * duration)
+		})
+	}
+}
+
 // replaceWithFile deletes path, and may create a file there.
 func replaceWithFile(t *testing.T, path string, create bool) {
 	err := os.RemoveAll(path)

@@ -197,8 +197,9 @@ screenshots:
 	go test ./e2e -count=1 -run '^TestScreenshots$$'
 
 bench:
-	@[ -n "$(BENCH)" ] || { echo "usage: make bench BENCH=latency (fresh, bigrepo, compile, throughput, scale, failover, drill, rerun, chaos, heal, starved, idle, nodes, steps, docker, engine, pull, checkout, logs, logcopies, cancel, cache, buildcache, reuse, snapshot, api, pages, history, followers, workflow, release)" >&2; exit 2; }
+	@[ -n "$(BENCH)" ] || { echo "usage: make bench BENCH=latency (fresh, bigrepo, compile, throughput, scale, failover, drill, rerun, chaos, heal, starved, idle, nodes, steps, docker, engine, pull, checkout, logs, logcopies, cancel, cache, buildcache, reuse, snapshot, api, pages, history, followers, workflow, typical, release)" >&2; exit 2; }
 	@[ '$(BENCH)' != engine ] || { scripts/deps.sh registry && scripts/images.sh engine; } >&2
+	@[ '$(BENCH)' != typical ] || { scripts/deps.sh zstd && scripts/images.sh node runner; } >&2
 	@go run ./internal/testing/bench $(BENCH)
 
 clean:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
+# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [runner] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
 #
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
@@ -7,6 +7,7 @@
 #   narwhal/nodejs:test    this machine's node and its libraries, as actions-node-image; built without network access
 #   narwhal/debian:local   a small Debian with git, gcc and make, from apt's mirror
 #   narwhal/buildah:test   the Debian image with buildah, as --builder-image for the tests of image builds
+#   narwhal/runner:test    the Debian image with curl and zstd, for the jobs of BENCH=typical
 #   narwhal/engine:test    Debian 13 from executor/engine.Dockerfile, as --engine-image
 #   narwhal/docker:test    (engine) that image with the docker client, Compose and Buildx, for jobs
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
@@ -143,24 +144,26 @@ debian_image() {
   say "built $image"
 }
 
-# prepare_buildah runs in the container.
-prepare_buildah='
-  apt-get -qq update
-  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install buildah >/dev/null
-  rm -rf /var/cache/apt/* /var/lib/apt/lists/*'
-
-buildah_image() {
+# debian_with IMAGE PACKAGES builds the Debian image with more packages.
+debian_with() {
   debian_image
-  local image=narwhal/buildah:test content proxy=""
-  content=$(echo "$(debian_content) $prepare_buildah" | digest)
+  local image=$1 content proxy="" prepare="
+  apt-get -qq update
+  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install $2 >/dev/null
+  rm -rf /var/cache/apt/* /var/lib/apt/lists/*"
+  content=$(echo "$(debian_content) $prepare" | digest)
   [ "$(label_of "$image")" != "$content" ] || return 0
   eval "$(apt-config shell proxy Acquire::http::Proxy)"
   # The engine may have no NAT; see engine_flags in deps.sh.
   holder=$(http_proxy=${proxy:-${http_proxy:-}} docker create --network host --env http_proxy \
-    narwhal/debian:local sh -euc "$prepare_buildah")
+    narwhal/debian:local sh -euc "$prepare")
   docker start --attach "$holder" >&2 || die "could not install the packages of $image"
   commit "$image" "$content" 'CMD ["/bin/bash"]' 'ENV http_proxy='
 }
+
+buildah_image() { debian_with narwhal/buildah:test buildah; }
+
+runner_image() { debian_with narwhal/runner:test 'curl zstd'; }
 
 # prepare_client runs in the container.
 prepare_client='
@@ -312,7 +315,7 @@ go_image() {
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | node | debian | buildah | engine | toolchain | go | vagrant) "${want}_image" ;;
+    busybox | node | debian | buildah | runner | engine | toolchain | go | vagrant) "${want}_image" ;;
     bookworm | trixie) host_image "$want" ;;
     all)
       busybox_image
@@ -321,6 +324,6 @@ for want in "$@"; do
       toolchain_image
       go_image
       ;;
-    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [runner] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
   esac
 done

@@ -22,6 +22,12 @@ type repoSize struct {
 // cachedRepo returns a bare repository in $NARWHAL_CACHE, and generates it if necessary. Like a repository on a forge,
 // it has one pack with a bitmap.
 func cachedRepo(ctx context.Context, size repoSize) (string, error) {
+	name := fmt.Sprintf("repos/v1-%d-%d-%d.git", size.commits, size.files, size.mib)
+	return cachedDir(name, func(dir string) error { return generateRepo(ctx, dir, size) })
+}
+
+// cachedDir returns a directory in $NARWHAL_CACHE. If it does not exist, generate fills it.
+func cachedDir(name string, generate func(dir string) error) (string, error) {
 	cache := os.Getenv("NARWHAL_CACHE")
 	if cache == "" {
 		user, err := os.UserCacheDir()
@@ -30,7 +36,7 @@ func cachedRepo(ctx context.Context, size repoSize) (string, error) {
 		}
 		cache = filepath.Join(user, "narwhal")
 	}
-	dir := filepath.Join(cache, "repos", fmt.Sprintf("v1-%d-%d-%d.git", size.commits, size.files, size.mib))
+	dir := filepath.Join(cache, name)
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
@@ -43,7 +49,7 @@ func cachedRepo(ctx context.Context, size repoSize) (string, error) {
 		return "", err
 	}
 	defer os.RemoveAll(tmp)
-	if err := generateRepo(ctx, tmp, size); err != nil {
+	if err := generate(tmp); err != nil {
 		return "", err
 	}
 	return dir, os.Rename(tmp, dir)

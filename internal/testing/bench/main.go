@@ -67,6 +67,7 @@ var benchmarks = map[string]benchmark{
 	"pages":      {run: pages},
 	"reuse":      {executor: "docker", run: reuseResults},
 	"workflow":   {executor: "docker", run: workflows},
+	"typical":    {run: withForgeAndExecutor("docker", typical)},
 	"release":    {run: againstRelease},
 }
 

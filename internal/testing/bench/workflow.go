@@ -42,10 +42,15 @@ func workflows(ctx context.Context, native *bench) (err error) {
 
 // enableWorkflows lets the cluster run workflows, with the resources and the node of onFirstNode.
 func (b *bench) enableWorkflows(ctx context.Context) error {
-	for name, value := range map[string]string{
+	return b.setSettings(ctx, map[string]string{
 		"workflows": "true", "actions-node-image": nodeImage, "allow-actions": "actions/checkout",
 		"runs-on": "ubuntu-* image=" + image + " cpu=1 memory=128Mi label.node=" + b.cluster.Nodes[0].Name,
-	} {
+	})
+}
+
+// setSettings changes settings of the cluster.
+func (b *bench) setSettings(ctx context.Context, settings map[string]string) error {
+	for name, value := range settings {
 		if err := b.client.SetSetting(ctx, "", name, value); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -167,8 +168,11 @@ func (d *downloads) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer conn.Close()
 
 	fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n")
-	go func() { _, _ = io.Copy(conn, server) }()
+	var responses sync.WaitGroup
+	responses.Go(func() { _, _ = io.Copy(conn, server) })
 	_, _ = io.Copy(server, conn)
+	_ = server.Close()
+	responses.Wait()
 }
 
 // serveManifest answers the two requests with which setup-go lists the versions of Go.

@@ -183,6 +183,7 @@ var errListFull = errors.New("artifact list is full")
 // archiveLimits limits the reading of archives, which are untrusted because jobs create them.
 var archiveLimits = archive.Limits{}
 
+// fetchArchive opens an archive that has at least the selected artifacts.
 func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) (io.ReadCloser, error) {
 	f, err := h.blobs.Fetch(ctx, list.Artifacts.Archive)
 	if errors.Is(err, ErrNoBlob) && !errors.Is(err, ErrBucket) {
@@ -193,7 +194,36 @@ func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) 
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
-	return f, nil
+
+	parts := list.parts()
+	file, ok := f.(io.ReaderAt)
+	if parts == nil || !ok {
+		return f, nil
+	}
+
+	var sections []io.Reader
+	for _, part := range parts {
+		sections = append(sections, io.NewSectionReader(file, part.Offset, part.Length))
+	}
+	return selectedParts{archive.Part(io.MultiReader(sections...)), f}, nil
+}
+
+// selectedParts is an archive that has only the selected artifacts.
+type selectedParts struct {
+	io.Reader
+	io.Closer
+}
+
+// parts returns the selected artifacts if each has its own part of the archive, and otherwise nil.
+func (l *ArtifactList) parts() (parts []fsm.NamedArtifact) {
+	for _, name := range l.subsets() {
+		named, _ := l.Artifacts.Find(name)
+		if named.Length == 0 {
+			return nil
+		}
+		parts = append(parts, named)
+	}
+	return parts
 }
 
 // openRequested parses a download request and opens its archive. If ok is false, it has written an error response.
@@ -228,8 +258,8 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 	}
 	setDownloadHeaders(w, name+".tar.zst", list.Artifacts.Archive.Size)
 	if list.subsets() != nil {
-		w.Header().Del("Content-Length") // unknown until the files are compressed again
-		if err := archive.Filter(r.Context(), w, f, list.subsets(), archiveLimits); err != nil {
+		w.Header().Del("Content-Length") // it is that of all artifacts
+		if err := writeSubsets(r.Context(), w, f, list.subsets()); err != nil {
 			h.log.Debug("sending artifact archive failed", "job", list.Job, "error", err)
 			panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated archive as complete
 		}
@@ -238,6 +268,16 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 	if _, err := io.Copy(w, f); err != nil {
 		h.log.Debug("sending artifact archive failed", "job", list.Job, "error", err)
 	}
+}
+
+// writeSubsets writes an archive with only some artifacts. f is the result of fetchArchive.
+func writeSubsets(ctx context.Context, w io.Writer, f io.Reader, subsets []string) error {
+	if _, ok := f.(selectedParts); !ok {
+		return archive.Filter(ctx, w, f, subsets, archiveLimits)
+	}
+
+	_, err := io.Copy(w, f)
+	return err
 }
 
 func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {

@@ -51,16 +51,24 @@ func (f *frameWriter) nextFrame() error {
 	if err := f.zstd.Close(); err != nil {
 		return err
 	}
-	if missing := (f.written+ratioThreshold)/defaultRatio - f.out.n; missing > 0 {
-		padding := make([]byte, 8+missing)
-		binary.LittleEndian.PutUint32(padding, skippableMagic)
-		binary.LittleEndian.PutUint32(padding[4:], uint32(missing))
-		if _, err := f.out.Write(padding); err != nil {
-			return err
-		}
+	if err := writePadding(&f.out, (f.written+ratioThreshold)/defaultRatio-f.out.n); err != nil {
+		return err
 	}
 	f.zstd.Reset(&f.out)
 	return nil
+}
+
+// writePadding writes a skippable frame with size bytes of content, if size is positive.
+func writePadding(w io.Writer, size int64) error {
+	if size <= 0 {
+		return nil
+	}
+
+	padding := make([]byte, 8+size)
+	binary.LittleEndian.PutUint32(padding, skippableMagic)
+	binary.LittleEndian.PutUint32(padding[4:], uint32(size))
+	_, err := w.Write(padding)
+	return err
 }
 
 func (f *frameWriter) Close() error { return f.zstd.Close() }

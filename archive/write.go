@@ -11,6 +11,16 @@ import (
 // Write writes an archive with the entries that fill adds. The reader of an entry must have exactly its size. An entry
 // that readers would reject is an error. After any error, the caller must discard the output.
 func Write(w io.Writer, limits Limits, fill func(add func(Entry, io.Reader) error) error) error {
+	if err := writeEntries(w, limits, fill); err != nil {
+		return err
+	}
+
+	_, err := io.WriteString(w, endFrame)
+	return err
+}
+
+// writeEntries is like Write, but omits endFrame.
+func writeEntries(w io.Writer, limits Limits, fill func(add func(Entry, io.Reader) error) error) error {
 	z, err := newFrameWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
@@ -33,5 +43,5 @@ func Write(w io.Writer, limits Limits, fill func(add func(Entry, io.Reader) erro
 	if err != nil {
 		return err
 	}
-	return errors.Join(tw.Close(), z.Close())
+	return errors.Join(tw.Flush(), z.Close())
 }

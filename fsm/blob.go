@@ -47,6 +47,10 @@ type NamedArtifact struct {
 	MediaType string `json:"media_type,omitempty" since:"11"`
 	// Digest is "sha256:HEX" of that file, as the job has reported it.
 	Digest string `json:"digest,omitempty" since:"12" optional:"true"`
+	// Offset and Length locate the part of the archive that has only this upload, for archive.Part. If Length is 0, a
+	// reader must search the whole archive.
+	Offset int64 `json:"offset,omitempty" since:"12" optional:"true"`
+	Length int64 `json:"length,omitempty" since:"12" optional:"true"`
 }
 
 // Find looks up a named artifact.

@@ -1,10 +1,10 @@
 package runner
 
 // A workflow's job uploads and downloads artifacts with actions. Its uploads become the named artifacts of one archive,
-// each in a directory with its name. In narwhal.yml, that archive also has the files of the job's "artifacts".
+// each in a directory with its name, and in a part that can be read by itself. In narwhal.yml, that archive also has
+// the files of the job's "artifacts".
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/codepr/narwhal/archive"
@@ -30,9 +29,7 @@ func listArtifacts(t *executor.Task) error {
 	for _, a := range t.Work.Artifacts {
 		for _, named := range a.Named {
 			if named.ID != 0 { // the others are unpacked before the first step
-				all = append(all, channel.Artifact{
-					ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType, Digest: named.Digest,
-				})
+				all = append(all, describeUpload(named))
 			}
 		}
 	}
@@ -50,19 +47,71 @@ func listArtifacts(t *executor.Task) error {
 	return nil
 }
 
-// fetchArtifact stages the archive that contains an artifact of the assignment.
+func describeUpload(named fsm.NamedArtifact) channel.Artifact {
+	return channel.Artifact{
+		ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType, Digest: named.Digest,
+		Offset: named.Offset, Length: named.Length,
+	}
+}
+
+// fetchArtifact stages an artifact of the assignment.
 func (s *channelServer) fetchArtifact(ctx context.Context, id uint64) (channel.Response, error) {
 	for _, a := range s.task.Work.Artifacts {
-		if !slices.ContainsFunc(a.Named, func(named fsm.NamedArtifact) bool { return named.ID == id }) {
+		i := slices.IndexFunc(a.Named, func(named fsm.NamedArtifact) bool { return named.ID == id })
+		if i < 0 {
 			continue
 		}
-		file, err := s.stageArtifacts(ctx, a.Archive)
+
+		file, err := s.stageArtifact(ctx, a.Archive, describeUpload(a.Named[i]))
 		if errors.Is(err, ErrNoBlob) {
 			break
 		}
 		return channel.Response{Found: true, File: file}, err
 	}
 	return channel.Response{}, nil
+}
+
+// stageArtifact places an archive with only the artifact a in the input directory, and returns its name. The stored
+// archive can also have artifacts that their run has deleted, which a job of another run must not read.
+func (s *channelServer) stageArtifact(ctx context.Context, stored fsm.Blob, a channel.Artifact) (file string, err error) {
+	file = fmt.Sprintf("artifact-%s-%d", filepath.Base(stored.Digest), a.ID)
+	if _, err := os.Lstat(filepath.Join(s.inDir(), file)); err == nil {
+		return file, nil
+	}
+
+	path, err := s.blobs.Path(ctx, stored)
+	if err != nil {
+		return "", err
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer in.Close()
+
+	out, err := os.CreateTemp(s.inDir(), "tmp-")
+	if err != nil {
+		return "", err
+	}
+	defer os.Remove(out.Name())
+
+	if err := errors.Join(copyArtifact(ctx, out, in, a), out.Close()); err != nil {
+		return "", err
+	}
+	return file, channel.Publish(out.Name(), filepath.Join(s.inDir(), file))
+}
+
+// copyArtifact writes an archive with one artifact of a stored archive.
+func copyArtifact(ctx context.Context, out, stored *os.File, a channel.Artifact) error {
+	if a.Length == 0 {
+		return archive.Filter(ctx, out, stored, []string{a.Name}, archive.Limits{})
+	}
+
+	if _, err := stored.Seek(a.Offset, io.SeekStart); err != nil {
+		return err
+	}
+	_, err := io.Copy(out, archive.Part(io.LimitReader(stored, a.Length))) // the kernel copies the part
+	return err
 }
 
 // collectUploads saves the artifacts of a job with actions: the declared ones, and its uploads whatever its result is.
@@ -98,7 +147,7 @@ func (at *archiveTransfer) collectUploads(ctx context.Context, t executor.Task, 
 // errMixedArtifacts is returned while a leader could be of a release that gives dependents no files of such an archive.
 var errMixedArtifacts = errors.New(`a job can both upload with an action and have "artifacts" once all nodes are upgraded`)
 
-// storeUploads merges the archives of the uploads and of the declared artifacts into one, and stores it on two nodes.
+// storeUploads joins the archives of the uploads and of the declared artifacts, and stores the result on two nodes.
 func (at *archiveTransfer) storeUploads(
 	ctx context.Context, t executor.Task, uploads []channel.Artifact, declared []pipeline.NamedArtifact, logf logFunc,
 ) (fsm.Artifacts, error) {
@@ -107,28 +156,25 @@ func (at *archiveTransfer) storeUploads(
 	}
 
 	limit := at.limits.withDefaults().Artifacts
-	merger := &uploadMerger{task: t, remaining: limit, roots: make(map[string]bool)}
+	joiner := newUploadJoiner(t, limit)
+	defer joiner.close()
+	if err := joiner.open(ctx, declared, uploads); err != nil {
+		return fsm.Artifacts{}, err
+	}
+
 	pr, pw := io.Pipe()
-	var merging sync.WaitGroup
-	merging.Go(func() {
-		limits := archive.Limits{Bytes: limit * channel.UnpackedRatio}
-		err := archive.Write(pw, limits, func(add func(archive.Entry, io.Reader) error) error {
-			if err := merger.mergeDeclared(ctx, declared, add); err != nil {
-				return err
-			}
-			return merger.merge(ctx, uploads, add)
-		})
-		pw.CloseWithError(err)
-	})
-	stored := limit + limit/8 // the merged archive can be larger than its parts
-	merged := &io.LimitedReader{R: pr, N: stored + 1}
-	blob, err := at.store(ctx, merged, stored, logf)
+	var joining sync.WaitGroup
+	joining.Go(func() { pw.CloseWithError(joiner.join(ctx, pw)) })
+	stored := limit + limit/8 // the joined archive can be larger than its parts
+	joined := &io.LimitedReader{R: pr, N: stored + 1}
+	blob, err := at.store(ctx, joined, stored, logf)
 	_ = pr.Close() // it cannot fail
-	merging.Wait()
-	if merged.N == 0 {
+	joining.Wait()
+	if joined.N == 0 {
 		err = fmt.Errorf("%w: the archive exceeds the limit of %d bytes", archive.ErrTooLarge, limit)
 	}
-	a := merger.artifacts
+
+	a := joiner.artifacts
 	a.Archive = blob
 	specs := slices.Clone(declared)
 	for _, upload := range uploads {
@@ -139,92 +185,4 @@ func (at *archiveTransfer) storeUploads(
 		a.ExpireIn = expire
 	}
 	return a, err
-}
-
-// uploadMerger validates and counts the uploads while it copies them.
-type uploadMerger struct {
-	task      executor.Task
-	remaining int64 // bytes of archives that the limit still allows
-	artifacts fsm.Artifacts
-	roots     map[string]bool // the first elements of the paths so far
-}
-
-// directoryFor returns the directory of an upload: its name, unless that is in use. An archive with two equal paths
-// could not be unpacked as a whole.
-func (m *uploadMerger) directoryFor(name string) string {
-	for m.roots[name] {
-		name += ".upload"
-	}
-
-	m.roots[name] = true
-	return name
-}
-
-// mergeDeclared copies the files of the job's "artifacts". Each gets a name, by which dependents select them.
-func (m *uploadMerger) mergeDeclared(
-	ctx context.Context, specs []pipeline.NamedArtifact, add func(archive.Entry, io.Reader) error,
-) error {
-	if len(specs) == 0 {
-		return nil
-	}
-	f, err := openOutput(m.task, executor.ArtifactsFile, m.remaining)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-
-	a := &m.artifacts
-	for _, spec := range specs {
-		a.Named = append(a.Named, fsm.NamedArtifact{Name: cmp.Or(spec.Name, channel.DeclaredName)})
-	}
-
-	content := &io.LimitedReader{R: f, N: m.remaining}
-	err = archive.Each(ctx, content, archive.Limits{}, func(e archive.Entry, content io.Reader) error {
-		root, _, _ := strings.Cut(e.Path, "/")
-		m.roots[root] = true
-
-		e.Subsets = cmp.Or(e.Subsets, channel.DeclaredName)
-		countEntry(a, e)
-		return add(e, content)
-	})
-
-	a.Named = slices.DeleteFunc(a.Named, hasNoFiles)
-	m.remaining = content.N
-	return err
-}
-
-func (m *uploadMerger) merge(ctx context.Context, uploads []channel.Artifact, add func(archive.Entry, io.Reader) error) error {
-	for _, upload := range uploads {
-		f, err := openOutput(m.task, upload.File(), m.remaining)
-		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w: the job has deleted the archive of artifact %d", archive.ErrCorrupt, upload.ID)
-		}
-		if err != nil {
-			return err
-		}
-		content := &io.LimitedReader{R: f, N: m.remaining}
-		dir := m.directoryFor(upload.Name)
-		named := fsm.NamedArtifact{Name: upload.Name, ID: upload.ID, MediaType: upload.MediaType, Digest: upload.Digest}
-		err = archive.Each(ctx, content, archive.Limits{}, func(e archive.Entry, content io.Reader) error {
-			if e.Link != "" || !strings.HasPrefix(e.Path, upload.Name+"/") {
-				return fmt.Errorf("%w: it is a link, or outside the artifact's directory", archive.ErrUnsafe)
-			}
-			if !e.Mode.IsDir() {
-				named.Files, named.Bytes = named.Files+1, named.Bytes+e.Size
-			}
-			e.Path = dir + strings.TrimPrefix(e.Path, upload.Name)
-			e.Subsets = upload.Subset()
-			return add(e, content)
-		})
-		if err = errors.Join(err, f.Close()); err != nil {
-			return err
-		}
-		a := &m.artifacts
-		a.Named, a.Files, a.Bytes = append(a.Named, named), a.Files+named.Files, a.Bytes+named.Bytes
-		m.remaining = content.N
-	}
-	return nil
 }

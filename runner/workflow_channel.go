@@ -159,15 +159,6 @@ func (s *channelServer) isStaged(b fsm.Blob) (file string, staged bool) {
 	return file, err == nil && info.Size() == b.Size
 }
 
-// stageArtifacts places a blob in the input directory unless it is there, and returns its name.
-func (s *channelServer) stageArtifacts(ctx context.Context, b fsm.Blob) (file string, err error) {
-	file, staged := s.isStaged(b)
-	if !staged {
-		err = s.stageBlob(ctx, &s.task, b, file)
-	}
-	return file, err
-}
-
 // removeOutput deletes a file in the job's output directory. If that fails, it is deleted with the directory.
 func removeOutput(t executor.Task, name string) {
 	if root, err := os.OpenRoot(t.Dir); err == nil {

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -183,6 +184,7 @@ func (j *channelJob) upload(a channel.Artifact, entries ...archive.Entry) {
 	var out bytes.Buffer
 	err := archive.Write(&out, archive.Limits{}, func(add func(archive.Entry, io.Reader) error) (err error) {
 		for _, e := range entries {
+			e.Subsets = cmp.Or(e.Subsets, a.Subset())
 			content := ""
 			if e.Link == "" {
 				content, e.Size = e.Path, int64(len(e.Path))
@@ -199,16 +201,70 @@ func (j *channelJob) upload(a channel.Artifact, entries ...archive.Entry) {
 	j.fx.write(filepath.Join(j.Out, a.File()), out.String())
 }
 
+func equalWithoutPosition(got, want fsm.NamedArtifact) bool {
+	got.Offset, got.Length = 0, 0
+	return got == want
+}
+
+// fetch returns the paths in the archive that the node stages for an artifact.
+func (j *channelJob) fetch(id uint64) (paths []string) {
+	t := j.fx.t
+	t.Helper()
+	r, err := j.Fetch(t.Context(), id)
+	data, readErr := os.ReadFile(filepath.Join(j.In, r.File))
+	sum, listErr := archive.List(t.Context(), bytes.NewReader(data), archive.Limits{})
+	if err := errors.Join(err, readErr, listErr); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, e := range sum.Entries {
+		paths = append(paths, e.Path)
+	}
+	return paths
+}
+
+func TestDownloadReadsOnlyItsArtifact(t *testing.T) {
+	fx := newArchiveFixture(t)
+	first := fx.channelJob()
+	for i, name := range []string{"a", "b", "c"} {
+		first.upload(channel.Artifact{ID: uint64(i + 1), Name: name}, archive.Entry{Path: name + "/x"})
+	}
+	a := *fx.mustCollect(first.task, fsm.Outcome{Status: fsm.Passed}).Artifacts
+
+	download := func(stored string, a fsm.Artifacts) {
+		j := fx.channelJob()
+		j.task.Work.Artifacts = map[string]fsm.Artifacts{"first": a}
+		defer j.serve()()
+		if got := j.fetch(2); !slices.Equal(got, []string{"b/x"}) {
+			t.Errorf("%s: the job can read %q", stored, got)
+		}
+	}
+
+	released := a
+	released.Named = []fsm.NamedArtifact{{Name: "b", ID: 2}}
+	download("without positions, as by a release", released)
+
+	path, err := fx.blobs.Path(t.Context(), a.Archive)
+	data, readErr := os.ReadFile(path)
+	if err := errors.Join(err, readErr); err != nil {
+		t.Fatal(err)
+	}
+	clear(data[:a.Named[1].Offset])
+	clear(data[a.Named[2].Offset:])
+	fx.write(path, string(data))
+	download("with the other artifacts overwritten", a)
+}
+
 func TestUploadsPassBetweenJobs(t *testing.T) {
 	fx := newArchiveFixture(t)
 	first := fx.channelJob()
-	first.upload(channel.Artifact{ID: 1, Name: "a", Retention: time.Hour, Bytes: 99}, archive.Entry{Path: "a/x", Subsets: "b"})
+	first.upload(channel.Artifact{ID: 1, Name: "a", Retention: time.Hour, Bytes: 99}, archive.Entry{Path: "a/x"})
 	digest := "sha256:" + strings.Repeat("ab", 32)
 	first.upload(channel.Artifact{ID: 2, Name: "a,b", Retention: 2 * time.Hour, Digest: digest}, archive.Entry{Path: "a,b/x"})
 	o := fx.mustCollect(first.task, fsm.Outcome{Status: fsm.Failed})
 	a := o.Artifacts
 	want := []fsm.NamedArtifact{{Name: "a", Files: 1, Bytes: 3, ID: 1}, {Name: "a,b", Files: 1, Bytes: 5, ID: 2, Digest: digest}}
-	if a == nil || !slices.Equal(a.Named, want) || len(a.Archive.Holders) != 2 || a.ExpireAt != fx.now.Add(2*time.Hour) ||
+	if a == nil || !slices.EqualFunc(a.Named, want, equalWithoutPosition) || len(a.Archive.Holders) != 2 || a.ExpireAt != fx.now.Add(2*time.Hour) ||
 		!slices.Equal(o.DeletedArtifacts, []uint64{9}) {
 		t.Fatalf("the outcome is %+v, with the artifacts %+v", o, a)
 	}
@@ -224,18 +280,27 @@ func TestUploadsPassBetweenJobs(t *testing.T) {
 	if r, err := j.Fetch(t.Context(), 3); r.Found || err != nil {
 		t.Errorf("an unknown artifact returned %+v, %v", r, err)
 	}
-	r, err := j.Fetch(t.Context(), 2)
-	data, readErr := os.ReadFile(filepath.Join(j.In, r.File))
-	sum, listErr := archive.List(t.Context(), bytes.NewReader(data), archive.Limits{})
-	if err := errors.Join(err, readErr, listErr); err != nil {
+	if got := j.fetch(2); !slices.Equal(got, []string{"a,b/x"}) {
+		t.Errorf("the job can read %q", got)
+	}
+}
+
+func TestUploadBesideADeclaredDirectoryOfItsName(t *testing.T) {
+	fx := newArchiveFixture(t)
+	first := fx.channelJob()
+	first.task.Work.StateVersion = fsm.StateVersion
+	first.task.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"dist"}}
+	dist := channel.Artifact{ID: 1, Name: "dist"}
+	first.upload(dist, archive.Entry{Path: "dist/app"})
+	if err := os.Link(filepath.Join(first.Out, dist.File()), filepath.Join(first.Out, executor.ArtifactsFile)); err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range sum.Entries {
-		for _, name := range []string{"a", "b", "a,b"} {
-			if e.In([]string{name}) != (e.Path == name+"/x") {
-				t.Errorf("%s has the subsets %q", e.Path, e.Subsets)
-			}
-		}
+
+	j := fx.channelJob()
+	j.task.Work.Artifacts = map[string]fsm.Artifacts{"first": *fx.mustCollect(first.task, fsm.Outcome{Status: fsm.Passed}).Artifacts}
+	defer j.serve()()
+	if got := j.fetch(1); !slices.Equal(got, []string{"dist.upload/app"}) {
+		t.Errorf("the job can read %q", got)
 	}
 }
 
@@ -265,6 +330,7 @@ func TestInvalidUploadsAreAnError(t *testing.T) {
 	valid, file := channel.Artifact{ID: 1, Name: "a"}, archive.Entry{Path: "a/x"}
 	for name, damage := range map[string]func(*channelJob){
 		"another directory": func(j *channelJob) { j.upload(valid, archive.Entry{Path: "b/x"}) },
+		"another artifact":  func(j *channelJob) { j.upload(valid, archive.Entry{Path: "a/x", Subsets: "b"}) },
 		"link":              func(j *channelJob) { j.upload(valid, archive.Entry{Path: "a/x", Mode: fs.ModeSymlink, Link: "y"}) },
 		"name":              func(j *channelJob) { j.upload(channel.Artifact{ID: 1, Name: "~"}, archive.Entry{Path: "~/x"}) },
 		"digest":            func(j *channelJob) { j.upload(channel.Artifact{ID: 1, Name: "a", Digest: "sha256:"}, file) },

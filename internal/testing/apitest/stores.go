@@ -156,8 +156,13 @@ func (b *Blobs) Open(digest string) (io.ReadCloser, int64, error) {
 	if !ok {
 		return nil, 0, api.ErrNoBundle
 	}
-	return io.NopCloser(bytes.NewReader(data)), int64(len(data)), nil
+	return memoryFile{bytes.NewReader(data)}, int64(len(data)), nil
 }
+
+// memoryFile can be read at any offset, like the file of a real blob.
+type memoryFile struct{ *bytes.Reader }
+
+func (memoryFile) Close() error { return nil }
 
 // Delete removes a blob, as an eviction does.
 func (b *Blobs) Delete(digest string) {

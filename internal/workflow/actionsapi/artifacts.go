@@ -47,7 +47,10 @@ func (c *call) uploadsOf(r run, j *fsm.Job) (all []artifact) {
 
 	for _, named := range stored.Named {
 		if named.ID != 0 {
-			a := channel.Artifact{ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType, Digest: named.Digest}
+			a := channel.Artifact{
+				ID: named.ID, Name: named.Name, Bytes: named.Bytes, MediaType: named.MediaType, Digest: named.Digest,
+				Offset: named.Offset, Length: named.Length,
+			}
 			all = append(all, artifact{a, r, stored, c.state.Expired(j.ID, stored, c.now)})
 		}
 	}

@@ -36,6 +36,10 @@ type Artifact struct {
 	Digest string `json:"digest,omitempty"`
 
 	Retention time.Duration `json:"retention,omitempty"` // 0 means the cluster's retention
+
+	// Offset and Length are those of fsm.NamedArtifact. The node ignores them in a Manifest.
+	Offset int64 `json:"offset,omitempty"`
+	Length int64 `json:"length,omitempty"`
 }
 
 // An ID consists of the milliseconds since idEpoch and the low seqBits of the job's number. It is unique in the build

@@ -42,7 +42,7 @@ const (
 	CheckCache Op = "check_cache"
 	// SaveCache stores the request's UploadFile under Key.
 	SaveCache Op = "save_cache"
-	// FetchArtifact stages the archive that contains Artifact.
+	// FetchArtifact stages an archive with only Artifact.
 	FetchArtifact Op = "fetch_artifact"
 	// CallAPI passes API to the leader.
 	CallAPI Op = "call_api"

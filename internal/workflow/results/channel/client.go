@@ -42,7 +42,7 @@ func (c *Client) Lookup(ctx context.Context, r Request) (Response, error) {
 	return c.call(ctx, r, cmp.Or(c.Patience, defaultPatience))
 }
 
-// Fetch asks for the archive that contains an artifact of another job. It waits for a node that is down.
+// Fetch asks for an archive with an artifact of another job. It waits for a node that is down.
 func (c *Client) Fetch(ctx context.Context, artifact uint64) (Response, error) {
 	return c.call(ctx, Request{Op: FetchArtifact, Artifact: artifact}, 0)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
@@ -37,6 +38,9 @@ func (r *run) newActionServices() *actionServices {
 			Dir: r.task.runtime().ToolCache, Node: r.node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
 			Printf: r.log.Printf,
 		},
+	}
+	if dir, err := filepath.Abs(r.dir); err == nil && s.tools.DirVaries {
+		s.config.Paths = &results.JobPaths{Dir: dir, Workspace: r.task.Dir, Home: lookupEnv(r.host.env, "HOME")}
 	}
 	if r.reports != nil {
 		s.reports = r.reports

@@ -44,7 +44,7 @@ func (c *cacheService) register(mux *http.ServeMux) {
 
 // restore returns the key and the URL of the matching cache, or empty strings. An unavailable cache is a miss.
 func (c *cacheService) restore(ctx context.Context, name cacheName, restoreKeys []string) (key, url string, err error) {
-	request := channel.Request{Op: channel.RestoreCache, Key: name.Key, Version: name.Version, RestoreKeys: restoreKeys}
+	request := channel.Request{Op: channel.RestoreCache, Key: name.Key, Version: c.Paths.storedVersion(name.Version), RestoreKeys: restoreKeys}
 	if err := request.CheckKeys(); err != nil {
 		return "", "", invalid(err)
 	}
@@ -81,14 +81,14 @@ func (c *cacheService) restore(ctx context.Context, name cacheName, restoreKeys 
 // reserve starts an upload, unless the job's scope has the cache. If the node cannot tell, the upload goes ahead: the
 // index keeps the first cache that is saved under a key.
 func (c *cacheService) reserve(ctx context.Context, name cacheName) (*upload, error) {
-	request := channel.Request{Op: channel.CheckCache, Key: name.Key, Version: name.Version}
+	request := channel.Request{Op: channel.CheckCache, Key: name.Key, Version: c.Paths.storedVersion(name.Version)}
 	if err := request.CheckKeys(); err != nil {
 		return nil, invalid(err)
 	}
 
 	u := &upload{scratch: c.scratch, limit: c.uploadLimit()}
 	if name.isSccache() {
-		_, exists := c.Packs().Has(ctx, name.tool(), name.packedKey())
+		_, exists := c.Packs().Has(ctx, name.tool(), c.packedKey(name))
 		if exists || !c.pending.add(name, u) { // two compilations can have the same result
 			return nil, errCacheExists
 		}
@@ -130,21 +130,29 @@ func (c *cacheService) save(name cacheName, size int64) error {
 	if name.isSccache() {
 		return c.savePacked(name, path, size)
 	}
+	if err := c.Paths.checkPortable(name.Version, path); err != nil {
+		return c.reject(name, path, err)
+	}
 
-	err = c.Node.Save(channel.Request{Key: name.Key, Version: name.Version}, path)
+	err = c.Node.Save(channel.Request{Key: name.Key, Version: c.Paths.storedVersion(name.Version)}, path)
 	switch {
 	case errors.Is(err, channel.ErrTooManyCaches):
 		if err := c.savePacked(name, path, size); err != nil {
 			return err
 		}
 	case err != nil:
-		remove(path)
-		c.Warnf("cache %s was not saved: %v", name.Key, err)
-		return invalid(err)
+		return c.reject(name, path, err)
 	}
 
 	c.saved.put(name, true)
 	return nil
+}
+
+// reject deletes the assembled cache at path, and reports why it was not saved.
+func (c *cacheService) reject(name cacheName, path string, err error) error {
+	remove(path)
+	c.Warnf("cache %s was not saved: %v", name.Key, err)
+	return invalid(err)
 }
 
 func (c *cacheService) getEntry(ctx context.Context, in *resultspb.CacheQuery) (*resultspb.CacheMatch, error) {

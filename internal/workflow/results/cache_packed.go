@@ -37,16 +37,18 @@ func (n cacheName) tool() string {
 }
 
 // packedKey is unique, because a key has no comma.
-func (n cacheName) packedKey() string { return n.Key + "," + n.Version }
+func (c *cacheService) packedKey(name cacheName) string {
+	return name.Key + "," + c.Paths.storedVersion(name.Version)
+}
 
 // packedURL returns the URL of a packed cache, or "".
 func (c *cacheService) packedURL(ctx context.Context, name cacheName) string {
 	get := func(ctx context.Context) io.ReadCloser {
-		body, _, _ := c.Packs().Get(ctx, name.tool(), name.packedKey())
+		body, _, _ := c.Packs().Get(ctx, name.tool(), c.packedKey(name))
 		return body
 	}
 
-	if size, found := c.Packs().Has(ctx, name.tool(), name.packedKey()); found {
+	if size, found := c.Packs().Has(ctx, name.tool(), c.packedKey(name)); found {
 		return c.blobs.downloadURL(download{size: size, stream: get})
 	}
 
@@ -67,7 +69,7 @@ func (c *cacheService) savePacked(name cacheName, path string, size int64) error
 	defer f.Close()
 
 	body := io.NewSectionReader(f, int64(len(archive.CacheMarker)), size)
-	if err := c.Packs().Put(name.tool(), name.packedKey(), body); err != nil {
+	if err := c.Packs().Put(name.tool(), c.packedKey(name), body); err != nil {
 		return errorf(http.StatusBadRequest, "some caches are not saved: %v", err) // the build cache logs it once
 	}
 	return nil

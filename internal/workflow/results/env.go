@@ -19,6 +19,9 @@ func (s *Server) Env(uses string, getenv func(string) string) []string {
 	if s.hasArtifactClient(uses) && !isAcceptedServer(getenv("GITHUB_SERVER_URL")) {
 		env = append(env, "GITHUB_SERVER_URL=http://narwhal.localhost")
 	}
+	if paths := s.store.Paths; paths != nil {
+		env = append(env, "NODE_OPTIONS="+paths.nodeOptions(getenv("NODE_OPTIONS")))
+	}
 	return append(env, loopback.BypassProxy(getenv)...)
 }
 

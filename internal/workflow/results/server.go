@@ -35,6 +35,8 @@ type Config struct {
 	Seq uint32
 	// CacheLimit is the maximum size of a cache in bytes, and ArtifactsLimit that of all artifacts. 0 means no limit.
 	CacheLimit, ArtifactsLimit int64
+	// Paths is nil if all jobs have the same directories, as in containers.
+	Paths *JobPaths
 	// DeclaredNames has the names of the job's "artifacts", which no upload may have.
 	DeclaredNames []string
 	// ArtifactClients is that field of jobspec.ActionSettings.
@@ -72,6 +74,11 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	store, err := newArtifactStore(cfg, files)
 	if err != nil {
 		return nil, err
+	}
+	if cfg.Paths != nil {
+		if err := cfg.Paths.writeRecorder(); err != nil {
+			return nil, fmt.Errorf("prepare the job's caches: %w", err)
+		}
 	}
 	server, err := loopback.Listen()
 	if err != nil {

@@ -1,10 +1,12 @@
 package commands
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/workflowcmd"
@@ -19,35 +21,96 @@ const (
 )
 
 // matchState is the progress of the problem matchers in one stream.
+//
+// Only the last pattern of a matcher reports a problem, and few lines can match one. All other lines are deferred. They
+// can only start a problem, so the last few of them determine the state.
 type matchState struct {
+	matchers []*matcher
+	endings  *prefilter // for their last patterns
+
+	// deferred is a ring with room for all patterns of the longest matcher but one. Its lines precede the current one.
+	deferred      [][]byte
+	deferredCount int // including the lines that have been overwritten
+
 	// started holds, for each pattern of a matcher but the last, the problem if the previous line matched it.
 	started  map[*matcher][]*problem
 	reported map[string]int // by level
 }
 
-// next applies the job's matchers to a line, and returns the annotation to print after it.
-func (s *matchState) next(j *Job, raw []byte) (annotation workflowcmd.Command, ok bool) {
-	if !j.hasMatchers() || len(raw) > maxMatchedLine {
+// next applies the job's matchers to a line, and returns the annotations to print after it.
+func (s *matchState) next(j *Job, raw []byte) (annotations []workflowcmd.Command) {
+	if current := j.currentMatchers(); !slices.Equal(current, s.matchers) {
+		annotations = s.applyDeferred(j)
+		s.setMatchers(current)
+	}
+
+	if len(s.matchers) == 0 || len(raw) > maxMatchedLine {
 		clear(s.started)
-		return annotation, false
+		s.deferredCount = 0
+		return annotations
 	}
+
+	raw = bytes.TrimSuffix(raw, []byte("\r"))
+	if s.endings.mayMatch(raw) {
+		// A line with control characters may match only until they are applied.
+		if line := ansi.Text(string(raw)); line == string(raw) || s.endings.mayMatch([]byte(line)) {
+			return slices.Concat(annotations, s.applyDeferred(j), s.apply(j, line))
+		}
+	}
+
+	if len(s.deferred) > 0 {
+		slot := &s.deferred[s.deferredCount%len(s.deferred)]
+		*slot = append((*slot)[:0], raw...)
+		s.deferredCount++
+	}
+	return annotations
+}
+
+func (s *matchState) setMatchers(matchers []*matcher) {
 	if s.started == nil {
-		s.started, s.reported = make(map[*matcher][]*problem), make(map[string]int)
+		s.started = make(map[*matcher][]*problem)
+		s.reported = make(map[string]int)
 	}
-	line := ansi.Text(strings.TrimSuffix(string(raw), "\r"))
-	for _, m := range j.currentMatchers() {
+
+	var endings []*nfaNode
+	longest := 1
+	for _, m := range matchers {
+		endings = append(endings, m.ending)
+		longest = max(longest, len(m.Patterns))
+	}
+
+	s.matchers = matchers
+	s.endings = newPrefilter(endings)
+	s.deferred = make([][]byte, longest-1)
+}
+
+// applyDeferred applies the matchers to the deferred lines. It returns only warnings about slow matchers.
+func (s *matchState) applyDeferred(j *Job) (annotations []workflowcmd.Command) {
+	for i := max(s.deferredCount-len(s.deferred), 0); i < s.deferredCount; i++ {
+		annotations = append(annotations, s.apply(j, ansi.Text(string(s.deferred[i%len(s.deferred)])))...)
+	}
+
+	s.deferredCount = 0
+	return annotations
+}
+
+// apply runs the patterns on the text of a line, and returns at most one annotation.
+func (s *matchState) apply(j *Job, line string) []workflowcmd.Command {
+	for _, m := range s.matchers {
 		if m.timedOut.Load() {
 			continue
 		}
+
 		p := s.advance(m, line)
 		if m.timedOut.Load() {
-			return workflowcmd.New("warning", fmt.Sprintf("the problem matcher %q is too slow, and is turned off", m.Owner)), true
+			message := fmt.Sprintf("the problem matcher %q is too slow, and is turned off", m.Owner)
+			return []workflowcmd.Command{workflowcmd.New("warning", message)}
 		}
 		if p != nil {
 			return s.report(j, m, p)
 		}
 	}
-	return annotation, false
+	return nil
 }
 
 // advance applies one matcher to a line, and returns the problem that the line completes, or nil.
@@ -79,18 +142,20 @@ func (s *matchState) advance(m *matcher, line string) *problem {
 	return nil
 }
 
-func (s *matchState) report(j *Job, m *matcher, p *problem) (annotation workflowcmd.Command, ok bool) {
+// report returns the annotation for a problem, or none.
+func (s *matchState) report(j *Job, m *matcher, p *problem) []workflowcmd.Command {
 	level := strings.ToLower(cmp.Or(p.severity, m.Severity, "error"))
 	known := level == "error" || level == "warning" || level == "notice"
 	if !known || strings.TrimSpace(p.message) == "" || s.reported[level] == maxProblems {
-		return annotation, false
+		return nil
 	}
+
 	s.reported[level]++
-	annotation = workflowcmd.New(level, p.message)
+	annotation := workflowcmd.New(level, p.message)
 	if file := j.sourceFile(p.file, cmp.Or(p.fromPath, m.FromPath)); file != "" {
 		annotation = annotation.With("file", file).With("line", p.line).With("col", p.column)
 	}
-	return annotation.With("title", strings.TrimSpace(p.code)), true
+	return []workflowcmd.Command{annotation.With("title", strings.TrimSpace(p.code))}
 }
 
 // sourceFile returns the path of a problem's file in the workspace, or "" if there is no such file. A relative path

@@ -34,6 +34,7 @@ type matcher struct {
 	Patterns []*pattern `json:"pattern"`
 
 	timedOut atomic.Bool
+	ending   *nfaNode // for the last pattern
 }
 
 // pattern matches one line. Its numbers name the groups with the parts of a problem.
@@ -136,7 +137,9 @@ func (m *matcher) compile() (err error) {
 		}
 		p.compiled.MatchTimeout = matchTimeout
 	}
-	return nil
+
+	m.ending, err = newNFA(m.Patterns[len(m.Patterns)-1].Regexp)
+	return err
 }
 
 // problem holds the parts that the patterns of a matcher have found.

@@ -76,32 +76,59 @@ func MaskStream(log Log, addMask func(value string) error) *Stream {
 
 // Write consumes the next chunk of output.
 func (s *Stream) Write(p []byte) {
+	if len(s.line) > 0 && s.job.hasMatchers() { // they need the whole line
+		p = s.writeLine(p)
+	}
+
 	if lines := p[:bytes.LastIndexByte(p, '\n')+1]; s.hasNoCommand(lines) {
-		s.Log.Write(lines)
+		s.writePlain(lines)
 		s.startLine()
 		p = p[len(lines):]
 	}
 
 	for len(p) > 0 {
-		n := s.plainLines(p)
-		if n > 0 {
-			s.Log.Write(p[:n])
+		if n := s.plainLines(p); n > 0 {
+			s.writePlain(p[:n])
 			p = p[n:]
-			continue
+		} else {
+			p = s.writeLine(p)
 		}
-		part, rest, ended := bytes.Cut(p, []byte{'\n'})
-		s.consume(part)
-		if ended {
-			s.endLine("\n")
-		}
-		p = rest
 	}
 }
 
-// hasNoCommand is a quick test that lines end the current line, and need no processing. It holds for most output.
+// writeLine consumes p up to the end of the current line, and returns the rest.
+func (s *Stream) writeLine(p []byte) []byte {
+	part, rest, ended := bytes.Cut(p, []byte{'\n'})
+	s.consume(part)
+	if ended {
+		s.endLine("\n")
+	}
+	return rest
+}
+
+// writePlain writes complete lines without commands to the log, and the annotations of the matchers between them.
+func (s *Stream) writePlain(lines []byte) {
+	if !s.job.hasMatchers() {
+		s.Log.Write(lines)
+		return
+	}
+
+	written, end := 0, 0
+	for line := range bytes.Lines(lines) {
+		end += len(line)
+		for _, annotation := range s.matches.next(s.job, line[:len(line)-1]) {
+			s.Log.Write(lines[written:end])
+			s.println(annotation.String())
+			written = end
+		}
+	}
+	s.Log.Write(lines[written:])
+}
+
+// hasNoCommand is a quick test that lines end the current line, and have no command. It holds for most output.
 func (s *Stream) hasNoCommand(lines []byte) bool {
 	mayBeCommand := len(s.line) > 0 && (s.mode != passing || classify(s.line) == holding)
-	if len(lines) == 0 || mayBeCommand || s.job.hasMatchers() {
+	if len(lines) == 0 || mayBeCommand {
 		return false
 	}
 
@@ -109,9 +136,9 @@ func (s *Stream) hasNoCommand(lines []byte) bool {
 	return !mayEndDelimiter && !bytes.Contains(lines, []byte("::")) && !bytes.Contains(lines, []byte("##["))
 }
 
-// plainLines returns the length of the complete lines at the start of p that need no processing.
+// plainLines returns the length of the complete lines at the start of p that have no command.
 func (s *Stream) plainLines(p []byte) (n int) {
-	if s.mode != undecided || len(s.line) > 0 || s.job.hasMatchers() {
+	if s.mode != undecided || len(s.line) > 0 {
 		return 0
 	}
 	for {
@@ -229,7 +256,7 @@ func (s *Stream) endLine(ending string) {
 	default:
 		s.Log.Write([]byte(hideTracedMask(string(line)) + ending))
 	}
-	if annotation, ok := s.matches.next(s.job, line); ok {
+	for _, annotation := range s.matches.next(s.job, line) {
 		if ending == "" {
 			s.Log.Flush()
 		}

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/actions/allowlist"
 	"github.com/codepr/narwhal/internal/workflow/dockerinputs"
@@ -26,9 +24,6 @@ const (
 	maxUses      = 2000 // steps with "uses", counting those of a composite action each time that it is used
 	maxCheckouts = 16   // further checkouts run the real action
 )
-
-// maxLookups is the number of repositories that are resolved at the same time.
-const maxLookups = 8
 
 // Steps describes the steps of a job.
 type Steps struct {
@@ -47,7 +42,8 @@ type Steps struct {
 // Pin resolves the actions that a job's steps use, directly or through composite actions, and chooses its checkouts. If
 // an action cannot be used, it sets the job's Failure. The error is transient.
 //
-// A placeholder never gets a Failure, because its follow-up plan may skip the job.
+// A placeholder never gets a Failure, because its follow-up plan may skip the job. Outside Overlap, the lookups run one
+// after another.
 func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) error {
 	spec := job.StepRuntime()
 	mountsSocket := spec.DockerUse().PrivateEngine
@@ -134,19 +130,6 @@ func (p *pinner) reference(uses jobspec.Uses, text string) reference {
 
 // walk pins the actions of a list of steps.
 func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error {
-	var lookups errgroup.Group
-	lookups.SetLimit(maxLookups)
-	for _, step := range steps {
-		uses, _ := jobspec.ParseUses(step.Uses)
-		_, isHosted := p.hosted(f, &step)
-		if uses.Repo != "" && !isHosted && !jobspec.IsCheckout(step.Uses) && dockerinputs.ActionOf(step.Uses) == "" {
-			lookups.Go(func() error {
-				_, _ = p.resolve(ctx, p.reference(uses, step.Uses), p.server) // pinStep gets the same result
-				return nil
-			})
-		}
-	}
-	_ = lookups.Wait() // always nil
 	outer := f
 	for i := range steps {
 		step := &steps[i]
@@ -238,11 +221,12 @@ func (p *pinner) planCheckout(ctx context.Context, f frame, step *workflow.Step,
 	p.latePath = p.latePath || slices.Contains(unknown, "path")
 	if planned.MayNeedAction && !p.placeholder {
 		ref := p.reference(uses, step.Uses)
-		if v, err := p.resolve(ctx, ref, p.server); err != nil {
-			p.Logf("warning: %s: if the node cannot supply the commit, the step needs git in its image: %v", f.position(step), err)
-		} else {
+		if v, err := p.resolve(ctx, ref, p.server); err == nil {
 			p.add(v.pin(ref))
 			p.spec.NodeJS = true
+		} else if !errors.Is(err, errPostponed) {
+			p.logOnce(fmt.Sprintf("warning: %s: if the node cannot supply the commit, the step needs git in its image: %v",
+				f.position(step), err))
 		}
 	}
 	return true

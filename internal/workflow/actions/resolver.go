@@ -47,6 +47,10 @@ type Resolver struct {
 	workflows []jobspec.Action // the reusable workflows that have been opened
 
 	actions map[string]actionFile // by repository and directory
+
+	postpones bool     // Overlap is collecting lookups
+	postponed []string // their keys in versions
+	logged    []string // the messages of logOnce
 }
 
 // transientError is a failure that another attempt of the plan job may not have.
@@ -117,8 +121,15 @@ func (r *Resolver) resolve(ctx context.Context, ref reference, server string) (v
 		r.mu.Unlock()
 		return version{}, fmt.Errorf("the build uses more than %d versions of actions and workflows", maxVersions)
 	}
+	if r.postpones && r.versions[key] == nil {
+		r.postponed = append(r.postponed, key)
+	}
 	get := once(&r.versions, key, func() (version, error) { return r.findVersion(ctx, ref) })
 	r.mu.Unlock()
+	if slices.Contains(r.postponed, key) {
+		return version{}, errPostponed
+	}
+
 	v, err := get()
 	switch {
 	case err == nil || isPermanent(err):

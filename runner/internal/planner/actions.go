@@ -2,6 +2,7 @@ package planner
 
 import (
 	"context"
+	"io/fs"
 
 	"github.com/codepr/narwhal/internal/workflow/actions"
 	workflows "github.com/codepr/narwhal/internal/workflow/plan"
@@ -46,4 +47,35 @@ func (p *Planner) withActions(ctx context.Context, in workflows.Input) workflows
 		return r.Pin(ctx, job, all)
 	}
 	return in
+}
+
+// cachedTree reads each file and directory once, because Resolver.Overlap repeats a plan.
+type cachedTree struct {
+	tree  pipeline.Tree
+	files map[string][]byte
+	dirs  map[string]map[string]fs.FileMode
+}
+
+func newCachedTree(tree pipeline.Tree) cachedTree {
+	return cachedTree{tree, make(map[string][]byte), make(map[string]map[string]fs.FileMode)}
+}
+
+func (t cachedTree) ReadFile(path string) ([]byte, error) {
+	return readCached(t.files, path, t.tree.ReadFile)
+}
+
+func (t cachedTree) ReadDir(path string) (map[string]fs.FileMode, error) {
+	return readCached(t.dirs, path, t.tree.ReadDir)
+}
+
+func readCached[T any](cache map[string]T, path string, read func(string) (T, error)) (T, error) {
+	if result, ok := cache[path]; ok {
+		return result, nil
+	}
+
+	result, err := read(path)
+	if err == nil {
+		cache[path] = result
+	}
+	return result, err
 }

@@ -3,6 +3,7 @@ package planner
 // This file gives the jobs of narwhal.yml their actions, and the facts that their conditions read.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -45,9 +46,23 @@ func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
 
 // pinActions resolves the actions of the jobs of narwhal.yml that may run. A placeholder gets them too, because they
 // decide its capabilities. merge is the build's merge result, or zero.
-func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge fsm.Merge) error {
-	for i := range plan.Jobs {
-		job := &plan.Jobs[i]
+func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge fsm.Merge) (err error) {
+	unpinned := plan.Jobs
+	p.resolver().Overlap(ctx, func() {
+		plan.Jobs = slices.Clone(unpinned)
+		err = p.pinJobs(ctx, plan.Jobs, merge)
+	})
+	if err == nil {
+		plan.Warnings = append(p.resolver().TakeWarnings(), plan.Warnings...)
+	}
+	return err
+}
+
+// pinJobs replaces the Runtime of the jobs that use actions. After a job's failure it continues, so that Overlap finds
+// all lookups.
+func (p *Planner) pinJobs(ctx context.Context, jobs []pipeline.Job, merge fsm.Merge) (failure error) {
+	for i := range jobs {
+		job := &jobs[i]
 		if job.Runtime == nil || job.Skip != "" {
 			continue
 		}
@@ -62,18 +77,18 @@ func (p *Planner) pinActions(ctx context.Context, plan *pipeline.Pipeline, merge
 		if !slices.ContainsFunc(all.List, func(s workflow.Step) bool { return s.Uses != "" }) {
 			continue
 		}
+		job.Runtime = new(*job.Runtime)
 		work := p.verifiedWork()
 		work.Spec, work.Merge = job, merge
 		own, _ := expr.ParseJSON([]byte(job.Runtime.Contexts)) // package pipeline has encoded it
 		all.Contexts = event.PipelineContexts(&work, p.build, "").Merge(own)
 		all.Tree = p.tree(ctx, withSHA(work.Commit, all.Contexts.Get("github", "sha").String()))
 		if err := p.resolver().Pin(ctx, job, all); err != nil {
-			return err
+			return cmp.Or(failure, err)
 		}
 		if job.Runtime.Failure != "" {
-			return errors.New(job.Runtime.Failure)
+			failure = cmp.Or(failure, errors.New(job.Runtime.Failure))
 		}
 	}
-	plan.Warnings = append(p.resolver().TakeWarnings(), plan.Warnings...)
-	return nil
+	return failure
 }

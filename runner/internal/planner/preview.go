@@ -86,7 +86,13 @@ func (p *Planner) previewBuild(ctx context.Context, b *preview.Build) preview.Pl
 
 	input := p.workflowInput(ctx, fsm.Merge{}, pipelineNames(own.Jobs))
 	input.Preview = &workflows.Preview{Files: b.Workflows, Notes: result.Notes}
-	found, err := workflows.Workflows(input)
+
+	var found workflows.Result
+	var err error
+	p.resolver().Overlap(ctx, func() {
+		clear(result.Notes)
+		found, err = workflows.Workflows(input)
+	})
 	report(err)
 
 	plan, err := combine(own, found.Pipeline)

@@ -88,7 +88,7 @@ func (p *Planner) planParts(ctx context.Context) (all parts, err error) {
 	} else if text != nil { // the build gets it only with the plan
 		input.Work.Commit.Message, input.Work.Commit.Author = text.Message, text.Author
 	}
-	all.found, err = workflows.Workflows(input)
+	p.resolver().Overlap(ctx, func() { all.found, err = workflows.Workflows(input) })
 	switch {
 	case err != nil:
 	case len(all.found.Jobs) == 0 && !needsMerge(all.own.Jobs):
@@ -202,7 +202,7 @@ func (p *Planner) workflowInput(ctx context.Context, merge fsm.Merge, reserved [
 		return paths, nil
 	})
 	return p.withActions(ctx, workflows.Input{
-		Work: &work, Build: p.build, Tree: p.tree(ctx, from), Reserved: reserved,
+		Work: &work, Build: p.build, Tree: newCachedTree(p.tree(ctx, from)), Reserved: reserved,
 		Changed: func() ([]string, bool, error) {
 			paths, err := changed()
 			return paths, known, err
@@ -215,7 +215,11 @@ func (p *Planner) planWorkflowFollowUp(ctx context.Context) fsm.Outcome {
 	if err := p.ensureMerge(ctx); err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
-	plan, err := workflows.FollowUp(p.workflowInput(ctx, p.work.Merge, nil))
+
+	var plan pipeline.Pipeline
+	var err error
+	input := p.workflowInput(ctx, p.work.Merge, nil)
+	p.resolver().Overlap(ctx, func() { plan, err = workflows.FollowUp(input) })
 	if err == nil {
 		p.actions.Finish(&plan)
 		plan.Warnings = firstWarnings(plan.Warnings)

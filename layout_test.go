@@ -121,7 +121,7 @@ var mayImport = map[string]string{
 	"heads":                  "fsm internal/forge internal/lib/backoff internal/settings",
 	"internal/node/latepush": "agent fsm heads",
 	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/outline internal/job/statustext internal/lib/backoff
-		internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
+		internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
 	"internal/forge":            "fsm internal/job/failedstart internal/lib/errmark internal/lib/backoff internal/forge/activity internal/forge/health internal/lib/tlstrust",
 	"internal/origin":           "fsm",

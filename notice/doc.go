@@ -4,7 +4,7 @@
 // This package builds the statuses and messages (forge.go, check_run.go, comment.go, webhook.go) and classifies the
 // responses (response.go). Package forge calls the forges' APIs. Package fsm decides which target gets which
 // notification and when to back off, so a new leader continues where the old one stopped. window.go limits the
-// concurrent requests, and priority.go orders them.
+// concurrent requests, priority.go orders them, and pace.go keeps them within GitHub's limit.
 //
 // Invariants:
 //

@@ -2,13 +2,9 @@ package notice
 
 import (
 	"fmt"
-	"io"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,7 +30,7 @@ func (fx *fixture) startApp() (f *forgetest.Forge, cloneURL string) {
 }
 
 func TestRequiredChecksAreSentFirst(t *testing.T) {
-	const jobs = githubJobStatuses + 5
+	const jobs = resultLimit + 4
 	fx := newFixture(t)
 	f, cloneURL := fx.startApp()
 	f.Commit(t, "acme/api", "main", map[string]string{"a": "1"})
@@ -48,47 +44,16 @@ func TestRequiredChecksAreSentFirst(t *testing.T) {
 		fx.runJob(seq+1, fsm.Passed)
 	}
 
-	// Once the rules are known, the time allows two more statuses.
-	start := time.Now()
-	var elapsed atomic.Int64
-	log, stored := logSignal("stored the required checks")
 	nt := fx.notifier()
-	nt.cfg.Log = log
-	nt.pace = newPace(func() time.Time { return start.Add(time.Duration(elapsed.Load())) })
+	nt.pace.isHosted = func(*fsm.NotificationTarget) bool { return true }
+	start := time.Now()
+	nt.pace.now = func() time.Time { return start } // the other results wait for good
 	fx.start(nt)
 
-	waiting := func(n int) func(*fsm.State) bool {
-		return func(s *fsm.State) bool { return firstTarget(s).Waiting == n }
-	}
-	fx.waitFor("the first statuses are delivered", waiting(5))
-	select {
-	case <-stored:
-	case <-time.After(testTimeout):
-		t.Fatal("the rules are not read")
-	}
-	if f.MergeRefusal("acme/api", head) == nil {
-		t.Fatal("the required checks did not have to wait")
-	}
-
-	elapsed.Store(int64(5 * time.Minute / (2 * githubJobStatuses)))
-	nt.release(lane{})
-	fx.waitFor("two more are delivered", waiting(3))
+	fx.waitFor("the required checks are delivered", func(s *fsm.State) bool { return firstTarget(s).Waiting == 3 })
 	if err := f.MergeRefusal("acme/api", head); err != nil {
 		t.Error(err)
 	}
-}
-
-// logSignal returns a logger, and a channel that is closed when it has logged a message.
-func logSignal(message string) (*slog.Logger, <-chan struct{}) {
-	logged := make(chan struct{})
-	signal := sync.OnceFunc(func() { close(logged) })
-	watch := func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.MessageKey && a.Value.String() == message {
-			signal()
-		}
-		return a
-	}
-	return slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: watch})), logged
 }
 
 func TestSecondaryRateLimitDelaysOneInstallation(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/job/statustext"
-	"github.com/codepr/narwhal/internal/lib/ratelimit"
 )
 
 // maxStatusName is the forges' limit for the name of a status, in characters.
@@ -74,21 +73,4 @@ func describeJob(j *fsm.JobStatus) string {
 		return fmt.Sprintf("build %d, %s: %s", j.Job.Build, j.Workflow, strings.TrimSuffix(text, ": "))
 	}
 	return fmt.Sprintf("build %d: %s", j.Job.Build, strings.TrimSuffix(text, ": "))
-}
-
-// githubJobStatuses is both the burst and the rate per minute of job statuses to GitHub, so a minute has at most
-// twice as many. GitHub allows 80 requests a minute that create content, and the statuses of builds need the rest.
-const githubJobStatuses = 35
-
-func newPace(now func() time.Time) *ratelimit.Limiter {
-	const maxQuotas = 10_000
-	return ratelimit.New(ratelimit.Config{Events: githubJobStatuses, Period: time.Minute, MaxKeys: maxQuotas, Now: now})
-}
-
-// paceDelay returns how long a notification must wait. If it returns 0, the notification counts as sent.
-func (nt *Notifier) paceDelay(target *fsm.NotificationTarget, n *fsm.Notification) time.Duration {
-	if n.Job == nil || target.Kind != fsm.KindGitHub || nt.unchanged(target, n) {
-		return 0
-	}
-	return nt.pace.Take(quotaOf(target, n))
 }

@@ -152,10 +152,11 @@ func (fx *fixture) cloneURL() string {
 }
 
 func TestJobStatusesToGitHubArePaced(t *testing.T) {
-	fx, _ := planWithJobStatuses(t, "github", plainJobs(githubJobStatuses+5)...)
+	fx, _ := planWithJobStatuses(t, "github", plainJobs(3*pendingLimit)...)
 	nt := fx.notifier()
-	now := time.Now()
-	nt.pace = newPace(func() time.Time { return now })
+	now := time.Now().Add(pendingDelay)
+	nt.pace.now = func() time.Time { return now }
+	nt.pace.isHosted = func(*fsm.NotificationTarget) bool { return true }
 	deliver := func() (count int, next time.Duration) {
 		for {
 			s, due, next := nt.claimDue()
@@ -170,7 +171,7 @@ func TestJobStatusesToGitHubArePaced(t *testing.T) {
 	}
 	defer nt.forges.CloseIdleConnections()
 	count, next := deliver()
-	if count != 1+githubJobStatuses || next > 2*time.Second {
+	if count != pendingLimit || next != time.Minute {
 		t.Errorf("%d statuses were sent, and the next is due in %s", count, next)
 	}
 	fx.push(fx.cloneURL(), strings.Repeat("b", 40))
@@ -178,8 +179,8 @@ func TestJobStatusesToGitHubArePaced(t *testing.T) {
 		t.Errorf("%d statuses were sent, want only the new build's", count)
 	}
 	now = now.Add(time.Minute)
-	if count, _ := deliver(); count != 5 {
-		t.Errorf("%d statuses were sent after a minute, want the remaining 5", count)
+	if count, _ := deliver(); count != pendingLimit {
+		t.Errorf("%d statuses were sent after a minute, want %d", count, pendingLimit)
 	}
 }
 

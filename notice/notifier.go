@@ -13,7 +13,6 @@ import (
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/internal/lib/backoff"
-	"github.com/codepr/narwhal/internal/lib/ratelimit"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/settings"
 )
@@ -53,7 +52,6 @@ type Notifier struct {
 	cfg    Config
 	client *http.Client // for webhooks
 	forges *forge.Pool
-	pace   *ratelimit.Limiter // of job statuses, by quotaOf
 	// schedules has the states that the forges show for schedules; see schedule_status.go.
 	schedules *lru.Cache[scheduleSlot, shownStatus]
 	// checks has the unfinished check runs of recent commits; see check_run.go.
@@ -65,8 +63,9 @@ type Notifier struct {
 	mu       sync.Mutex
 	busy     map[lane]bool
 	windows  map[string]*window // by target
-	released chan struct{}      // signaled when a lane is released
+	released chan struct{}      // see wake
 	paced    map[string]bool    // the quotas whose job statuses had to wait in the last claimDue
+	pace     *pace
 	rules    map[branchKey]branchRules
 }
 
@@ -82,7 +81,7 @@ func New(cfg Config) *Notifier {
 	}}
 	nt := &Notifier{
 		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1), forges: forge.NewPool(cfg.Open),
-		pace: newPace(time.Now), schedules: newScheduleStatuses(), checks: newKnownChecks(), windows: make(map[string]*window),
+		pace: newPace(), schedules: newScheduleStatuses(), checks: newKnownChecks(), windows: make(map[string]*window),
 		rules: make(map[branchKey]branchRules),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
@@ -156,7 +155,7 @@ func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time
 			if !nt.windowOf(n.To).admits(inFlight[n.To]) {
 				continue
 			}
-			if wait := nt.paceDelay(target, n); wait > 0 {
+			if wait := nt.paceDelay(s, target, n); wait > 0 {
 				next = min(next, wait)
 				nt.paced[quotaOf(target, n)] = true
 				again = true // another notification can take its place
@@ -176,6 +175,11 @@ func (nt *Notifier) release(key lane) {
 	nt.mu.Lock()
 	delete(nt.busy, key)
 	nt.mu.Unlock()
+	nt.wake()
+}
+
+// wake makes Run look for due notifications.
+func (nt *Notifier) wake() {
 	select {
 	case nt.released <- struct{}{}:
 	default:

@@ -97,8 +97,9 @@ func TestEachInstallationIsPaced(t *testing.T) {
 		}
 		fx.plan(fx.pushTo("other"), plainJobs(1)...)
 
+		time.Sleep(pendingDelay)
 		sent := fx.settleDue(fx.notifier(), delivered)
-		if len(sent) != minWindow+githubJobStatuses+2 || !slices.Contains(sent, "5/job0") {
+		if len(sent) != pendingLimit+2 || !slices.Contains(sent, "5/job0") {
 			t.Errorf("sent %v", sent)
 		}
 	})

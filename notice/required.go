@@ -1,7 +1,7 @@
 package notice
 
-// This file reads the names of GitHub's required checks. They only change the order of job statuses, so they are read
-// once such statuses have to wait, and no status waits for them.
+// This file reads the names of GitHub's required checks. They only change which job statuses wait, so they are read
+// once such statuses have to, and no status waits for them.
 
 import (
 	"cmp"
@@ -100,6 +100,7 @@ func (nt *Notifier) readRules(ctx context.Context, s *fsm.State, keys []branchKe
 		nt.rules[key] = rules
 		nt.mu.Unlock()
 		nt.cfg.Log.Debug("stored the required checks", "branch", key.branch, "checks", len(checks))
+		nt.wake() // they may be sent now
 	}
 }
 

@@ -137,6 +137,22 @@ jobs:
 	items: []string{"warning grant permissions: "},
 	texts: []string{"[ci/tag]"},
 }, {
+	name: "build-cache", ready: true,
+	files: map[string]string{"ci.yml": `on: push
+jobs:
+  go: {runs-on: linux, steps: [{run: "cd api\ngo test ./..."}]}
+  rust: {runs-on: linux, container: rust, env: {RUSTC_WRAPPER: sccache, SCCACHE_GHA_ENABLED: true}, steps: [{run: cargo test}]}
+  web: {runs-on: linux, steps: [{run: npx turbo run build}]}`,
+		"narwhal.yml": `jobs:
+  app: {steps: [{command: ./gradlew build}]}
+  c: {build_cache: [], steps: [{command: make CC="ccache gcc"}]}`},
+	items: []string{"warning setting build-cache: config set build-cache 'go,gradle,turbo'"},
+	texts: []string{"[ci/go app ci/web]", "NARWHAL_GRADLE_INIT"},
+}, {
+	name: "build-cache-declined", ready: true,
+	files:    ciWorkflow("on: push\njobs: {a: {runs-on: linux, steps: [{run: go test ./...}]}}"),
+	settings: map[string]string{"build-cache": "none"},
+}, {
 	name: "obstacles", ready: true,
 	files: ciWorkflow(`on: push
 jobs:

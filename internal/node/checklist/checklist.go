@@ -44,6 +44,7 @@ var checks = []func(*checker){
 	(*checker).checkEngineHosts,
 	(*checker).checkObstacles,
 	(*checker).checkUnreachedJobs,
+	(*checker).checkBuildCache,
 }
 
 // The values of api.ChecklistItem.Kind.

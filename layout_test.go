@@ -154,7 +154,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/steps": `fsm internal/job/credential internal/job/script internal/job/workflowcmd internal/workflow
 		internal/workflow/commands internal/workflow/expr internal/workflow/jobspec joblog/mask pipeline
-		internal/job/engine/enginesocket internal/job/imagebuild internal/workflow/runnerprofile`,
+		internal/job/engine/enginesocket internal/job/imagebuild internal/workflow/runnerprofile internal/workflow/glob`,
 
 	"internal/workflow/runnerprofile": "",
 	"internal/job/sudo":               "",
@@ -212,6 +212,9 @@ var mayImport = map[string]string{
 		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline internal/job/registry`,
 	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
+	"internal/workflow/nativeartifact": `archive internal/workflow/expr internal/workflow/glob internal/workflow/jobspec
+		internal/workflow/results internal/workflow/results/channel internal/workflow/steps`,
+	"internal/workflow/glob": "",
 	"internal/lib/filehole":  "",
 	"internal/lib/filetree":  "",
 	"internal/lib/gitconfig": "",
@@ -272,7 +275,7 @@ var mayImport = map[string]string{
 		internal/workflow/runnerprofile internal/job/sudo
 		internal/workflow/services internal/workflow/steps internal/workflow/toolcache joblog joblog/mask pipeline
 		internal/job/credential internal/identity/tokenserver internal/workflow/expr internal/workflow/runnertools
-		internal/workflow/nativedocker internal/job/loopback internal/job/buildcache
+		internal/workflow/nativeartifact internal/workflow/nativedocker internal/job/loopback internal/job/buildcache
 		internal/job/buildcache/cacheserver internal/job/buildcache/goprog internal/job/buildcache/packstore
 		internal/workflow/apiproxy
 		internal/job/engine/enginesocket internal/job/jobsocket`,

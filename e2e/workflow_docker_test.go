@@ -35,6 +35,7 @@ func TestWorkflowsInDocker(t *testing.T) {
 			"cache":      (*workflowSuite).testCacheAcrossNodes,
 			"fork cache": (*workflowSuite).testForkCache,
 			"tool cache": (*workflowSuite).testToolCache,
+			"artifacts":  (*workflowSuite).testNativeArtifacts,
 		})
 	})
 	t.Run("kill in a composite action", func(t *testing.T) { s.testKillInCompositeAction(t, s.addRepo(t)) })

@@ -42,6 +42,7 @@ func TestWorkflowScenarios(t *testing.T) {
 		"environment":       (*workflowSuite).testEnvironment,
 		"upload":            (*workflowSuite).testUpload,
 		"detected tests":    (*workflowSuite).testDetectedTests,
+		"native artifacts":  (*workflowSuite).testNativeArtifacts,
 		"one fetch":         (*workflowSuite).testActionIsFetchedOnce,
 		"moved tag":         (*workflowSuite).testMovedTag,
 		"action host down":  (*workflowSuite).testActionHostDown,

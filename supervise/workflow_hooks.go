@@ -27,13 +27,16 @@ func (r *run) startWorkflowHooks(ctx context.Context) (hooks steps.Hooks, stop f
 	r.forgeToken.setCheckouts(checkouts)
 	stops = append(stops, func() { r.removeGitCredentials(checkouts) })
 	docker := &nativedocker.Runner{Job: job, Mask: r.maskWithReports}
+	services := r.newActionServices()
 	hooks.Native = func(ctx context.Context, step *steps.NativeStep) (bool, error) {
 		if handled, err := checkouts.Run(ctx, step); handled || err != nil {
 			return handled, err
 		}
+		if handled, err := services.runArtifactStep(ctx, step); handled || err != nil {
+			return handled, err
+		}
 		return docker.Run(ctx, step)
 	}
-	services := r.newActionServices()
 	r.stepContainers.layers = &nativedocker.Layers{
 		Dir: job.Docker.Layers, Node: services.config.Node, Limit: r.task.CacheLimit, Printf: r.log.Printf,
 	}

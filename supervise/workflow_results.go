@@ -9,9 +9,11 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/reportfinder"
+	"github.com/codepr/narwhal/internal/workflow/nativeartifact"
 	"github.com/codepr/narwhal/internal/workflow/nativedocker"
 	"github.com/codepr/narwhal/internal/workflow/results"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/internal/workflow/toolcache"
 )
 
@@ -84,6 +86,22 @@ func (s *actionServices) beforeAction(
 		extra = append(extra, changed...)
 	}
 	return extra, after, nil
+}
+
+// runArtifactStep is steps.Hooks.Native for upload-artifact and download-artifact.
+func (s *actionServices) runArtifactStep(ctx context.Context, step *steps.NativeStep) (handled bool, err error) {
+	if !nativeartifact.Knows(step.Uses) {
+		return false, nil
+	}
+
+	server, err := s.start(ctx)
+	if err != nil {
+		return false, err
+	}
+	if s.reports != nil && reportfinder.Restores(step.Uses) {
+		defer s.reports.Restoring()()
+	}
+	return nativeartifact.Run(ctx, server, step)
 }
 
 func (s *actionServices) start(ctx context.Context) (server *results.Server, err error) {

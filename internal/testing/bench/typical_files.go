@@ -153,8 +153,13 @@ func (t *typicalBench) passArtifact(ctx context.Context) error {
 		s.add(key+"_save_ms", second.AssignedAt.Sub(created))
 		return err
 	}
+	workflowText := artifactWorkflowText
+	if os.Getenv("CLIENT") != "" { // narwhal performs only releases itself
+		workflowText = strings.ReplaceAll(workflowText, "@v4", "@main")
+	}
+
 	s, err := t.measure("artifact", func(s samples) error {
-		if err := run(s, "artifact", workflow, workflowPath, artifactWorkflowText); err != nil {
+		if err := run(s, "artifact", workflow, workflowPath, workflowText); err != nil {
 			return err
 		}
 		return run(s, "artifact_key", native, "narwhal.yml", artifactPipelineText)

@@ -56,14 +56,34 @@ func (s *artifactStore) list(name string) []channel.Artifact {
 	return all
 }
 
+// newest returns the newest artifact of each name in a result of list, newest first. GitHub rejects a name that a
+// parallel job has used, but a job here does not see the artifacts of jobs that are still running. The conflict is
+// therefore reported when it has an effect.
+func (s *artifactStore) newest(all []channel.Artifact) (kept []channel.Artifact) {
+	listed := make(map[string]bool)
+	for _, a := range slices.Backward(all) {
+		if listed[a.Name] {
+			s.Warnf("parallel jobs have uploaded artifacts named %s, and only the last one is used; give each its own name", a.Name)
+			continue
+		}
+
+		listed[a.Name] = true
+		kept = append(kept, a)
+	}
+	return kept
+}
+
 // addFile adds a file or a directory to an artifact. Its path is relative to the artifact.
-type addFile func(archive.Entry, io.Reader) error
+type addFile = func(archive.Entry, io.Reader) error
 
 // save stores an artifact with the files that fill adds, and returns its ID. It replaces the job's own artifact of
 // that name.
 func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint64, error) {
 	path, size, err := s.scratch.write(func(w io.Writer) error {
 		limits := archive.Limits{Bytes: s.ArtifactsLimit * channel.UnpackedRatio}
+		if s.ArtifactsLimit > 0 {
+			w = &limitedWriter{w: w, limit: s.ArtifactsLimit}
+		}
 		return archive.Write(w, limits, func(add func(archive.Entry, io.Reader) error) error {
 			return fill(func(e archive.Entry, content io.Reader) error {
 				e.Path, e.Subsets = a.Name+"/"+e.Path, a.Subset()
@@ -90,6 +110,20 @@ func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint
 		return 0, err
 	}
 	return a.ID, s.publish(next)
+}
+
+// limitedWriter fails before it writes more than limit bytes.
+type limitedWriter struct {
+	w              io.Writer
+	written, limit int64
+}
+
+func (l *limitedWriter) Write(p []byte) (int, error) {
+	l.written += int64(len(p))
+	if l.written > l.limit {
+		return 0, tooLarge(l.limit)
+	}
+	return l.w.Write(p)
 }
 
 func withoutName(list []channel.Artifact, name string) []channel.Artifact {

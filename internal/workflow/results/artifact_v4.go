@@ -110,21 +110,15 @@ func checkHash(content io.Reader, want string) error {
 	return nil
 }
 
-// list returns the newest artifact of each name. GitHub rejects a name that a parallel job has used, but a job here
-// does not see the artifacts of jobs that are still running. The conflict is therefore reported when it has an effect.
 func (s *artifactService) list(_ context.Context, in *resultspb.ArtifactQuery) (*resultspb.ArtifactList, error) {
+	all := s.store.list(in.NameFilter.GetValue())
+	if in.IdFilter != nil {
+		all = slices.DeleteFunc(all, func(a channel.Artifact) bool { return a.ID != uint64(in.IdFilter.Value) })
+	}
+
 	out := new(resultspb.ArtifactList)
-	listed := make(map[string]bool)
-	for _, a := range slices.Backward(s.store.list(in.NameFilter.GetValue())) {
-		switch {
-		case in.IdFilter != nil && uint64(in.IdFilter.Value) != a.ID:
-		case listed[a.Name]:
-			s.store.Warnf("parallel jobs have uploaded artifacts named %s, and only the last one is used; "+
-				"give each its own name", a.Name)
-		default:
-			listed[a.Name] = true
-			out.Artifacts = append(out.Artifacts, listEntry(a))
-		}
+	for _, a := range s.store.newest(all) {
+		out.Artifacts = append(out.Artifacts, listEntry(a))
 	}
 	return out, nil
 }

@@ -16,8 +16,8 @@ func (s *Server) Env(uses string, getenv func(string) string) []string {
 		"ACTIONS_RUNTIME_TOKEN=" + s.token, "ACTIONS_RUNTIME_URL=" + s.url, "ACTIONS_RESULTS_URL=" + s.url,
 		"ACTIONS_CACHE_URL=" + s.url, "ACTIONS_CACHE_SERVICE_V2=true",
 	}
-	if s.hasArtifactClient(uses) && !isAcceptedServer(getenv("GITHUB_SERVER_URL")) {
-		env = append(env, "GITHUB_SERVER_URL=http://narwhal.localhost")
+	if forge := getenv("GITHUB_SERVER_URL"); s.hasArtifactClient(uses) && ServerURL(forge) != forge {
+		env = append(env, "GITHUB_SERVER_URL="+ServerURL(forge))
 	}
 	if paths := s.store.Paths; paths != nil {
 		env = append(env, "NODE_OPTIONS="+paths.nodeOptions(getenv("NODE_OPTIONS")))
@@ -34,6 +34,14 @@ func (s *Server) hasArtifactClient(uses string) bool {
 // artifactAction matches the "uses" of the actions for artifacts, from any owner and host. They use the server's URL
 // for nothing but a link. Other actions need the real one.
 var artifactAction = lazyregexp.New(`(?i)/(upload|download|delete)-artifact(/[^@]*)?(@|$)`)
+
+// ServerURL returns the GITHUB_SERVER_URL of an action with the artifact client, for the URL of a forge.
+func ServerURL(forge string) string {
+	if isAcceptedServer(forge) {
+		return forge
+	}
+	return "http://narwhal.localhost"
+}
 
 // isAcceptedServer reports whether the artifact client works with a server's URL. It takes all others for GitHub
 // Enterprise Server, and refuses to run.

@@ -46,7 +46,7 @@ func addZipEntry(f *zip.File, add addFile) error {
 		e.Mode = fs.ModeDir | 0o755
 		return add(e, strings.NewReader(""))
 	}
-	e.Mode, e.Size = f.Mode()&0o755|0o600, int64(min(f.UncompressedSize64, math.MaxInt64))
+	e.Mode, e.Size = FileMode(f.Mode()), int64(min(f.UncompressedSize64, math.MaxInt64))
 	content, err := f.Open()
 	if err == nil {
 		err = errors.Join(add(e, content), content.Close())
@@ -56,6 +56,9 @@ func addZipEntry(f *zip.File, add addFile) error {
 	}
 	return err
 }
+
+// FileMode returns the mode that an uploaded file has in its artifact.
+func FileMode(mode fs.FileMode) fs.FileMode { return mode&0o755 | 0o600 }
 
 // zipFile is an artifact as a zip file without compression, so that each file is also a section of it.
 type zipFile struct {

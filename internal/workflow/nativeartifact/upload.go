@@ -127,7 +127,7 @@ func commonAncestor(paths []string) string {
 func addFiles(ctx context.Context, root string, files []string, add func(archive.Entry, io.Reader) error) error {
 	for _, path := range files {
 		name, _ := glob.Within(root, path)
-		if !isPlainName(name) {
+		if !isPlainName(name) || ctx.Err() != nil {
 			return errNeedsAction
 		}
 		if err := addFile(ctx, path, name, add); err != nil {
@@ -144,20 +144,8 @@ func addFile(ctx context.Context, path, name string, add func(archive.Entry, io.
 		return err
 	}
 	defer f.Close()
+	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // ends the reading of a large file
 
 	e := archive.Entry{Path: name, Size: info.Size(), Mode: results.FileMode(info.Mode()), ModTime: info.ModTime()}
-	return add(e, contextReader{ctx, f})
-}
-
-// contextReader is a reader that fails once its context is done.
-type contextReader struct {
-	ctx  context.Context
-	file *os.File
-}
-
-func (r contextReader) Read(p []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.file.Read(p)
+	return add(e, f)
 }

@@ -72,16 +72,32 @@ func (s *matchState) setMatchers(matchers []*matcher) {
 		s.reported = make(map[string]int)
 	}
 
-	var endings []*nfaNode
 	longest := 1
 	for _, m := range matchers {
-		endings = append(endings, m.ending)
 		longest = max(longest, len(m.Patterns))
 	}
 
 	s.matchers = matchers
-	s.endings = newPrefilter(endings)
 	s.deferred = make([][]byte, longest-1)
+	s.setEndings()
+}
+
+// setEndings creates the prefilter. It leaves out the matchers for one line that can report no further problem: their
+// matches only interrupt other matchers, which deferred lines also do.
+func (s *matchState) setEndings() {
+	var endings []*nfaNode
+	for _, m := range s.matchers {
+		hasOneLevel := len(m.Patterns) == 1 && m.Patterns[0].Severity == nil
+		if !hasOneLevel || s.reported[m.level("")] < maxProblems {
+			endings = append(endings, m.ending)
+		}
+	}
+	s.endings = newPrefilter(endings)
+}
+
+// level returns the level of a problem whose patterns have found severity.
+func (m *matcher) level(severity string) string {
+	return strings.ToLower(cmp.Or(severity, m.Severity, "error"))
 }
 
 // applyDeferred applies the matchers to the deferred lines. It returns only warnings about slow matchers.
@@ -144,13 +160,17 @@ func (s *matchState) advance(m *matcher, line string) *problem {
 
 // report returns the annotation for a problem, or none.
 func (s *matchState) report(j *Job, m *matcher, p *problem) []workflowcmd.Command {
-	level := strings.ToLower(cmp.Or(p.severity, m.Severity, "error"))
+	level := m.level(p.severity)
 	known := level == "error" || level == "warning" || level == "notice"
 	if !known || strings.TrimSpace(p.message) == "" || s.reported[level] == maxProblems {
 		return nil
 	}
 
 	s.reported[level]++
+	if s.reported[level] == maxProblems {
+		s.setEndings()
+	}
+
 	annotation := workflowcmd.New(level, p.message)
 	if file := j.sourceFile(p.file, cmp.Or(p.fromPath, m.FromPath)); file != "" {
 		annotation = annotation.With("file", file).With("line", p.line).With("col", p.column)

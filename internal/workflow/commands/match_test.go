@@ -156,11 +156,12 @@ const typicalMatchers = `{"problemMatcher": [
 	{"owner": "trace", "pattern": [{"regexp": "^\\s*in (.*), row \\d+$", "file": 1}, {"regexp": "^\\s*throw (.*)", "message": 1}]},
 	{"owner": "list", "pattern": [{"regexp": "^(\\S.*)$", "file": 1}, {"regexp": "^\\s+\\d+:\\d+\\s+(.*)$", "message": 1, "loop": true}]}]}`
 
-// typicalOutput has lines without problems.
+// typicalOutput has lines without problems, and one whose problems soon exceed the limit.
 var typicalOutput = []struct{ name, line string }{
 	{"plain", "INFO the request has finished, and nothing in this line of one hundred bytes looks like any problem\n"},
 	{"tests", "    server_test.go:127: 2026-03-01T10:15:42.318Z GET http://127.0.0.1:8080/v1/builds (200) in 1.2 ms\n"},
 	{"colours", "  \x1b[32m✓\x1b[39m \x1b[2mrenders the list of builds when the server responds with one page (12 ms)\x1b[22m\n"},
+	{"problems", "server/handler.go:127:14: the result of this call is not used, and the linter reports each such line\n"},
 }
 
 // countingLog counts the writes.
@@ -180,6 +181,9 @@ func TestOrdinaryOutputRunsNoPattern(t *testing.T) {
 
 		log := new(countingLog)
 		s, chunk := j.Stream(log, false), []byte(strings.Repeat(output.line, 100))
+		s.Write(chunk) // this reports the problems
+
+		log.writes = 0
 		s.Write(chunk)
 		if log.writes != 1 {
 			t.Errorf("%s: the log got %d writes", output.name, log.writes)

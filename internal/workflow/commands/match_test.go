@@ -149,6 +149,18 @@ func TestMatchersReportWhatThePlainPatternsFind(t *testing.T) {
 	})
 }
 
+func TestLoopHidesLinesFromLaterMatchersAfterItsLimit(t *testing.T) {
+	j := newJob(t, map[string]string{"m.json": `{"problemMatcher": [
+		{"owner": "list", "pattern": [{"regexp": "^in"}, {"regexp": "^ .*", "message": 0, "loop": true}]},
+		{"owner": "other", "severity": "warning", "pattern": [{"regexp": "last", "message": 0}]}]}`})
+
+	list := "in\n" + strings.Repeat(" x\n", maxProblems) + " last\n"
+	log, _ := feed(j, "::add-matcher::m.json\n"+list+"last\n"+list, 4096)
+	if n := strings.Count(log, "::warning::"); n != 1 {
+		t.Errorf("got %d warnings in %q", n, log)
+	}
+}
+
 // typicalMatchers has the shapes of the setup actions' matchers: one line, a trace, and a list after any heading.
 const typicalMatchers = `{"problemMatcher": [
 	{"owner": "compiler", "pattern": [{"regexp": "^ *(.+[.]go):(\\d+):(\\d+): (.*)", "file": 1, "message": 4}]},

@@ -1,6 +1,10 @@
 package blob
 
-import "os"
+import (
+	"os"
+
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
+)
 
 // writeBehindBytes is the number of bytes submitted for writeback at a time.
 const writeBehindBytes = 4 << 20
@@ -16,7 +20,7 @@ type writeBehind struct {
 func (w *writeBehind) Write(p []byte) (int, error) {
 	n, err := w.file.Write(p)
 	if w.written += int64(n); w.written-w.submitted >= writeBehindBytes {
-		startWriteback(w.file, w.submitted, w.written-w.submitted)
+		atomicfile.StartWriteback(w.file, w.submitted, w.written-w.submitted)
 		w.submitted = w.written
 	}
 	return n, err

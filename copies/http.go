@@ -24,12 +24,11 @@ func (r *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		r.serveReplica(w, req)
 		return
 	}
-	var chunks []Chunk
-	if err := readMessage(req.Body, &chunks); err != nil {
+	response, err := r.receiveMessage(req)
+	if errors.Is(err, errInvalidMessage) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	response, err := r.Receive(req.Context(), fsm.NodeID(req.Header.Get(headerOwner)), chunks)
 	if err != nil {
 		r.cfg.Log.Warn("cannot store another node's job logs", "node", req.Header.Get(headerOwner), "error", err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -41,6 +40,25 @@ func (r *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	_, _ = w.Write(data) // if the sender is gone, it retries
+}
+
+// receiveMessage handles the chunks of a request, in either encoding.
+func (r *Replicator) receiveMessage(req *http.Request) (response Response, err error) {
+	owner := fsm.NodeID(req.Header.Get(headerOwner))
+	if req.Header.Get("Content-Type") != streamType {
+		var chunks []Chunk
+		if err := readMessage(req.Body, &chunks); err != nil {
+			return response, fmt.Errorf("%w: %w", errInvalidMessage, err)
+		}
+		return r.Receive(req.Context(), owner, chunks)
+	}
+
+	err = readStream(req.Body, func(chunk Chunk) error {
+		one, err := r.Receive(req.Context(), owner, []Chunk{chunk})
+		response.Sizes = append(response.Sizes, one.Sizes...)
+		return err
+	})
+	return response, err
 }
 
 func (r *Replicator) serveReplica(w http.ResponseWriter, req *http.Request) {
@@ -85,7 +103,7 @@ func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, ur
 // Send implements Peers.Tell over HTTP. url is the address of the other node's Replicator.
 func Send(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, chunks []Chunk) (Response, error) {
 	var response Response
-	resp, err := post(ctx, transport, self, url, chunks)
+	resp, err := postChunks(ctx, transport, self, url, chunks)
 	if err != nil {
 		return response, err
 	}
@@ -94,6 +112,30 @@ func Send(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url
 		return response, responseError(resp)
 	}
 	return response, readMessage(resp.Body, &response)
+}
+
+// postChunks sends much data as a stream, and otherwise, or if the node rejects the stream, as one value.
+func postChunks(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, chunks []Chunk) (*http.Response, error) {
+	if dataSize(chunks) < minStreamData {
+		return post(ctx, transport, self, url, chunks)
+	}
+
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, &streamEncoder{chunks: chunks})
+	if err != nil {
+		return nil, err
+	}
+	// The transport needs the body again if it finds an idle connection closed.
+	req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(&streamEncoder{chunks: chunks}), nil }
+	req.Header.Set(headerOwner, string(self))
+	req.Header.Set("Content-Type", streamType)
+
+	resp, err := transport.RoundTrip(req)
+	if err != nil || resp.StatusCode != http.StatusBadRequest {
+		return resp, err
+	}
+	_, _ = io.Copy(io.Discard, resp.Body) // keeps the connection open
+	_ = resp.Body.Close()
+	return post(ctx, transport, self, url, chunks)
 }
 
 func post(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, message any) (*http.Response, error) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // ReplicaStore holds this node's replicas of logs written on other nodes. It is safe for concurrent use.
@@ -39,6 +40,10 @@ func OpenReplicaStore(dir string) (*ReplicaStore, error) {
 	return &ReplicaStore{dir: dir}, nil
 }
 
+// writebackUnit is the size of the parts of a replica that go to the disk once they are complete, in bytes. The final
+// sync then has little left to write.
+const writebackUnit = 2 << 20
+
 // Append appends the part of data that the replica does not have yet, and returns the replica's size. Data that
 // would leave a gap is ignored; the sender resumes from the returned size.
 func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data []byte) (size int64, err error) {
@@ -62,6 +67,9 @@ func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64
 		n, err := file.Write(data[skip:])
 		if size += int64(n); err != nil {
 			return size, fmt.Errorf("write log replica: %w", err)
+		}
+		if from, to := info.Size()/writebackUnit, size/writebackUnit; to > from {
+			atomicfile.StartWriteback(file, from*writebackUnit, (to-from)*writebackUnit)
 		}
 	}
 	now := time.Now()

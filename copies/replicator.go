@@ -87,7 +87,8 @@ type entry struct {
 	done       bool // the seal was registered or rejected
 	claimed    bool // a goroutine is communicating with the peer
 
-	position  replicaPosition // peer and sent at the last release
+	position  replicaPosition // peer and sent at the last response or release
+	syncs     int             // number of running calls of Sync
 	syncPeers []fsm.NodeID    // the nodes to which Sync has sent data
 
 	// Owned by the goroutine that has claimed the entry.

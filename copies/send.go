@@ -132,6 +132,9 @@ const probeInterval = replicaRetention / 24
 // nextChunk returns the next chunk of a log, or nil if there is nothing to send. more reports whether another chunk
 // follows.
 func (r *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
+	if r.isSyncing(e) {
+		return nil, false
+	}
 	if now := time.Now(); e.sent < 0 || now.Sub(e.lastProbe) > probeInterval {
 		e.lastProbe = now
 		return &Chunk{Ref: e.ref}, true // the response has the replica's size
@@ -213,8 +216,12 @@ func (r *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) b
 		}
 		return false
 	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for i, e := range b.entries {
 		e.sent = response.Sizes[i]
+		e.position = replicaPosition{peer, e.sent}
 	}
 	return true
 }

@@ -50,6 +50,8 @@ func (r *Replicator) Sync(ctx context.Context, ref fsm.AttemptRef, path string, 
 	if e.torn { // sending it could overwrite a replica that has the lost data
 		return errors.New("sync log: the host crashed, so the log must first be merged with its replica")
 	}
+	defer r.pauseSends(e)()
+
 	s := &logSync{r: r, entry: e, file: file, size: min(size, r.cfg.Limit), progress: make(chan struct{}, 1)}
 	if s.sum, err = readChecksum(io.NewSectionReader(file, 0, s.size)); err != nil {
 		return fmt.Errorf("sync log: %w", err)
@@ -58,6 +60,23 @@ func (r *Replicator) Sync(ctx context.Context, ref fsm.AttemptRef, path string, 
 		return fmt.Errorf("sync log: the file has %d of %d bytes", s.sum.size, s.size)
 	}
 	return s.run(ctx, r.syncTargets(ctx, e))
+}
+
+// pauseSends stops the periodic sends of a log until resume is called. They would repeat the data that Sync sends.
+func (r *Replicator) pauseSends(e *entry) (resume func()) {
+	add := func(n int) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		e.syncs += n
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
+func (r *Replicator) isSyncing(e *entry) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return e.syncs > 0
 }
 
 // syncTargets returns the live nodes in the order in which to try them, starting with the one that has the replica.

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package atomicfile
+
+import "os"
+
+// StartWriteback does nothing on this platform.
+func StartWriteback(*os.File, int64, int64) {}

@@ -171,6 +171,7 @@ func (r *Replicator) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { runEvery(ctx, r.cfg.Every, r.replicate) })
+	loops.Go(func() { runEvery(ctx, r.cfg.Every/backlogChecks, r.replicateBacklogs) })
 	loops.Go(func() { runEvery(ctx, r.cfg.Every, r.processEnded) })
 	loops.Go(func() { runEvery(ctx, r.cfg.Orphaned/4, r.adoptOrphans) })
 	return nil

@@ -90,7 +90,49 @@ func (r *Replicator) groupByPeer(list []*entry, alive []fsm.NodeID) (groups map[
 // replicate sends new log data. Each peer has its own goroutine, so a slow peer does not delay the others.
 func (r *Replicator) replicate(ctx context.Context) {
 	alive := r.cfg.Peers.Alive()
-	groups, noPeer := r.groupByPeer(r.claimUnsent(time.Now(), alive), alive)
+	r.startSends(ctx, r.claimUnsent(time.Now(), alive), alive)
+}
+
+const (
+	// A live log with largeBacklog unsent bytes is sent early, so that its job's result does not wait for them.
+	largeBacklog = 1 << 20
+	// backlogChecks is how often the logs are checked for that in each replication interval.
+	backlogChecks = 10
+)
+
+// replicateBacklogs sends the live logs that have a large backlog. After a failure, the next send is the periodic one.
+func (r *Replicator) replicateBacklogs(ctx context.Context) {
+	var list []*entry
+	for e, sent := range r.livePositions() {
+		if info, err := os.Stat(e.path); err == nil && min(info.Size(), r.cfg.Limit)-sent >= largeBacklog && r.claim(e) {
+			list = append(list, e)
+		}
+	}
+	if len(list) > 0 {
+		r.startSends(ctx, list, r.cfg.Peers.Alive())
+	}
+}
+
+// livePositions returns the replica's size for each live log of this node that can be sent now.
+func (r *Replicator) livePositions() map[*entry]int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	positions := make(map[*entry]int64)
+	for _, e := range r.logs {
+		if e.ended || e.claimed || e.owner != r.cfg.Self {
+			continue
+		}
+		if hasFailed := e.failures > 0 && e.peer == ""; !hasFailed {
+			positions[e] = e.position.size
+		}
+	}
+	return positions
+}
+
+// startSends sends claimed entries in the background, and releases them.
+func (r *Replicator) startSends(ctx context.Context, claimed []*entry, alive []fsm.NodeID) {
+	groups, noPeer := r.groupByPeer(claimed, alive)
 	r.release(noPeer...)
 	for peer, list := range groups {
 		r.background.Go(func() { r.replicateTo(ctx, peer, list) })

@@ -91,6 +91,23 @@ func TestInvalidStream(t *testing.T) {
 	}
 }
 
+func TestLargeBacklogIsSentEarly(t *testing.T) {
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		small, large := cluster.nodes["n1"].startAttempt(1), cluster.nodes["n1"].startAttempt(2)
+		small.w.Printf("one")
+		large.w.Printf("%s", strings.Repeat(strings.Repeat("x", 1023)+"\n", 2<<10))
+		advance(200 * time.Millisecond)
+
+		if text, _ := cluster.replicaOf(large, "n1"); text != read(t, large.path) {
+			t.Errorf("the replica of the large log has %d bytes", len(text))
+		}
+		if text, _ := cluster.replicaOf(small, "n1"); text != "" {
+			t.Errorf("the small log was sent before its interval: %q", text)
+		}
+	})
+}
+
 // TestSyncTakesOverFromPeriodicSends ends a log while a slow peer is receiving it.
 func TestSyncTakesOverFromPeriodicSends(t *testing.T) {
 	withCluster(t, func(cluster *testCluster) {
@@ -100,7 +117,7 @@ func TestSyncTakesOverFromPeriodicSends(t *testing.T) {
 		n := cluster.nodes["n1"]
 		a := n.startAttempt(1)
 		a.w.Printf("%s", strings.Repeat(strings.Repeat("x", 1023)+"\n", 3*maxBatch>>10))
-		advance(time.Second + 10*latency + latency/2)
+		advance(10*latency + latency/2)
 
 		var before, sent int
 		cluster.locked(func() { before = cluster.messages })

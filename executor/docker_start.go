@@ -43,6 +43,9 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	if r, err := d.startInWarm(ctx, s); r != nil || err != nil {
 		return r, err
 	}
+	if len(t.Work.Spec.Services) == 0 {
+		defer d.warm.TrackCreate()()
+	}
 	created, err := d.chooseNetwork(ctx, s, namespaceScope(t))
 	defer created()
 	if err != nil {

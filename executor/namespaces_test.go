@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -126,6 +127,40 @@ func TestNamespaceServesOneJobAtATime(t *testing.T) {
 	touch(t, filepath.Join(first.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "held the job's network")
 	expect(t, n.run(t, n.task(t, "true")), fsm.Passed, "", "")
+}
+
+// TestFirstBurstRunsInNamespaces checks that the connections of a node's first jobs can serve later ones.
+func TestFirstBurstRunsInNamespaces(t *testing.T) {
+	t.Parallel()
+	h := newDocker(t, func(c *executor.DockerConfig) { c.WarmDir = t.TempDir() })
+	tasks, runs := make([]executor.Task, 3), make([]executor.Run, 3)
+	var starts errgroup.Group
+	for i := range tasks {
+		tasks[i] = h.task(t, "until [ -e go ]; do sleep 0.05; done")
+	}
+	for i, task := range tasks {
+		starts.Go(func() (err error) {
+			runs[i], err = h.dockerExecutor().Start(t.Context(), task)
+			return err
+		})
+	}
+	if err := starts.Wait(); err != nil {
+		t.Fatal(err)
+	}
+
+	holders := make(map[string]bool)
+	for i, task := range tasks {
+		found, err := engineClient(t).ContainerInspect(t.Context(), containerName(h, task))
+		if err != nil {
+			t.Fatal(err)
+		}
+		holders[found.HostConfig.NetworkMode.ConnectedContainer()] = true
+		touch(t, filepath.Join(task.Workspace, "go"))
+		expect(t, wait(t, runs[i]), fsm.Passed, "", "")
+	}
+	if len(holders) != len(tasks) || !holders[""] {
+		t.Errorf("holders = %v; want one for each job but the first", holders)
+	}
 }
 
 // TestIsolatedPluginJoinsNoNamespace checks that other steps cannot redirect or receive the traffic of a plugin with a

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -48,7 +47,6 @@ func (p *Pool) CloseAndWait() {
 
 // run is the pool's loop. Holders are created in the background, so that they do not delay the reuse of others.
 func (p *Pool) run(ctx context.Context) {
-	var creations sync.WaitGroup
 	for ctx.Err() == nil {
 		wait, err := p.reconcile(p.cfg.Detach(ctx))
 		if err != nil && ctx.Err() == nil {
@@ -56,7 +54,7 @@ func (p *Pool) run(ctx context.Context) {
 			wait = retryDelay
 		}
 		if ns := p.reserve(); ns != nil {
-			creations.Go(func() { p.add(ctx, ns) })
+			p.creations.Go(func() { p.add(ctx, ns) })
 		}
 		select {
 		case <-ctx.Done():
@@ -64,7 +62,7 @@ func (p *Pool) run(ctx context.Context) {
 		case <-time.After(wait):
 		}
 	}
-	creations.Wait()
+	p.creations.Wait()
 	if _, err := p.reconcile(p.cfg.Detach(ctx)); err != nil {
 		p.cfg.Log.Warn("cannot remove namespace holders; leaving them to the next start", "error", err)
 	}
@@ -75,19 +73,35 @@ func (p *Pool) run(ctx context.Context) {
 func (p *Pool) reserve() *Namespace {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	off := p.disabled || p.unsupported || p.closed
-	if off || len(p.byName) >= p.Limit || time.Since(p.failedAt) < idleTimeout {
+	if !p.hasRoom() {
 		p.wanted = 0
 	}
-	if p.wanted == 0 {
+	if p.wanted == 0 || p.countCreating() > 0 {
 		return nil
 	}
+
+	p.wanted--
+	return p.newNamespace()
+}
+
+// countCreating returns the number of holders that are being created. The caller holds p.mu.
+func (p *Pool) countCreating() (n int) {
 	for _, ns := range p.byName {
 		if ns.state == creating {
-			return nil
+			n++
 		}
 	}
-	p.wanted--
+	return n
+}
+
+// hasRoom reports whether the pool may create a holder. The caller holds p.mu.
+func (p *Pool) hasRoom() bool {
+	off := p.disabled || p.unsupported || p.closed
+	return !off && len(p.byName) < p.Limit && time.Since(p.failedAt) >= idleTimeout
+}
+
+// newNamespace adds a namespace without a holder. The caller holds p.mu.
+func (p *Pool) newNamespace() *Namespace {
 	suffix := strings.ToLower(rand.Text()[:16])
 	ns := &Namespace{name: fmt.Sprintf("narwhal-%s-%s-%s", p.cfg.Scope.Node, label.RoleNetns, suffix), state: creating}
 	p.byName[ns.name] = ns
@@ -103,6 +117,7 @@ func (p *Pool) add(ctx context.Context, ns *Namespace) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ns.state, ns.freeSince = free, time.Now()
+	p.changed.Broadcast()
 	if err != nil {
 		ns.state, p.failedAt = discarded, time.Now()
 		p.unsupported = p.unsupported || errors.Is(err, errNotVisible)
@@ -162,6 +177,7 @@ func (p *Pool) freeUnused(ctx context.Context) error {
 		joined := func(c container.Summary) bool { return c.HostConfig.NetworkMode == string(ns.Mode()) }
 		if !slices.ContainsFunc(found, joined) {
 			ns.state, ns.freeSince = free, time.Now()
+			p.changed.Broadcast()
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"testing"
 )
 
@@ -36,5 +37,38 @@ func TestFailedCreationIsNotRepeatedAtOnce(t *testing.T) {
 	p.wanted = 1
 	if p.reserve() != nil {
 		t.Error("the pool creates another namespace")
+	}
+}
+
+func TestJobInBurstWaitsForNewNamespace(t *testing.T) {
+	requested, respond := make(chan struct{}), make(chan struct{})
+	p := newFailingPool()
+	fail := p.cfg.Network
+	p.cfg.Network = func(ctx context.Context) (string, error) {
+		close(requested)
+		<-respond
+		return fail(ctx)
+	}
+	p.stop = func() {} // the loop needs an engine
+
+	if ns, _ := p.Take(t.Context(), "first"); ns != nil || len(p.byName) != 0 {
+		t.Fatalf("a job that starts alone caused %d namespaces", len(p.byName))
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var second sync.WaitGroup
+	second.Go(func() {
+		if ns, _ := p.Take(ctx, "second"); ns != nil {
+			t.Error("a canceled job got a namespace without a holder")
+		}
+	})
+	<-requested
+	cancel()
+	second.Wait()
+	close(respond)
+	p.creations.Wait()
+
+	if ns, _ := p.Take(t.Context(), "third"); ns != nil || len(p.inState(discarded)) != len(p.byName) {
+		t.Error("the pool creates another namespace after a failure")
 	}
 }

@@ -81,14 +81,18 @@ type Pool struct {
 	cfg         Config
 	wakeup      chan struct{}
 	loop        sync.WaitGroup
+	creations   sync.WaitGroup
 	reconciling sync.Mutex
 	imageMu     sync.Mutex // held while the image is created, removed or given to a new holder
 
 	mu          sync.Mutex
+	changed     sync.Cond // signaled when a namespace becomes free, or its creation fails
 	byName      map[string]*Namespace
 	latestJob   time.Time // the latest call of Take for a job
 	failedAt    time.Time // the latest failure to create a holder
 	wanted      int       // number of holders to create
+	waiting     int       // number of callers in awaitFree
+	starting    int       // number of jobs that have called Take, but not done
 	disabled    bool      // see SetEnabled
 	unsupported bool      // narwhal cannot examine a holder on this host
 	closed      bool
@@ -97,11 +101,17 @@ type Pool struct {
 
 // New returns an empty pool. It does not contact the engine.
 func New(cfg Config) *Pool {
-	return &Pool{Limit: maxHolders, cfg: cfg, wakeup: make(chan struct{}, 1), byName: make(map[string]*Namespace)}
+	p := &Pool{Limit: maxHolders, cfg: cfg, wakeup: make(chan struct{}, 1), byName: make(map[string]*Namespace)}
+	p.changed.L = &p.mu
+	return p
 }
 
 // Take returns a namespace for a job of the given scope, or nil if none is free. With an empty scope, it returns one
 // that suits any job, and the caller must call Assign before a job runs in it.
+//
+// If another job is starting, a job without a free namespace waits for one. The engine connects containers one
+// at a time, so in a burst each connection should serve several jobs. A job that starts alone is faster with a network of
+// its own, and a holder is created after it.
 //
 // The caller must call done when it has created its containers, or has failed to. After that, no container may join
 // the namespace. It returns to the pool when they have been removed.
@@ -110,15 +120,26 @@ func (p *Pool) Take(ctx context.Context, scope string) (ns *Namespace, done func
 	defer p.mu.Unlock()
 	now := time.Now()
 	frequent := scope != "" && now.Sub(p.latestJob) < idleTimeout
+	inBurst := p.starting > 0
 	if scope != "" {
 		p.latestJob = now
+		p.starting++
 	}
-	if ns = p.choose(scope, now); ns != nil {
+
+	ns = p.choose(scope, now)
+	if ns == nil && inBurst {
+		ns = p.awaitFree(ctx, scope)
+	}
+	if ns != nil {
 		ns.state, ns.scope = taken, scope
 	}
+
 	return ns, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		if scope != "" {
+			p.starting--
+		}
 		switch {
 		case ns != nil:
 			ns.state = used
@@ -129,6 +150,35 @@ func (p *Pool) Take(ctx context.Context, scope string) (ns *Namespace, done func
 		}
 		p.start(ctx)
 	}
+}
+
+// awaitFree returns the next namespace that becomes free, and creates one unless enough are being created. It returns
+// nil if no more are being created, or if ctx ends. The caller holds p.mu, which is released during the wait.
+func (p *Pool) awaitFree(ctx context.Context, scope string) *Namespace {
+	p.waiting++
+	defer func() { p.waiting-- }()
+
+	if p.countCreating() < p.waiting {
+		if !p.hasRoom() {
+			return nil
+		}
+		added := p.newNamespace()
+		p.start(ctx)
+		p.creations.Go(func() { p.add(ctx, added) })
+	}
+
+	defer context.AfterFunc(ctx, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.changed.Broadcast()
+	})()
+	for p.countCreating() > 0 && ctx.Err() == nil {
+		p.changed.Wait()
+		if ns := p.choose(scope, time.Now()); ns != nil {
+			return ns
+		}
+	}
+	return nil
 }
 
 // choose returns a free namespace for a scope, or nil. It prefers one that suits no other scope.

@@ -55,7 +55,10 @@ func TestWarmPoolInBurst(t *testing.T) {
 
 	done := p.TrackStart()
 	p.running[fsm.AttemptRef{N: 1}] = pipeline.Resources{CPU: 2000}
+	created := p.TrackCreate()
 	miss("busy")
+	wantFree(t, p, now, map[string]int{"idle": 1, "other": 1, "busy": 1}) // a refill would delay that job
+	created()
 	wantFree(t, p, now, map[string]int{"idle": 1, "other": 1, "busy": 2})
 	for range 5 {
 		miss("busy")

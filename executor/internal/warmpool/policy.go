@@ -9,14 +9,20 @@ import (
 )
 
 // TrackStart records that a job is starting. The caller must call done when it has started or failed to.
-func (p *Pool) TrackStart() (done func()) {
+func (p *Pool) TrackStart() (done func()) { return p.track(&p.starts) }
+
+// TrackCreate records that a starting job is waiting only for the engine to create its container. The caller must call
+// done when that has ended.
+func (p *Pool) TrackCreate() (done func()) { return p.track(&p.creates) }
+
+func (p *Pool) track(count *int) (done func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.starts++
+	*count++
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.starts--
+		*count--
 		p.wake()
 	}
 }
@@ -78,11 +84,11 @@ func (p *Pool) next(now time.Time) (drop, add *Slot, use usage, wait time.Durati
 			wait = min(wait, left)
 		}
 	}
-	if p.disabled || p.full() {
-		return nil, nil, use, wait // the loop is woken up when a job ends
+	if p.disabled || p.full() || p.creates > 0 {
+		return nil, nil, use, wait // the loop is woken up when a job has started or ended
 	}
 	for _, key := range keys {
-		// A starting job has priority at the engine, except in a burst, during which some job may always be starting.
+		// In a burst, some job may always be pulling an image or waiting for a service.
 		if use = p.uses[key]; missing[key] > 0 && (p.starts == 0 || use.extra(now) > 0) {
 			id := newSlotID()
 			add = &Slot{ID: id, Key: key, dir: filepath.Join(p.cfg.Dir, id), state: slotCreating, created: now}

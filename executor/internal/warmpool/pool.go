@@ -132,6 +132,7 @@ type Pool struct {
 	slots    map[string]*Slot
 	running  map[fsm.AttemptRef]pipeline.Resources
 	starts   int  // number of jobs that are starting
+	creates  int  // number of those whose container the engine is creating
 	disabled bool // see SetEnabled
 	unsaved  bool // uses has changed since the history was stored
 	stop     context.CancelFunc

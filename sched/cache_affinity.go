@@ -40,7 +40,12 @@ func (c *jobCaches) share(s *fsm.State, n *fsm.Node) float64 {
 }
 
 func usesCaches(s *fsm.State, j *fsm.Job) bool {
-	return len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || len(s.BuildCacheTools(j)) > 0
+	return len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || len(s.BuildCacheTools(j)) > 0 || fetchesActions(j)
+}
+
+func fetchesActions(j *fsm.Job) bool {
+	spec := j.Spec.StepRuntime()
+	return spec != nil && len(spec.Actions) > 0
 }
 
 // likelyCaches returns the archives that the job is likely to restore. The leader cannot compute the checksums in a
@@ -70,6 +75,10 @@ func likelyCaches(s *fsm.State, j *fsm.Job, p platform) (blobs []fsm.Blob) {
 	}
 	for _, id := range j.Spec.LayerCaches() {
 		find(cachekey.Layers(p.arch, id), nil)
+	}
+	if fetchesActions(j) { // only the running job knows their keys; a holder that runs it keeps them unpacked
+		find("", []string{cachekey.VersionedPrefix})
+		find("", []string{cachekey.Tools(p.arch, "")})
 	}
 	if len(s.BuildCacheTools(j)) > 0 { // the node that has saved the index also has the packs in use
 		find("", []string{cachekey.ForBuildCache(p.arch, j.Spec).OwnIndexes})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/cachekey"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -28,27 +29,52 @@ func TestPlacementPrefersCacheHolder(t *testing.T) {
 		"much busier":    {pipeline.Cache{Key: gomod}, main, "amd64", 1000, "n1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l, fleet := newFakeLog(), Fleet{}
-			l.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
-			for id, cpu := range map[fsm.NodeID]int64{"n1": 4000, "n2": c.holderCPU} {
-				l.mustPropose(t, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
-					ID: id, Name: string(id), Incarnation: 1, Labels: map[string]string{"os": "linux", "arch": "amd64"},
-					Capacity: pipeline.Resources{CPU: cpu, Memory: 1 << 30},
-				}}})
-				fleet[id] = Presence{Incarnation: 1, Connected: true}
-			}
-			l.mustPropose(t, fsm.Command{SaveCache: &fsm.SaveCache{Entry: fsm.CacheEntry{
-				Repo: "acme/api", Scope: c.scope, Key: cachekey.Files("linux", c.arch, paths, "gomod-1"),
-				Blob: fsm.Blob{Digest: "d", Size: 100, Holders: []fsm.NodeID{"n2"}},
-			}}})
 			c.cache.Paths = paths
-			s := queueJob(t, l, pipeline.Job{
-				Name: "test", Resources: pipeline.Resources{CPU: 1000}, Cache: []pipeline.Cache{c.cache},
-			})
-			if place, _ := Plan(s, fleet, time.Now()); len(place) != 1 || place[0].Node != c.want {
-				t.Errorf("placed %+v, want node %s", place, c.want)
-			}
+			held := fsm.CacheEntry{Scope: c.scope, Key: cachekey.Files("linux", c.arch, paths, "gomod-1")}
+			wantPlacement(t, pipeline.Job{Cache: []pipeline.Cache{c.cache}}, held, c.holderCPU, c.want)
 		})
+	}
+}
+
+func TestPlacementPrefersHolderOfActionsCaches(t *testing.T) {
+	withAction := pipeline.Job{Runtime: &jobspec.Spec{Actions: []jobspec.Action{{Uses: "actions/setup-go@v5"}}}}
+	for name, c := range map[string]struct {
+		job  pipeline.Job
+		key  string // of the cache that n2 holds
+		want fsm.NodeID
+	}{
+		"cache":          {withAction, cachekey.Versioned("1", "setup-go"), "n2"},
+		"tool":           {withAction, cachekey.Tools("amd64", "go"), "n2"},
+		"other platform": {withAction, cachekey.Tools("arm64", "go"), "n1"},
+		"no action":      {pipeline.Job{}, cachekey.Versioned("1", "setup-go"), "n1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantPlacement(t, c.job, fsm.CacheEntry{Scope: "refs/heads/main", Key: c.key}, 4000, c.want)
+		})
+	}
+}
+
+// wantPlacement places a job that needs 1000 milli-CPU. n1 has 4000, and n2 holds a cache.
+func wantPlacement(t *testing.T, job pipeline.Job, held fsm.CacheEntry, holderCPU int64, want fsm.NodeID) {
+	t.Helper()
+	l, fleet := newFakeLog(), Fleet{}
+	l.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	for id, cpu := range map[fsm.NodeID]int64{"n1": 4000, "n2": holderCPU} {
+		l.mustPropose(t, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
+			ID: id, Name: string(id), Incarnation: 1, Labels: map[string]string{"os": "linux", "arch": "amd64"},
+			Capacity: pipeline.Resources{CPU: cpu, Memory: 1 << 30},
+		}}})
+		fleet[id] = Presence{Incarnation: 1, Connected: true}
+	}
+
+	held.Repo = "acme/api"
+	held.Blob = fsm.Blob{Digest: "d", Size: 100, Holders: []fsm.NodeID{"n2"}}
+	l.mustPropose(t, fsm.Command{SaveCache: &fsm.SaveCache{Entry: held}})
+
+	job.Name = "test"
+	job.Resources.CPU = 1000
+	if place, _ := Plan(queueJob(t, l, job), fleet, time.Now()); len(place) != 1 || place[0].Node != want {
+		t.Errorf("placed %+v, want node %s", place, want)
 	}
 }
 

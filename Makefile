@@ -135,6 +135,7 @@ sim:
 	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run TestWorkflowHistories -workflows $(SCENARIOS)
 	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run TestTrust -scenarios $(SCENARIOS)
 	go test -count=1 -timeout 0 ./internal/testing/sim -run TestSeeds -seeds $(SEEDS)
+	go test -count=1 -timeout 0 ./internal/job/views -run TestViewEqualsUnpacking -seeds 200
 	go test -count=1 -timeout 0 ./internal/node/autoscale -run 'TestSimulation$$' -seeds $(SEEDS)
 
 e2e: test-images test-builder

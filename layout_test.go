@@ -19,7 +19,7 @@ const module = "github.com/codepr/narwhal/"
 // an interface, and internal/node connects them.
 var mayImport = map[string]string{
 	// Commands
-	"cmd/narwhal": `api internal/job/causetext joblog/book
+	"cmd/narwhal": `api internal/job/causetext internal/job/views joblog/book
 		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
 		executor fsm internal/backup internal/worker/tunnel internal/history/testhistory
@@ -249,7 +249,8 @@ var mayImport = map[string]string{
 
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
-	"runner": `archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
+	"runner": `internal/job/views
+		archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
 		internal/job/reportfinder internal/job/testoutput internal/job/pullcache
 		joblog junit link pipeline runner/internal/failure internal/job/grant
@@ -257,7 +258,8 @@ var mayImport = map[string]string{
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex
 		internal/workflow/preview internal/lib/tlstrust internal/workflow`,
-	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
+	"executor": `internal/job/views
+		executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
 		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
@@ -268,7 +270,8 @@ var mayImport = map[string]string{
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache
 		internal/job/engine internal/job/engine/enginesocket executor/internal/emptyimage`,
-	"supervise": `archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
+	"supervise": `internal/job/views
+		archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec
 		internal/workflow/nativecheckout internal/workflow/results internal/workflow/results/channel
@@ -297,6 +300,7 @@ var mayImport = map[string]string{
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
 	"internal/job/imagebuild": "internal/job/registry internal/lib/textfile internal/lib/tlstrust pipeline",
+	"internal/job/views":      "archive fsm internal/workflow/results/channel",
 	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
 	"internal/job/registry":   "internal/lib/tlstrust",
 	"internal/imageshare":     "fsm internal/lib/backoff",

@@ -113,7 +113,7 @@ func copyFile(from destPath, to deferredEntry) (err error) {
 // setDirAttrs restores a directory's mode and modification time. An existing directory owned by another user is left
 // unchanged.
 func (e deferredEntry) setDirAttrs() error {
-	err := e.anchor.root.Chmod(e.rel, e.Mode&modeBits)
+	err := e.chmodDir(e.Mode & modeBits)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
@@ -121,4 +121,18 @@ func (e deferredEntry) setDirAttrs() error {
 		return err
 	}
 	return e.anchor.root.Chtimes(e.rel, e.ModTime, e.ModTime)
+}
+
+// chmodDir also works without /proc, which os.Root needs unless the system call fchmodat2 is available.
+func (d destPath) chmodDir(mode fs.FileMode) error {
+	err := d.anchor.root.Chmod(d.rel, mode)
+	if !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+
+	dir, err := d.anchor.root.Open(d.rel)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Chmod(mode), dir.Close())
 }

@@ -27,6 +27,8 @@ type UnpackOptions struct {
 	OutsideLinks bool
 	// SkipOutsideLinks leaves such a link out instead, and lists it in Summary.Skipped.
 	SkipOutsideLinks bool
+	// OnEntry, if not nil, is called with the destination of each entry, in the archive's order.
+	OnEntry func(path string)
 	Limits
 }
 
@@ -198,6 +200,9 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 	key := dest.anchor.entryName(dest.rel)
 	if _, duplicate := u.seen[key]; duplicate {
 		return fmt.Errorf("%w: duplicate entry", ErrUnsafe)
+	}
+	if u.opts.OnEntry != nil {
+		u.opts.OnEntry(path.Join(dest.anchor.dir, dest.rel))
 	}
 	u.seen[key] = e.Mode
 	if e.Link != "" {

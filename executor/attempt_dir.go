@@ -27,6 +27,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
 	spec.Engine = hasPrivateEngine(t)
+	spec.Views = d.offerViews(s)
 	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, binaryCommand(len(d.libraries) > 0))
 	spec.OOMScore = t.oomScore(containerOOMScore, stepOOMScore)
 	spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)

@@ -25,6 +25,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/imageshare"
+	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -76,6 +77,9 @@ type DockerConfig struct {
 	Offer   pipeline.Resources
 	// NewNamespaces turns off the reuse of network namespaces, so each job has a host name of its own.
 	NewNamespaces bool
+	// Views lets jobs have copy-on-write views of large caches, which a privileged container mounts. Dir must contain
+	// the directories of the attempts.
+	Views bool
 
 	Answer   time.Duration // timeout for the engine's response headers, except for pulls; default 5 min
 	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s
@@ -109,6 +113,7 @@ type Docker struct {
 	cgroups    cgroups
 	volumes    startingVolumes
 	warm       *warmpool.Pool
+	views      *views.Store     // nil if cfg.Views is false
 	lease      *supervise.Lease // nil if cfg.Dir is empty
 
 	libraries []mount.Mount // empty if the binary is statically linked
@@ -121,6 +126,7 @@ type Docker struct {
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 	releases    atomic.Int32           // number of Release calls in progress
+	mounter     atomic.Pointer[string] // the name of the container that this process has started for views
 	cannotLink  atomic.Bool            // warm containers must mount a repository's objects; see linkObjects
 
 	shutdownOnce     sync.Once
@@ -198,6 +204,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		Dir: cfg.WarmDir, HistoryDir: cfg.Dir, PerKey: cfg.Warm, Memory: cfg.Offer.Memory,
 		Containers: warmContainers{d}, Detach: d.cleanupContext, Log: log,
 	})
+	d.views = d.newViewStore()
 	d.engine, d.volumes.uses = d.cachedEngine(), make(map[fsm.AttemptRef][]volumeUse)
 	return d, nil
 }

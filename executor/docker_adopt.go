@@ -133,7 +133,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		if c.Labels[label.Role] == label.RoleWarm {
 			return d.keepWarm(c, keep)
 		}
-		return kept(c.Labels) || d.packages.Owns(c) || c.Labels[label.Role] == label.RoleNetns
+		return kept(c.Labels) || d.packages.Owns(c) || c.Labels[label.Role] == label.RoleNetns || d.isOwnMounter(c.Labels)
 	})
 	for _, c := range orphans {
 		d.log.Info("removing orphaned container", "container", c.ID[:12],
@@ -145,6 +145,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		errBridges,
 		d.removeAll(ctx, orphans),
 		d.namespaces.Sweep(ctx, found),
+		d.sweepMounterImages(ctx),
 		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
 		d.nets.Sweep(ctx, d.scope.Filter(), kept),
 		d.sweepVolumes(ctx, kept),

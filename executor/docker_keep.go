@@ -49,7 +49,11 @@ func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 		}
 		defer unlink()
 	}
-	if err := d.api.ContainerStart(ctx, name, container.StartOptions{}); err != nil {
+	err = d.api.ContainerStart(ctx, name, container.StartOptions{})
+	if err == nil && d.views != nil {
+		err = d.views.Remount(ctx, t.ViewJob())
+	}
+	if err != nil {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 	}
 	return nil

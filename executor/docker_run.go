@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -131,7 +132,8 @@ func (r *dockerRun) recordOutcome(o fsm.Outcome, supervised bool) error {
 		return err
 	}
 	r.d.log.Warn("disk is full; deleting the job's workspace and archives to record its result", "attempt", r.t.Ref.String())
-	err = errors.Join(os.RemoveAll(r.t.Workspace), os.RemoveAll(filepath.Join(r.t.Dir, OutDir)))
+	err = errors.Join(os.RemoveAll(r.t.Workspace), os.RemoveAll(filepath.Join(r.t.Dir, views.JobDir)),
+		os.RemoveAll(filepath.Join(r.t.Dir, OutDir)))
 	if !supervised {
 		r.t.endLogRecord()
 		r.t.logf(r.d.cfg.LogLimit, "output may be missing here: the disk was full")

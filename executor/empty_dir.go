@@ -82,8 +82,10 @@ func (d *Docker) cleanupImage(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// The pool of any node on this engine can remove its holders' image at any time.
-	images = slices.DeleteFunc(images, func(i image.Summary) bool { return i.Labels[label.Role] == label.RoleNetns })
+	// Any node on this engine can remove its empty images at any time.
+	images = slices.DeleteFunc(images, func(i image.Summary) bool {
+		return i.Labels[label.Role] == label.RoleNetns || i.Labels[label.Role] == label.RoleMounter
+	})
 	if len(images) == 0 {
 		return "", errors.New("the engine has no image")
 	}

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -45,6 +46,13 @@ type Engine struct {
 	podman           bool
 	containerdSocket string // empty if the engine does not report it
 	appArmor         bool   // it confines containers with AppArmor profiles
+}
+
+// hasKernelBefore reports whether the kernel is known to be older than a version.
+func (e *Engine) hasKernelBefore(major, minor int) bool {
+	var ownMajor, ownMinor int
+	_, err := fmt.Sscanf(e.kernel, "%d.%d", &ownMajor, &ownMinor)
+	return err == nil && cmp.Or(ownMajor-major, ownMinor-minor) < 0
 }
 
 // Detect returns the engine at host, or an error that explains why it cannot be used. An empty host means the

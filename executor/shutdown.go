@@ -18,10 +18,13 @@ func (d *Docker) BeginShutdown(timeout time.Duration) {
 	})
 }
 
-// closePools removes the warm containers, and then the namespaces that no job uses.
+// closePools removes the warm containers, the namespaces that no job uses, and the mounter.
 func (d *Docker) closePools() {
 	d.warm.CloseAndWait()
 	d.namespaces.CloseAndWait()
+	if d.views != nil {
+		d.views.Close()
+	}
 }
 
 // cleanupContext returns a context for work that must continue after ctx ends, such as removing partly created

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/views"
 )
 
 // Blobs is this node's blob store, with access to the blobs on other nodes.
@@ -74,6 +75,7 @@ type archiveTransfer struct {
 	// hardLink allows blobs to be hard-linked into the attempt directory instead of copied. It is safe only if the
 	// job cannot write to its inputs.
 	hardLink bool
+	views    *views.Store        // nil if the executor has none
 	uploads  chan fsm.CacheEntry // saved caches that have no second copy yet
 }
 

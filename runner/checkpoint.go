@@ -34,7 +34,7 @@ const (
 // the remaining ones are stored, because a retry may need them. For a job with actions or a build cache, it serves the
 // requests for caches and artifacts.
 func (r *Runner) waitForRun(a *attempt, t executor.Task, run executor.Run, logf logFunc) (fsm.Outcome, error) {
-	if usesChannel(t) {
+	if usesChannel(t) || r.archives.mayUseViews(t) {
 		defer r.archives.serveChannel(a.ctx, t, logf)()
 	}
 	if !t.Work.Spec.HasCheckpoints() {

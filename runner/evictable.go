@@ -50,6 +50,7 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 		if err := pullcache.In(r.cfg.Dir).Trim(); err != nil {
 			r.log.Warn("cannot trim the pull cache", "error", err)
 		}
+		r.trimTrees(ctx)
 		r.disk.check(ctx)
 		if full := r.disk.Full(); full != wasFull {
 			wasFull = full
@@ -76,6 +77,9 @@ func (r *Runner) filesystems(ctx context.Context) []filesystem {
 	all := []filesystem{{path: r.cfg.Dir,
 		sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource(),
 			r.actionEvictionSource(), r.pullEvictionSource())}}
+	if store := r.archives.views; store != nil {
+		all[0].sources = append(all[0].sources, treeEvictionSource(store))
+	}
 	if r.images.store == nil {
 		return all
 	}

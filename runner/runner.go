@@ -38,19 +38,20 @@ import (
 
 // Runner runs the attempts assigned to one node.
 type Runner struct {
-	cfg       Config
-	log       *slog.Logger
-	ledger    *ledger
-	outbox    *outbox
-	lease     *lease
-	planSlots chan struct{} // semaphore for plan jobs
-	archives  *archiveTransfer
-	actions   *actions.Store
-	disk      *diskMonitor
-	hang      *hangDetector
-	health    *healthMonitor
-	images    *imageInventory
-	retained  *retainedJobs
+	cfg          Config
+	log          *slog.Logger
+	ledger       *ledger
+	outbox       *outbox
+	lease        *lease
+	planSlots    chan struct{} // semaphore for plan jobs
+	archives     *archiveTransfer
+	actions      *actions.Store
+	disk         *diskMonitor
+	treesTrimmed time.Time // used only by diskLoop
+	hang         *hangDetector
+	health       *healthMonitor
+	images       *imageInventory
+	retained     *retainedJobs
 
 	wakeup         chan struct{} // signaled when the loop should reconcile
 	resync         chan struct{} // signaled when the stream should reconnect
@@ -119,7 +120,7 @@ func New(cfg Config) (*Runner, error) {
 		archives: &archiveTransfer{
 			node: cfg.Node.ID, blobs: cfg.Blobs, caches: cfg.Caches, limits: cfg.Keep, log: cfg.Log, now: time.Now,
 			hardLink: cfg.Node.Executor == "docker", // it mounts inputs read-only
-			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads), api: cfg.ActionsAPI,
+			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads), api: cfg.ActionsAPI, views: viewsOf(cfg.Executor),
 		},
 		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), refusalChanged: make(chan struct{}, 1),
 		removalFailed: make(chan struct{}, 1),

@@ -61,6 +61,7 @@ func (s *channelServer) inDir() string { return filepath.Join(s.task.Dir, execut
 
 // run handles the requests in order. Once running is done, it saves the remaining caches and returns.
 func (s *channelServer) run(ctx, running context.Context) {
+	poll := backoff.Exponential{First: time.Millisecond, Max: requestPollInterval} // requests often come in a row
 	for n := 1; n <= channel.MaxRequests && ctx.Err() == nil; {
 		if _, err := os.Lstat(filepath.Join(s.inDir(), channel.ResponseFile(n))); err == nil {
 			n++ // an earlier run of narwhal has responded
@@ -72,7 +73,7 @@ func (s *channelServer) run(ctx, running context.Context) {
 			if ended {
 				return
 			}
-			backoff.Sleep(running, requestPollInterval)
+			poll.Wait(running)
 			continue
 		}
 		var response channel.Response
@@ -83,6 +84,7 @@ func (s *channelServer) run(ctx, running context.Context) {
 			return // if narwhal is restarting, the next process handles the request
 		}
 		s.respond(n, response, err)
+		poll.Reset()
 		n++
 	}
 }
@@ -125,6 +127,8 @@ func (s *channelServer) handle(ctx, running context.Context, n int, r channel.Re
 		return s.stageRoots()
 	case channel.RestoreCache:
 		return s.restoreCache(running, r)
+	case channel.OpenTree, channel.MountView:
+		return s.handleView(running, r)
 	case channel.CheckCache:
 		return s.checkCache(running, r)
 	case channel.SaveCache:

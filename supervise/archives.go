@@ -70,22 +70,33 @@ func (r *run) unpackAll(ctx context.Context, specs []Restore) error {
 }
 
 func (r *run) unpack(ctx context.Context, spec Restore) error {
-	file, err := os.Open(filepath.Join(r.dir, InDir, filepath.Base(spec.Archive)))
-	if err != nil {
-		return err
-	}
-	defer func() { _ = file.Close() }()
 	start := time.Now()
-	// Links that point outside are allowed: the archive comes from another job, and this job could create the same
-	// links itself.
-	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{
-		Places: r.places(), Paths: spec.Paths, Subsets: spec.Names, OutsideLinks: true,
-	})
+	opts := archive.UnpackOptions{Places: r.places(), Paths: spec.Paths, Subsets: spec.Names}
+	unpack := r.unpackFile
+	if spec.Optional { // a cache
+		unpack = r.restoreCache
+	}
+
+	sum, err := unpack(ctx, filepath.Base(spec.Archive), opts)
 	if err != nil {
 		return err
 	}
 	r.log.Printf("restored %s: %s in %s", spec.Name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
 	return nil
+}
+
+// unpackFile unpacks an archive in InDir.
+func (r *run) unpackFile(ctx context.Context, name string, opts archive.UnpackOptions) (archive.Summary, error) {
+	file, err := os.Open(filepath.Join(r.dir, InDir, name))
+	if err != nil {
+		return archive.Summary{}, err
+	}
+	defer func() { _ = file.Close() }()
+
+	// Links that point outside are allowed: the archive comes from another job, and this job could create the same
+	// links itself.
+	opts.OutsideLinks = true
+	return archive.Unpack(ctx, file, opts)
 }
 
 func (r *run) places() archive.Places {

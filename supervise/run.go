@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/addmask"
 	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
 	"github.com/codepr/narwhal/internal/job/reportfinder"
+	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/lib/cgroupmem"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/apiproxy"
@@ -63,7 +64,8 @@ type run struct {
 	reportsUnmasked atomic.Bool          // the node lacks a masked value, so no reports are detected
 
 	node       *channel.Client
-	buildCache buildCache // set before the first step
+	views      *views.Restorer // nil without Task.Views
+	buildCache buildCache      // set before the first step
 
 	credentials    *channel.CredentialClient
 	subjectLogged  sync.Once
@@ -254,8 +256,12 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if res := r.becomeJobUser(); !passed(res) {
 		return res
 	}
+	r.views = views.NewRestorer(r.node, r.task.Views)
+	defer r.views.Close()
+
 	ctx, cancel := withTimeout(ctx, r.task.Timeout, errJobTimeout)
 	defer cancel()
+	r.views.Prepare(ctx)
 	for _, prepare := range []func(context.Context) error{r.stepContainers.connect, r.restore, r.awaitServices} {
 		if err := prepare(ctx); err != nil {
 			if ctx.Err() != nil {

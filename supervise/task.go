@@ -25,6 +25,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
 	"github.com/codepr/narwhal/pipeline"
@@ -107,6 +108,8 @@ type Task struct {
 	SocketDir string `json:"socket_dir,omitempty"`
 	// Engine is set if the job has a private Docker engine. The supervisor then serves its socket in SocketDir.
 	Engine bool `json:"engine,omitempty"`
+	// Views, if not nil, lets the job restore large caches without unpacking them.
+	Views *views.Offer `json:"views,omitempty"`
 	// Lease is the path of the node's lease file. It is set only for a job that must not run twice at the same time.
 	// When the lease expires, the job is stopped within FenceGrace.
 	Lease      string        `json:"lease,omitempty"`

@@ -23,6 +23,8 @@ type actionServices struct {
 	tools   *toolcache.Cache
 	reports *reportfinder.Finder // may be nil
 
+	running runningActions
+
 	mu     sync.Mutex
 	server *results.Server // nil until the first action runs
 }
@@ -38,8 +40,14 @@ func (r *run) newActionServices() *actionServices {
 		},
 		tools: &toolcache.Cache{
 			Dir: r.task.runtime().ToolCache, Node: r.node, DirVaries: !r.host.inContainer(), Limit: r.task.CacheLimit,
-			Printf: r.log.Printf,
+			Printf: r.log.Printf, Unpack: r.restoreCache,
 		},
+	}
+	s.config.Extract = func(ctx context.Context, key, file string) []byte {
+		if !s.running.areLocal() {
+			return nil
+		}
+		return r.extractCache(ctx, key, file)
 	}
 	if dir, err := filepath.Abs(r.dir); err == nil && s.tools.DirVaries {
 		s.config.Paths = &results.JobPaths{Dir: dir, Workspace: r.task.Dir, Home: lookupEnv(r.host.env, "HOME")}
@@ -85,7 +93,7 @@ func (s *actionServices) beforeAction(
 		s.tools.Printf("the cache type=gha is not used, because BuildKit cannot reach it; use type=registry")
 		extra = append(extra, changed...)
 	}
-	return extra, after, nil
+	return extra, s.running.add(main, after), nil
 }
 
 // runArtifactStep is steps.Hooks.Native for upload-artifact and download-artifact.

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/sudo"
+	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/runnerprofile"
 	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/supervise"
@@ -40,6 +41,7 @@ func superviseCommand() *cobra.Command {
 		isolated, service, serviceCheck, idle bool
 		sudoClient, sudoServer                bool
 		engineSidecar, engineDaemon           bool
+		mounter, unpackTree                   bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
@@ -74,6 +76,10 @@ func superviseCommand() *cobra.Command {
 				return engine.Sidecar(cmd.Context(), os.Stdin, os.Stdout)
 			case engineDaemon:
 				return engine.Daemon(cmd.Context(), os.Stdin, os.Stdout)
+			case mounter:
+				return views.Serve(cmd.Context(), args[0], os.Stdin, os.Stdout)
+			case unpackTree:
+				return views.Unpack(cmd.Context(), os.Stdin, os.Stdout)
 			case idle:
 				<-cmd.Context().Done()
 				return nil
@@ -137,6 +143,8 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&serviceCheck, "service-check", false, "execute the readiness check that --service stored in DIR")
 	cmd.Flags().BoolVar(&engineSidecar, "engine", false, "run the private Docker engine described on standard input")
 	cmd.Flags().BoolVar(&engineDaemon, "engine-daemon", false, "run dockerd in the namespaces that --engine has created")
+	cmd.Flags().BoolVar(&mounter, "mounter", false, "mount views for the node whose data is in DIR, as requested on standard input")
+	cmd.Flags().BoolVar(&unpackTree, "unpack-tree", false, "unpack the archive described on standard input, for --mounter")
 	cmd.Flags().BoolVar(&idle, "idle", false, "wait for a signal, to hold the container's network namespace")
 	cmd.Flags().BoolVar(&sudoClient, "sudo", false, "run as a job's sudo, with the arguments in place of DIR")
 	cmd.Flags().BoolVar(&sudoServer, "sudo-server", false, "serve a job's sudo, with its command line in place of DIR")

@@ -37,7 +37,7 @@ type workerFlags struct {
 // sharedWorkerFlags lists the flags of a node that a worker also has, by section.
 var sharedWorkerFlags = []struct{ title, names string }{
 	{"Job flags", "executor allow job-home job-env cpu memory disk stop-grace log-limit"},
-	{"Docker flags", `docker-socket copy-binary pull package-cache builder-image builder-apparmor insecure-registry
+	{"Docker flags", `docker-socket copy-binary pull package-cache mount-caches builder-image builder-apparmor insecure-registry
 		registry-mirror engine-image warm job-networks new-namespaces job-processes keep-failed`},
 	{"Git flags", "submodule-host git-credentials-file"},
 	{"Storage flags", "keep-files disk-high disk-low"},
@@ -126,6 +126,9 @@ func (c *workerFlags) config() (cfg remote.Config, err error) {
 		return cfg, err
 	}
 	cfg.Dir, cfg.Log, cfg.Worker, cfg.Storage = c.node.DataDir, c.node.log.New(os.Stderr), c.node.Worker, c.node.Storage
+	if c.ephemeral { // no later job would use the unpacked caches
+		cfg.Worker.Executor.Views = false
+	}
 	cfg.Worker.Git.Env = checkout.Environment(os.Getenv)
 	return cfg, nil
 }

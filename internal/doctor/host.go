@@ -28,6 +28,8 @@ type Host struct {
 	Builder *executor.BuilderConfig
 	// AllowsEngine reports whether the node allows the capability engine.
 	AllowsEngine bool
+	// CheckViews returns the reason why the node's jobs unpack their caches, or nil. It is nil without a node that runs jobs.
+	CheckViews func(context.Context) error
 	// Cluster and Node identify the owner of the containers that the checks create.
 	Cluster string
 	Node    fsm.NodeID
@@ -36,15 +38,16 @@ type Host struct {
 // Check runs the checks that need no cluster.
 func (h Host) Check(ctx context.Context) (findings []api.Finding) {
 	dir := nearestExisting(h.DataDir)
-	var builder, privateEngine []api.Finding
+	var builder, privateEngine, views []api.Finding
 	var wg sync.WaitGroup
 	wg.Go(func() { builder = h.checkBuilder(ctx) })
 	wg.Go(func() { privateEngine = h.checkPrivateEngine(ctx, dir) })
+	wg.Go(func() { views = h.checkViews(ctx) })
 	if h.Executor != "" {
 		findings = append([]api.Finding{checkGit()}, h.checkEngine(ctx, dir)...)
 	}
 	wg.Wait()
-	return slices.Concat(findings, privateEngine, builder, []api.Finding{h.checkDisk(dir)}, checkClockSync())
+	return slices.Concat(findings, privateEngine, views, builder, []api.Finding{h.checkDisk(dir)}, checkClockSync())
 }
 
 // nearestExisting returns dir, or the ancestor in which a node would create it.

@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -124,5 +126,13 @@ func TestPrivateEngineIsAProblemOnlyIfAllowed(t *testing.T) {
 		{false, true, broken, "ok"},
 	} {
 		want(t, []api.Finding{privateEngineFinding(c.allowed, c.err, c.timedOut)}, "private-engine", c.want)
+	}
+}
+
+func TestUnpackedCachesAreReported(t *testing.T) {
+	host := Host{CheckViews: func(context.Context) error { return errors.New("this host has Podman") }}
+	findings := host.checkViews(t.Context())
+	if len(findings) != 1 || !strings.Contains(fmt.Sprint(findings[0]), "this host has Podman") {
+		t.Errorf("the findings are %v, want one with the reason", findings)
 	}
 }

@@ -26,6 +26,7 @@ func (n *node) newDoctor() *doctor.Doctor {
 		id := n.cluster.Identity()
 		host.Cluster = id.ClusterID
 		host.Node = fsm.NodeID(id.NodeID)
+		host.CheckViews = func(ctx context.Context) error { return n.worker.CheckViews(ctx) }
 		host.AllowsEngine = slices.Contains(n.cfg.Worker.Allow, string(pipeline.CapEngine))
 		if slices.Contains(n.cfg.Worker.Allow, string(pipeline.CapImageBuild)) {
 			host.Builder = &e.Builder

@@ -53,6 +53,7 @@ type ExecutorConfig struct {
 	WarmContainers  int          // pre-warmed containers per image
 	Networks        netip.Prefix // the address pool for job networks
 	NewNamespaces   bool         // see executor.DockerConfig
+	Views           bool         // see executor.DockerConfig
 	Firewall        bool         // block traffic from jobs to the ports of all nodes
 	RequireFirewall bool         // refuse to start if the firewall cannot be installed
 	CopyBinary      bool         // mount a copy of Binary from the data directory

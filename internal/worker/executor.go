@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -90,8 +91,20 @@ func newExecutor(
 		Builder: &e.Builder, Allow: &cfg.Allow,
 		PullPolicy: e.Pull, SignIn: cmp.Or(e.LoginCommand, "narwhal registry set"), ServicePool: e.Networks,
 		Warm: e.WarmContainers, WarmDir: filepath.Join(node.DataDir, "warm"), Offer: capacity, Tracer: deps.DockerTracer,
-		Peers: deps.ImagePeers, PackageExpiry: e.PackageExpiry, NewNamespaces: e.NewNamespaces,
+		Peers: deps.ImagePeers, PackageExpiry: e.PackageExpiry, NewNamespaces: e.NewNamespaces, Views: e.Views,
 	}, log)
+}
+
+// CheckViews returns the reason why jobs unpack their caches instead of mounting them, or nil.
+func (w *Worker) CheckViews(ctx context.Context) error {
+	docker, ok := w.Docker()
+	switch {
+	case !ok:
+		return errors.New("jobs run without containers")
+	case docker.Views() == nil:
+		return errors.New("--mount-caches is off")
+	}
+	return docker.Views().Check(ctx)
 }
 
 // probe returns the value of runner.Config.Probe. A local run has none, because its user expects an error at once.

@@ -44,6 +44,7 @@ const (
 	RolePackages      = "packages" // installs packages for a package image, which inherits its labels
 	RoleProbe         = "probe"    // exists briefly, to examine its image
 	RoleWarm          = "warm"     // a warm container; it is renamed when an attempt takes it
+	RoleMounter       = "mounter"  // mounts views in the containers of jobs
 	RoleNetns         = "netns"    // holds a network namespace that jobs reuse
 )
 

@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/sudo"
+	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/runnerprofile"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -48,6 +49,10 @@ func main() {
 		exitWith(engine.Sidecar(ctx, os.Stdin, os.Stdout))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--engine-daemon":
 		exitWith(engine.Daemon(ctx, os.Stdin, os.Stdout))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--mounter":
+		exitWith(views.Serve(ctx, args[2], os.Stdin, os.Stdout))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--unpack-tree":
+		exitWith(views.Unpack(ctx, os.Stdin, os.Stdout))
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--builder":
 		os.Exit(supervise.BuilderContainer(ctx, args[3], args[4], os.Environ(), os.Stdin))
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--isolated":

@@ -36,6 +36,8 @@ type download struct {
 	name         string // the file name to suggest, or ""
 	// stream replaces path if it is set. It returns nil if the content is unavailable.
 	stream func(context.Context) io.ReadCloser
+	// extraction is set for a cache.
+	extraction *extraction
 }
 
 type readerAtCloser interface {
@@ -93,6 +95,10 @@ func (b *blobService) get(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return errorf(http.StatusNotFound, "the URL is not one for a download")
 	}
+	if d.extraction.serve(w, r) {
+		return nil
+	}
+
 	f, err := d.open(r.Context())
 	if err != nil {
 		return err

@@ -75,7 +75,11 @@ func (c *cacheService) restore(ctx context.Context, name cacheName, restoreKeys 
 		return "", "", err
 	}
 	offset := min(int64(len(archive.CacheMarker)), info.Size())
-	return response.Key, c.blobs.downloadURL(download{path: path, offset: offset, size: info.Size() - offset}), nil
+	d := download{path: path, offset: offset, size: info.Size() - offset}
+	if c.Extract != nil {
+		d.extraction = &extraction{run: func(ctx context.Context) []byte { return c.Extract(ctx, response.Key, response.File) }}
+	}
+	return response.Key, c.blobs.downloadURL(d), nil
 }
 
 // reserve starts an upload, unless the job's scope has the cache. If the node cannot tell, the upload goes ahead: the

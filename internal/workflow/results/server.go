@@ -41,6 +41,9 @@ type Config struct {
 	DeclaredNames []string
 	// ArtifactClients is that field of jobspec.ActionSettings.
 	ArtifactClients []string
+	// Extract, if not nil, tries to put the files of a staged cache where the client's tar would. If it has, it returns an
+	// empty archive for the client. Otherwise it returns nil.
+	Extract func(ctx context.Context, key, file string) []byte
 	// Mask hides values in the job's log.
 	Mask func(values ...string)
 	// Warnf reports a problem that the clients do not show.

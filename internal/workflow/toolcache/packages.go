@@ -40,6 +40,15 @@ func (c *Cache) RestorePackages(ctx context.Context, key []string, dir string) (
 	return savedRecently(dir, time.Now())
 }
 
+// open returns the archive of a cache, or nil if there is none.
+func (c *Cache) open(ctx context.Context, request channel.Request) (*os.File, error) {
+	response, err := c.Node.Lookup(ctx, request)
+	if err != nil || !response.Found {
+		return nil, err
+	}
+	return os.Open(filepath.Join(c.Node.In, response.File))
+}
+
 func savedRecently(dir string, now time.Time) bool {
 	text, _ := os.ReadFile(filepath.Join(dir, savedFile)) // the cache may have had no entry
 	saved, err := time.Parse(time.RFC3339, string(text))

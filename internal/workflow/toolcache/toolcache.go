@@ -43,6 +43,8 @@ type Cache struct {
 	DirVaries bool
 	Limit     int64 // the maximum size of an archive in bytes; 0 means no limit
 	Printf    func(format string, args ...any)
+	// Unpack unpacks a staged archive, whose links may point anywhere. Only Restore needs it.
+	Unpack func(ctx context.Context, file string, opts archive.UnpackOptions) (archive.Summary, error)
 }
 
 // list returns the complete tools in dir, as relative paths. It omits those that archive.Pack would take for patterns.
@@ -145,30 +147,24 @@ func (c *Cache) Restore(ctx context.Context, uses string, env []string) (save fu
 
 func nameOf(tool string) string { return path.Dir(path.Dir(tool)) }
 
-// open returns the archive of a cache, or nil if there is none.
-func (c *Cache) open(ctx context.Context, request channel.Request) (*os.File, error) {
+// restore returns the tools that it has added. It unpacks them elsewhere first, so that an error leaves no partial tool.
+func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []string, err error) {
 	response, err := c.Node.Lookup(ctx, request)
 	if err != nil || !response.Found {
 		return nil, err
 	}
-	return os.Open(filepath.Join(c.Node.In, response.File))
-}
 
-// restore returns the tools that it has added. It unpacks them elsewhere first, so that an error leaves no partial tool.
-func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []string, err error) {
-	f, err := c.open(ctx, request)
-	if f == nil {
-		return nil, err
+	// The name is the same in all jobs, so that the node unpacks the archive only once.
+	temp := filepath.Join(c.Dir, ".restore-"+request.Key)
+	if err = os.Mkdir(temp, 0o700); errors.Is(err, fs.ErrExist) { // a parallel step uses it
+		temp, err = os.MkdirTemp(c.Dir, ".restore-")
 	}
-	defer f.Close()
-	temp, err := os.MkdirTemp(c.Dir, ".restore-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	// Links may point anywhere: the archive comes from a job that this one trusts, like any other cache.
-	_, err = archive.Unpack(ctx, f, archive.UnpackOptions{Places: archive.Places{Root: temp}, OutsideLinks: true})
-	if err != nil {
+
+	if _, err := c.Unpack(ctx, response.File, archive.UnpackOptions{Places: archive.Places{Root: temp}}); err != nil {
 		return nil, err
 	}
 	for _, tool := range list(temp) {

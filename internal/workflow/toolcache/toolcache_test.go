@@ -1,6 +1,8 @@
 package toolcache
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
@@ -23,6 +26,14 @@ func must(t *testing.T, err error) {
 // startJob returns an empty tool cache whose node keeps caches in the directory store. end waits for the node.
 func startJob(t *testing.T, store string) (c *Cache, end func()) {
 	c = &Cache{Dir: t.TempDir(), Node: &channel.Client{In: store, Out: t.TempDir()}, Printf: t.Logf, DirVaries: true}
+	c.Unpack = func(ctx context.Context, name string, opts archive.UnpackOptions) (archive.Summary, error) {
+		content, err := os.ReadFile(filepath.Join(store, name))
+		if err != nil {
+			return archive.Summary{}, err
+		}
+		opts.OutsideLinks = true
+		return archive.Unpack(ctx, bytes.NewReader(content), opts)
+	}
 	responses, _ := filepath.Glob(filepath.Join(store, "response-*"))
 	for _, path := range responses {
 		must(t, os.Remove(path))

@@ -48,6 +48,9 @@ const (
 	CallAPI Op = "call_api"
 	// FetchRoots stages the root certificates of the node's host.
 	FetchRoots Op = "fetch_roots"
+	// OpenTree returns the unpacked form of a staged cache, and MountView mounts an overlay for such trees.
+	OpenTree  Op = "open_tree"
+	MountView Op = "mount_view"
 
 	// The operations of the build cache, for which Key is the ID of a pack or an index. FetchIndexes stages the indexes
 	// that the job reads, and FetchPack one pack. The others change only the scope that the job writes.
@@ -77,7 +80,8 @@ type Request struct {
 	Layers   bool   `json:"layers,omitempty"`
 	Artifact uint64 `json:"artifact,omitempty"`
 
-	API APIRequest `json:"api,omitzero"`
+	API  APIRequest  `json:"api,omitzero"`
+	View ViewRequest `json:"view,omitzero"`
 }
 
 // CheckKeys returns an error if a cache's keys are invalid.
@@ -105,6 +109,7 @@ type Response struct {
 
 	Indexes []Index     `json:"indexes,omitempty"` // the most specific one first
 	API     APIResponse `json:"api,omitzero"`
+	Tree    Tree        `json:"tree,omitzero"`
 }
 
 // Index is a staged index of the build cache.

@@ -108,7 +108,8 @@ func (c *Client) call(ctx context.Context, r Request, patience time.Duration) (R
 		return Response{}, err
 	}
 	var beat time.Time // is only compared with itself, so a step of the clock has no effect
-	for seen := time.Now(); backoff.Sleep(ctx, responsePollInterval); {
+	poll := backoff.Exponential{First: time.Millisecond, Max: responsePollInterval}
+	for seen := time.Now(); poll.Wait(ctx); {
 		response, err := ReadJSON[Response](c.In, name)
 		if err == nil && response.Error != "" {
 			err = errors.New(response.Error)

@@ -5,14 +5,14 @@ const http = require('http')
 const {pipeline} = require('stream/promises')
 const {upload} = require('./results')
 
-exports.open = url => new Promise((resolve, reject) => {
-  http.get(url, response => {
+exports.open = (url, headers) => new Promise((resolve, reject) => {
+  http.get(url, {headers}, response => {
     if (response.statusCode === 200) resolve(response)
     else reject(new Error(`status ${response.statusCode}`))
   }).on('error', reject)
 })
 
-exports.downloadFile = async (url, file) => pipeline(await exports.open(url), fs.createWriteStream(file))
+exports.downloadFile = async (url, file, headers) => pipeline(await exports.open(url, headers), fs.createWriteStream(file))
 
 // uploadBlocks sends an iterable of buffers as one blob. It joins them into blocks of at least blockSize bytes.
 exports.uploadBlocks = async (url, buffers, blockSize) => {

@@ -22,7 +22,7 @@ exports.restore = async (paths, key, prefixes) => {
   if (!entry.ok) return console.log(`miss: ${key}`)
 
   const archive = path.join(tempDir(), archiveName)
-  await downloadFile(entry.signed_download_url, archive)
+  await downloadFile(entry.signed_download_url, archive, {'User-Agent': 'actions/cache'})
   run('tar', ['-xf', archive, '-P', '-C', workspace, '--use-compress-program', 'unzstd'])
   console.log(`restored ${entry.matched_key}: ${fs.statSync(archive).size} bytes`)
   fs.unlinkSync(archive)

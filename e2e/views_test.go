@@ -1,0 +1,170 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
+)
+
+// TestViews restores caches that are large enough to be mounted. Package views compares the files in detail.
+func TestViews(t *testing.T) {
+	t.Parallel()
+	needs.Docker(t, "debian", "node")
+	options := workflowOptions(1)
+	options.Args = append(options.Args, "--keep-failed", "10m")
+	tc, e := dockerCluster(t, options)
+	s := newWorkflowSuite(t, tc)
+	must(t, s.c.SetSetting(t.Context(), "", "runs-on", "ubuntu-* image="+debianImage+" cpu=1 memory=512Mi"))
+
+	n := tc.Nodes[0]
+	report, _, _ := cli(t, nil, "doctor", "--addr", n.API, "--data-dir", n.Dir)
+	wantOutput(t, report, "cache-mounts +.*mounted in jobs")
+
+	t.Run("scenarios", func(t *testing.T) {
+		s.runParallel(t, map[string]workflowScenario{
+			"workflow":  (*workflowSuite).testViewsOfActions,
+			"as runner": (*workflowSuite).testViewsAsRunner,
+			"tool":      (*workflowSuite).testViewOfTool,
+			"unpacked":  (*workflowSuite).testCachesThatAreUnpacked,
+		})
+	})
+	t.Run("restart", func(t *testing.T) { s.testViewsAcrossRestart(t, e) })
+}
+
+// Shell functions for the directories of a cache. Their file "large" makes the archive large enough.
+const viewFunctions = `
+fill() { for d; do mkdir -p $d/sub/read-only; head -c 1100000 /dev/urandom >$d/large; echo 1 >$d/sub/read-only/file;
+  ln $d/large $d/hard; ln -s large $d/soft; chmod 555 $d/sub/read-only; touch -d 2020-01-01 $d/sub $d/large; done; }
+show() { echo files $( (find "$@" ! -type l -exec stat -c '%n %F %a %u %g %Y' {} +; stat -c %h $1/large; cat $1/soft) | sort | md5sum); }
+ruin() { for d; do echo more >>$d/hard; cmp $d/hard $d/large; chmod -R u+w $d; mv $d/sub $d/moved; mv $d $d.old; rm -r $d.old; done; }
+mounts() { echo mounts $(awk '$1 == "narwhal-view" {print $2}' /proc/mounts | sort); }
+`
+
+// viewStep returns a step of either file format that can use viewFunctions.
+func viewStep(key, script string) string {
+	return fmt.Sprintf("\n- %s: %q", key, "set -e"+viewFunctions+script)
+}
+
+var filesLine = regexp.MustCompile(`(?m)^files \w+ -$`)
+
+// shownFiles returns the output of the shell function show.
+func (r workflowRepo) shownFiles(b api.Build, name string) string {
+	r.t.Helper()
+	log := logText(r.t, r.c, job(r.t, b, name).ID)
+	wantOutput(r.t, log, filesLine.String())
+	return filesLine.FindString(log)
+}
+
+func tarCache(paths, more string) string {
+	return fmt.Sprintf("\n- uses: acme/actions/tar-cache@v1\n  with: {path: %s, %s}", paths, more)
+}
+
+// saveWithTar saves the directories as a cache, and returns the output of show.
+func (r workflowRepo) saveWithTar(dirs string) string {
+	r.t.Helper()
+	steps := viewStep("run", "fill "+dirs+"; show "+dirs) + tarCache(dirs, "save: true")
+	return r.shownFiles(r.run(oneJob("ubuntu-latest", steps), fsm.Passed), "ci/test")
+}
+
+func (s *workflowSuite) testViewsOfActions(t *testing.T, r workflowRepo) {
+	r.testTarCaches("/root")
+}
+
+func (s *workflowSuite) testViewsAsRunner(t *testing.T, r workflowRepo) {
+	r.set("runs-on", "ubuntu-* image="+debianImage+" cpu=1 memory=512Mi user=runner")
+	r.testTarCaches("/home")
+}
+
+func (r workflowRepo) testTarCaches(homeAnchor string) {
+	const dirs = "~/.cache/tool node_modules"
+	saved := r.saveWithTar(dirs)
+	restore := viewStep("run", "echo kept >~/own; echo kept >own") + tarCache(dirs, "") +
+		viewStep("run", "show "+dirs+"; cat ~/own own; sudo cmp node_modules/hard node_modules/large; mounts; ruin "+dirs)
+
+	// The node learns from the first job that the workspace needs an overlay.
+	first := r.run(oneJob("ubuntu-latest", restore), fsm.Passed)
+	r.wantLines(first, "ci/test", "downloaded the whole archive", saved, "kept", "kept")
+
+	mounts := "mounts /narwhal/src " + homeAnchor
+	if homeAnchor < "/narwhal" {
+		mounts = "mounts " + homeAnchor + " /narwhal/src"
+	}
+	for i := range 2 { // the second job must not see the changes of the first
+		b := r.run(oneJob("ubuntu-latest", restore+fmt.Sprintf("\n- run: echo %d", i)), fsm.Passed)
+		r.wantLines(b, "ci/test", "downloaded an empty archive", saved, "kept", "kept", mounts)
+	}
+}
+
+func (s *workflowSuite) testViewOfTool(t *testing.T, r workflowRepo) {
+	publish(t, s.actions.repository(t, "acme/setup-large"), map[string]string{
+		"action.yml": "runs: {using: node24, main: main.js}\n",
+		"main.js": fmt.Sprintf("require('child_process').execSync(%q)",
+			viewFunctions+"d=$RUNNER_TOOL_CACHE/large/1/x64; [ -e $d.complete ] || { fill $d; touch $d.complete; }"),
+	})
+	// Workflows delete the tool cache to free disk space.
+	steps := "\n- uses: acme/setup-large@v1" +
+		viewStep("run", `cd $RUNNER_TOOL_CACHE/large/1; show x64; mounts; ruin x64; rm -r "$AGENT_TOOLSDIRECTORY"`)
+
+	installed := r.shownFiles(r.run(oneJob("ubuntu-latest", steps), fsm.Passed), "ci/test")
+	for i := range 2 {
+		b := r.run(oneJob("ubuntu-latest", steps+fmt.Sprintf("\n- run: echo %d", i)), fsm.Passed)
+		r.wantLines(b, "ci/test", installed, "mounts /opt")
+	}
+}
+
+func (s *workflowSuite) testCachesThatAreUnpacked(t *testing.T, r workflowRepo) {
+	const dir = "~/.cache/tool"
+	saved := r.saveWithTar(dir)
+	check := viewStep("run", "show "+dir+"; mounts")
+
+	otherClient := r.run(oneJob("ubuntu-latest", tarCache(dir, "agent: buildkit")+check), fsm.Passed)
+	r.wantLines(otherClient, "ci/test", "downloaded the whole archive", saved, "mounts")
+
+	inUse := r.run(oneJob("ubuntu-latest", "\n- run: cd; sleep 600 &"+tarCache(dir, "")+check), fsm.Passed)
+	r.wantLines(inUse, "ci/test", "downloaded the whole archive", saved, "mounts")
+	wantOutput(t, r.testLog(inUse), "a running process uses /root")
+}
+
+// testViewsAcrossRestart kills the node while a job of narwhal.yml has views, and then opens a shell in the failed job.
+func (s *workflowSuite) testViewsAcrossRestart(t *testing.T, e engine) {
+	const dirs = "deps /root/.cache/tool"
+	r, n := s.addRepo(t), s.tc.Nodes[0]
+	start := func(script string) fsm.BuildID {
+		sha := r.commit("narwhal.yml", "image: "+busyboxImage+"\ncache: [{key: one, paths: [deps, ~/.cache/tool]}]\nsteps:"+
+			viewStep("command", script))
+		r.push("HEAD:refs/heads/main")
+		return r.awaitCreated(fsm.EventPush, sha)
+	}
+	saved := r.shownFiles(r.finish(start("fill "+dirs+"; show "+dirs), fsm.Passed), "build")
+
+	id := start("mounts; echo new >deps/sub/new; until [ -e /narwhal/job/in/go ]; do sleep 0.1; done; cat deps/sub/new; exit 1")
+	running := awaitRunning(t, r.c, id, "build").ID
+	awaitLog(t, r.c, running, "mounts /narwhal/src /root")
+	must(t, n.Kill())
+	must(t, os.WriteFile(filepath.Join(n.Dir, "attempts", running.String()+"-1", "in", "go"), nil, 0o644))
+	s.restart(t, n)
+	r.wantLines(r.finish(id, fsm.Failed), "build", "new")
+
+	out, stderr, _ := cli(t, nil, "shell", "--addr", n.API, "--data-dir", n.Dir, running.String(), "--",
+		"sh", "-c", "cat deps/sub/new deps/sub/read-only/file ~/.cache/tool/sub/read-only/file")
+	if out != "new\n1\n1\n" {
+		t.Errorf("the shell in the failed job printed %q: %s", out, stderr)
+	}
+
+	mounts, err := os.ReadFile("/proc/mounts")
+	if err != nil || strings.Contains(string(mounts), "narwhal-view") {
+		t.Errorf("want no view among the host's mounts; error %v:\n%s", err, mounts)
+	}
+	must(t, e.api.ContainerRemove(t.Context(), e.container(t, running).ID, container.RemoveOptions{Force: true}))
+
+	r.wantLines(r.finish(start("show "+dirs+"; mounts"), fsm.Passed), "build", saved, "mounts /narwhal/src /root")
+}

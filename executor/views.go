@@ -1,0 +1,236 @@
+package executor
+
+// This file decides which views a job may have, and runs the mounter of package views.
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/codepr/narwhal/executor/internal/emptyimage"
+	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/views"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/supervise"
+)
+
+// mounterDataDir is the mount point of the data directory in the mounter.
+const mounterDataDir = "/narwhal/data"
+
+// mounterCapabilities has what the mounter needs to enter a job's mount namespace and to mount. An overlay also uses them to
+// copy and delete files of any user.
+var mounterCapabilities = []string{
+	"SYS_ADMIN", "SYS_CHROOT", "SYS_PTRACE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP", "SETGID", "SETUID", "KILL",
+}
+
+// Views returns the node's unpacked caches, or nil if DockerConfig.Views is false.
+func (d *Docker) Views() *views.Store { return d.views }
+
+// ViewJob describes the attempt to the store that Docker.Views returns.
+func (t Task) ViewJob() views.Job {
+	job := views.Job{Ref: t.Ref, Dir: t.Dir, Workspace: t.Workspace, Repo: t.Work.Commit.Repo, Scopes: t.Work.Scopes}
+	if t.Work.Spec != nil {
+		job.DiskBytes = t.Work.Spec.Resources.Disk
+	}
+	return job
+}
+
+func (d *Docker) newViewStore() *views.Store {
+	if !d.cfg.Views || d.cfg.Dir == "" {
+		return nil
+	}
+	return views.NewStore(views.Config{
+		Dir: d.cfg.Dir, Boot: supervise.BootID(), Start: d.startMounter, Container: d.runningContainer, Remove: d.removeDir,
+		UnpackCommand: d.superviseCommand("--unpack-tree", "/"),
+	})
+}
+
+// checkViews returns the reason why jobs on this engine cannot have views, or nil.
+func (e *Engine) checkViews() error {
+	const minMajor, minMinor = 5, 10 // for the overlay's option "volatile"
+	switch {
+	case e.podman:
+		return errors.New("this host has Podman")
+	case e.Rootless || e.UserNS:
+		return errors.New("this host's Docker is rootless or has userns-remap")
+	case e.SELinux:
+		return errors.New("this host's Docker uses SELinux")
+	case e.hasKernelBefore(minMajor, minMinor):
+		return fmt.Errorf("this host has Linux %s, which is older than %d.%d", e.kernel, minMajor, minMinor)
+	}
+	return nil
+}
+
+// offerViews returns the views that a job may have, or nil.
+func (d *Docker) offerViews(s *attemptSetup) *views.Offer {
+	t, job := s.t, s.t.Work.Spec
+	restores := len(t.Restore) > 0 || job.RunsActions()
+	if d.views == nil || !restores || len(t.Work.Scopes) == 0 || s.engine.checkViews() != nil || d.views.Failure() != nil {
+		return nil
+	}
+
+	// A view exists only in the job's own container, and the engine's limit would not count the files in it.
+	isShared := hasStepContainers(t) || job.HasHostAccess() || hasPrivateEngine(t)
+	offer := &views.Offer{Workspace: !isShared, Image: job.Resources.Disk == 0 || !s.engine.DiskLimit}
+	offer.Likely = offer.Workspace && hasCacheAction(job) && d.views.Likely(t.ViewJob())
+	return offer
+}
+
+// hasCacheAction reports whether the name of one of a job's actions suggests that it restores a cache.
+func hasCacheAction(job *pipeline.Job) bool {
+	spec := job.StepRuntime()
+	return spec != nil && slices.ContainsFunc(spec.Actions, func(action jobspec.Action) bool {
+		name, _, _ := strings.Cut(strings.ToLower(action.Uses), "@")
+		return strings.Contains(name, "cache") || strings.Contains(name, "setup") || strings.Contains(name, "install")
+	})
+}
+
+func (d *Docker) runningContainer(ctx context.Context, ref fsm.AttemptRef) (id string, pid int, err error) {
+	found, err := d.api.ContainerInspect(ctx, d.containerName(Task{Ref: ref}))
+	if err != nil {
+		return "", 0, fmt.Errorf("inspect the job's container: %w", err)
+	}
+	return found.ID, found.State.Pid, nil
+}
+
+// removeDir deletes a directory that may have files of other users.
+func (d *Docker) removeDir(ctx context.Context, dir string) error {
+	err := os.RemoveAll(dir)
+	if errors.Is(err, fs.ErrPermission) {
+		if err = d.EmptyDir(ctx, dir); err == nil {
+			err = os.Remove(dir)
+		}
+	}
+	return err
+}
+
+// startMounter starts a container that has only narwhal's binary and the data directory, and no network.
+func (d *Docker) startMounter(ctx context.Context) (_ io.ReadWriteCloser, err error) {
+	engine, err := d.engine(ctx)
+	if err == nil {
+		err = engine.checkViews()
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	suffix := strings.ToLower(rand.Text()[:8])
+	name := fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, label.RoleMounter, suffix)
+	conn := &mounterConn{d: d, ctx: d.cleanupContext(ctx), name: name, image: "narwhal.invalid/mounter:" + suffix}
+	d.mounter.Store(&name)
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("start the container that mounts caches: %w", errors.Join(err, conn.Close()))
+		}
+	}()
+
+	labels := d.scope.Labels(label.RoleMounter)
+	labels[label.Name] = name
+	if err := emptyimage.Create(conn.ctx, d.api, conn.image, labels); err != nil {
+		return nil, err
+	}
+
+	config := sidecarContainer(conn.image, d.superviseCommand("--mounter", mounterDataDir), labels)
+	host := &container.HostConfig{
+		NetworkMode: "none", PidMode: "host", ReadonlyRootfs: true, AutoRemove: true, Init: new(false),
+		CapDrop: []string{"ALL"}, CapAdd: mounterCapabilities, SecurityOpt: []string{"no-new-privileges", "apparmor=unconfined"},
+		LogConfig: container.LogConfig{Type: "none"},
+		Mounts:    append(d.binaryMounts(), mount.Mount{Type: mount.TypeBind, Source: d.cfg.Dir, Target: mounterDataDir}),
+	}
+	if _, err := d.api.ContainerCreate(conn.ctx, config, host, nil, nil, name); err != nil {
+		return nil, fmt.Errorf("create container: %w", err)
+	}
+	if err := conn.attach(); err != nil {
+		return nil, fmt.Errorf("attach to the container: %w", err)
+	}
+	if err := d.api.ContainerStart(conn.ctx, name, container.StartOptions{}); err != nil {
+		return nil, fmt.Errorf("start container: %w", err)
+	}
+	return conn, nil
+}
+
+// mounterConn is the standard input and output of a mounter. Closing it removes the container and its image.
+type mounterConn struct {
+	d           *Docker
+	ctx         context.Context // it outlives any single call
+	name, image string
+
+	stream  types.HijackedResponse
+	stdout  *io.PipeReader
+	copying sync.WaitGroup
+	closing sync.Once
+}
+
+func (c *mounterConn) attach() (err error) {
+	options := container.AttachOptions{Stream: true, Stdin: true, Stdout: true}
+	if c.stream, err = c.d.api.ContainerAttach(c.ctx, c.name, options); err != nil {
+		return err
+	}
+
+	var w *io.PipeWriter
+	c.stdout, w = io.Pipe()
+	c.copying.Go(func() {
+		_, err := stdcopy.StdCopy(w, io.Discard, c.stream.Reader)
+		w.CloseWithError(err)
+	})
+	return nil
+}
+
+func (c *mounterConn) Read(p []byte) (int, error) { return c.stdout.Read(p) }
+
+func (c *mounterConn) Write(p []byte) (int, error) { return c.stream.Conn.Write(p) }
+
+func (c *mounterConn) Close() (err error) {
+	c.closing.Do(func() {
+		if c.stdout != nil {
+			c.stream.Close()
+			_ = c.stdout.Close() // it cannot fail
+			c.copying.Wait()
+		}
+
+		if err = errors.Join(c.d.removeAndWait(c.ctx, c.name), c.d.removeMounterImage(c.ctx, c.image)); err != nil {
+			c.d.log.Warn("leaving the container that mounts caches to the next start", "error", err)
+		}
+	})
+	return err
+}
+
+func (d *Docker) isOwnMounter(labels map[string]string) bool {
+	own := d.mounter.Load()
+	return own != nil && labels[label.Role] == label.RoleMounter && labels[label.Name] == *own
+}
+
+// sweepMounterImages removes the images that a killed process has left.
+func (d *Docker) sweepMounterImages(ctx context.Context) error {
+	found, err := d.api.ImageList(ctx, image.ListOptions{Filters: d.scope.RoleFilter(label.RoleMounter)})
+	for _, summary := range found {
+		if !d.isOwnMounter(summary.Labels) {
+			err = errors.Join(err, d.removeMounterImage(ctx, summary.ID))
+		}
+	}
+	return err
+}
+
+func (d *Docker) removeMounterImage(ctx context.Context, name string) error {
+	_, err := d.api.ImageRemove(ctx, name, image.RemoveOptions{Force: true})
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) { // its container may still be exiting
+		return fmt.Errorf("remove the mounter's image: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package channel
+
+// This file has the messages of package views.
+
+// ViewRequest is the argument of OpenTree, which reads File and Recipe, and of MountView, which reads Anchor.
+type ViewRequest struct {
+	File   string `json:"file,omitempty"` // a staged cache
+	Recipe Recipe `json:"recipe,omitzero"`
+	Anchor string `json:"anchor,omitempty"` // a directory in the job's container
+}
+
+// Recipe has everything besides an archive that determines the result of unpacking it.
+type Recipe struct {
+	// Client is true for an archive of GitHub's cache client, which tar unpacks. It is false for narwhal's own format.
+	Client bool     `json:"client,omitempty"`
+	Root   string   `json:"root"` // the base of relative names
+	Home   string   `json:"home,omitempty"`
+	Paths  []string `json:"paths,omitempty"` // as in archive.UnpackOptions
+	UID    int      `json:"uid,omitempty"`
+	GID    int      `json:"gid,omitempty"`
+	Umask  int      `json:"umask,omitempty"`
+}
+
+// Tree describes an archive that the node has unpacked. It is the directory ID, with the entries "0", "1" and so on.
+type Tree struct {
+	ID string `json:"id"`
+	// Parts has the absolute path at which each of these entries belongs.
+	Parts []string `json:"parts"`
+	// Links has the groups of paths that are hard links to one file. They are relative to the tree.
+	Links [][]string `json:"links,omitempty"`
+	Files int        `json:"files"`
+	Bytes int64      `json:"bytes"`
+}

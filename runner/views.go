@@ -1,0 +1,68 @@
+package runner
+
+// This file connects jobs and the disk monitor with the node's unpacked caches.
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/job/views"
+	"github.com/codepr/narwhal/internal/workflow/results/channel"
+)
+
+// treeTrimInterval is the shortest time between two checks of the trees' limits.
+const treeTrimInterval = time.Minute
+
+// viewer is an executor that can give jobs views.
+type viewer interface{ Views() *views.Store }
+
+var _ viewer = (*executor.Docker)(nil)
+
+func viewsOf(e Executor) *views.Store {
+	if v, ok := e.(viewer); ok {
+		return v.Views()
+	}
+	return nil
+}
+
+// mayUseViews reports whether a job may ask for views of the caches in its narwhal.yml.
+func (at *archiveTransfer) mayUseViews(t executor.Task) bool {
+	return at.views != nil && len(t.Work.Spec.Cache) > 0
+}
+
+func (s *channelServer) handleView(ctx context.Context, r channel.Request) (response channel.Response, err error) {
+	if s.views == nil {
+		return response, errors.New("this node mounts no caches")
+	}
+
+	job := s.task.ViewJob()
+	if r.Op == channel.MountView {
+		return response, s.views.Mount(ctx, job, r.View.Anchor)
+	}
+	response.Tree, err = s.views.Open(ctx, job, filepath.Join(s.inDir(), filepath.Base(r.View.File)), r.View.Recipe)
+	return response, err
+}
+
+// trimTrees is called only by diskLoop.
+func (r *Runner) trimTrees(ctx context.Context) {
+	if r.archives.views == nil || time.Since(r.treesTrimmed) < treeTrimInterval {
+		return
+	}
+
+	r.treesTrimmed = time.Now()
+	if err := r.archives.views.Trim(ctx); err != nil && ctx.Err() == nil {
+		r.log.Warn("cannot delete unpacked caches", "error", err)
+	}
+}
+
+func treeEvictionSource(store *views.Store) EvictionSource {
+	return EvictionSource{Name: "trees", Free: store.Free, List: func(context.Context) (list []Evictable, _ error) {
+		for _, tree := range store.List() {
+			list = append(list, Evictable{Bytes: tree.Bytes, Used: tree.Used})
+		}
+		return list, nil
+	}}
+}

@@ -79,11 +79,7 @@ func (s *channelServer) stageArtifact(ctx context.Context, stored fsm.Blob, a ch
 		return file, nil
 	}
 
-	path, err := s.blobs.Path(ctx, stored)
-	if err != nil {
-		return "", err
-	}
-	in, err := os.Open(path)
+	in, err := s.openArtifacts(ctx, stored)
 	if err != nil {
 		return "", err
 	}
@@ -99,6 +95,24 @@ func (s *channelServer) stageArtifact(ctx context.Context, stored fsm.Blob, a ch
 		return "", err
 	}
 	return file, channel.Publish(out.Name(), filepath.Join(s.inDir(), file))
+}
+
+// openArtifacts opens a stored archive. Blobs.Path hashes the whole file, so the attempt calls it again only if the file
+// has been evicted.
+func (s *channelServer) openArtifacts(ctx context.Context, stored fsm.Blob) (*os.File, error) {
+	if f, err := os.Open(s.verified[stored.Digest]); err == nil {
+		return f, nil
+	}
+
+	path, err := s.blobs.Path(ctx, stored)
+	if err != nil {
+		return nil, err
+	}
+	if s.verified == nil {
+		s.verified = make(map[string]string)
+	}
+	s.verified[stored.Digest] = path
+	return os.Open(path)
 }
 
 // copyArtifact writes an archive with one artifact of a stored archive.

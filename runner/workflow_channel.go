@@ -30,6 +30,8 @@ type channelServer struct {
 	logf  logFunc
 	saved int // caches
 
+	verified map[string]string // the paths of archives with artifacts, by digest
+
 	packs     int   // saved packs and indexes
 	packError error // from the first of them that was not stored
 }

@@ -255,6 +255,23 @@ func TestDownloadReadsOnlyItsArtifact(t *testing.T) {
 	download("with the other artifacts overwritten", a)
 }
 
+func TestArchiveIsVerifiedOnceForAllItsArtifacts(t *testing.T) {
+	fx := newArchiveFixture(t)
+	first := fx.channelJob()
+	first.upload(channel.Artifact{ID: 1, Name: "a"}, archive.Entry{Path: "a/x"})
+	first.upload(channel.Artifact{ID: 2, Name: "b"}, archive.Entry{Path: "b/x"})
+
+	j := fx.channelJob()
+	j.task.Work.Artifacts = map[string]fsm.Artifacts{"first": *fx.mustCollect(first.task, fsm.Outcome{Status: fsm.Passed}).Artifacts}
+	defer j.serve()()
+	j.fetch(1)
+
+	fx.blobStore.err = errors.New("Path has hashed the whole archive again")
+	if got := j.fetch(2); !slices.Equal(got, []string{"b/x"}) {
+		t.Errorf("the job can read %q", got)
+	}
+}
+
 func TestUploadsPassBetweenJobs(t *testing.T) {
 	fx := newArchiveFixture(t)
 	first := fx.channelJob()

@@ -300,7 +300,7 @@ var mayImport = map[string]string{
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
 	"internal/job/imagebuild": "internal/job/registry internal/lib/textfile internal/lib/tlstrust pipeline",
-	"internal/job/views":      "archive fsm internal/workflow/results/channel",
+	"internal/job/views":      "archive fsm internal/lib/filetree internal/workflow/results/channel",
 	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
 	"internal/job/registry":   "internal/lib/tlstrust",
 	"internal/imageshare":     "fsm internal/lib/backoff",

@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -51,6 +49,10 @@ func place(tree channel.Tree, recipe channel.Recipe, parts []part) error {
 		if err := errors.Join(checkParent(part.to), p.plan(part.from, part.to, true)); err != nil {
 			return err
 		}
+	}
+
+	if err := copyDeep(tree.Deep, parts); err != nil {
+		return err
 	}
 
 	parentMode := fs.FileMode(0o755)
@@ -185,54 +187,4 @@ func (m move) apply() error {
 		return err
 	}
 	return errors.Join(rename(), os.Chmod(m.to, m.mode))
-}
-
-// relink creates a group of hard links again. An overlay would otherwise separate them when the job changes one.
-func relink(group []string, parts []part) error {
-	var first string
-	for _, name := range group {
-		number, rest, _ := strings.Cut(name, "/")
-		i, err := strconv.Atoi(number)
-		if err != nil || i < 0 || i >= len(parts) {
-			return fmt.Errorf("the tree has no part %q", number)
-		}
-
-		path := filepath.Join(parts[i].seen, rest)
-		if first == "" {
-			first = path
-		} else if err := replaceWithLink(first, path); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// replaceWithLink keeps the mode and the time of the parent. It leaves a copy if the paths are on different mounts.
-func replaceWithLink(target, path string) (err error) {
-	dir := filepath.Dir(path)
-	info, err := os.Stat(dir)
-	if err != nil {
-		return err
-	}
-	if info.Mode()&0o200 == 0 {
-		if err := os.Chmod(dir, 0o700); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, os.Chmod(dir, info.Mode())) }()
-	}
-
-	temporary := filepath.Join(dir, ".narwhal-link")
-	err = os.Link(target, temporary)
-	if errors.Is(err, syscall.EXDEV) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
-	// A rename would do nothing, because both names are of one file in the tree.
-	if err := os.Remove(path); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(temporary, path), os.Chtimes(dir, time.Time{}, info.ModTime()))
 }

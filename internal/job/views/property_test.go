@@ -37,9 +37,9 @@ func (g *generator) create() string {
 	var last string
 
 	for i := range 10 + g.IntN(30) {
-		path := fmt.Sprintf("%s/%s%d", pick(g, g.dirs...), pick(g, "n", ".n", "'a b'", "é", strings.Repeat("long", 6)), i)
+		path := fmt.Sprintf("%s/%s%d", pick(g, g.dirs...), pick(g, "n", ".n", "'a b'", "é", strings.Repeat("long", 6), strings.Repeat("long", 56)), i)
 		switch kind := g.IntN(10); {
-		case kind < 3 && len(path) < 120:
+		case kind < 3:
 			g.dirs = append(g.dirs, path)
 			script += "mkdir " + path + "\n"
 			last += fmt.Sprintf("chmod %s %s\n", pick(g, "755", "755", "700", "555", "777"), path)
@@ -62,17 +62,21 @@ func (g *generator) create() string {
 	return script + last
 }
 
-// before returns a script that creates some of the same paths, and others beside them.
+// before returns a script that creates some of the same paths, and others beside them. It creates no very long path in the
+// home directory, which docs/known-issues.md lists as impossible to rename.
 func (g *generator) before() (script string) {
+	isTooLong := func(path string) bool { return path[0] == '$' && len(path) > 200 }
+	dirs, files := slices.DeleteFunc(slices.Clone(g.dirs), isTooLong), slices.DeleteFunc(slices.Clone(g.files), isTooLong)
+
 	for range g.IntN(5) {
-		dir := pick(g, g.dirs...)
+		dir := pick(g, dirs...)
 		script += "mkdir -p " + dir + "\n"
 		if g.IntN(2) == 0 {
 			script += "echo own >" + dir + "/own\n"
 		}
 	}
-	for range min(g.IntN(3), len(g.files)) {
-		file := pick(g, g.files...)
+	for range min(g.IntN(3), len(files)) {
+		file := pick(g, files...)
 		script += fmt.Sprintf("mkdir -p \"$(dirname %s)\"; rm -f %[1]s; %s %[1]s\n", file, pick(g, "echo old >", "ln -s nowhere"))
 	}
 	return script
@@ -89,16 +93,26 @@ func (g *generator) changes() []string {
 		files += fmt.Sprintf(pick(g, "chmod u+w %[1]s; echo more >>%[1]s\n", "touch %s\n", "chmod 640 %s\n"), pick(g, g.files...))
 	}
 
-	dir := pick(g, g.dirs...)
-	moved := "moved"
-	if dir[0] == '$' {
-		moved = "$H/moved"
+	var thereAndBack string
+	for range 3 {
+		path := pick(g, slices.Concat(g.dirs, g.files)...)
+		thereAndBack += rename(path, elsewhere(path)) + rename(elsewhere(path), path)
 	}
+
+	dir := pick(g, g.dirs...)
 	return []string{
 		files,
-		"find . $H -type d -exec chmod u+w {} +\n" + rename(dir, moved) + "mkdir " + dir,
+		"find . $H -type d -exec chmod u+w {} +\n" + thereAndBack + rename(dir, elsewhere(dir)) + "mkdir " + dir,
 		"rm -r deps $H/.cache; mkdir deps",
 	}
+}
+
+// elsewhere returns an unused path on the same mount as path.
+func elsewhere(path string) string {
+	if path[0] == '$' {
+		return "$H/moved"
+	}
+	return "moved"
 }
 
 // pack saves the files that a script creates, as a job of the user uid would.
@@ -179,7 +193,6 @@ func TestRefusedViews(t *testing.T) {
 		create, before, reason string
 		times                  int
 	}{
-		"long path":      {create: "echo >deps/" + strings.Repeat("x", 240), reason: "a path of more than"},
 		"setgid archive": {create: "chmod g+s deps/dir", reason: "setgid"},
 		"pipe":           {create: "mkfifo deps/pipe", reason: "special file"},
 		"setgid parent":  {before: "chmod g+s .", reason: "setgid"},

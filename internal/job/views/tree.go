@@ -26,8 +26,9 @@ const (
 	// maxPath is the length of the longest path in a store's directory that an overlay can rename. It is the default of
 	// the kernel's overlay.redirect_max.
 	maxPath = 256
-	// maxLinks limits the hard links that each job must create again.
-	maxLinks = 5000
+	// Limits of the hard links and the longer paths, which each job must create again.
+	maxRecreated      = 5000
+	maxRecreatedBytes = 100 << 20
 	// blockSize is the unit of Stat_t.Blocks.
 	blockSize = 512
 )
@@ -107,44 +108,67 @@ func moveParts(staging, dir string, parts []string) error {
 }
 
 // adopt gives a tree to the job's user, and describes it.
-func adopt(dir string, uid, gid int) (rec record, err error) {
-	rec.ID = filepath.Base(dir)
-	groups := make(map[uint64]int) // the index in Links, by inode
-	links := 0
+func adopt(dir string, uid, gid int) (record, error) {
+	d := &description{groups: make(map[uint64]int)}
+	d.ID = filepath.Base(dir)
 
-	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		var stat syscall.Stat_t
 		if err := errors.Join(err, syscall.Lstat(path, &stat), os.Lchown(path, uid, gid)); err != nil {
 			return err
 		}
-		if len(path)-len(filepath.Dir(dir)) > maxPath {
-			return unsupported("it has a path of more than %d bytes", maxPath-len("/"+rec.ID+"/0/"))
-		}
-
-		rec.DiskBytes += stat.Blocks * blockSize
-		if entry.IsDir() {
-			return nil
-		}
-		rec.Files++
-		if entry.Type().IsRegular() {
-			rec.Bytes += stat.Size
-		}
-		if stat.Nlink == 1 {
-			return nil
-		}
-
-		links++
-		if links > maxLinks || !utf8.ValidString(path) {
-			return unsupported("it has too many or unusual hard links")
-		}
-		group, seen := groups[stat.Ino]
-		if !seen {
-			group = len(rec.Links)
-			groups[stat.Ino] = group
-			rec.Links = append(rec.Links, nil)
-		}
-		rec.Links[group] = append(rec.Links[group], strings.TrimPrefix(path, dir+"/"))
-		return nil
+		return d.add(strings.TrimPrefix(path, dir+"/"), &stat, len(path)-len(filepath.Dir(dir)))
 	})
-	return rec, err
+	return d.record, err
+}
+
+// description is a record under construction.
+type description struct {
+	record
+	groups map[uint64]int // the index in Links, by inode
+	// The entries that each job must create again.
+	recreated      int
+	recreatedBytes int64
+}
+
+// add records an entry. length is that of its path in the overlay.
+func (d *description) add(name string, stat *syscall.Stat_t, length int) error {
+	kind := stat.Mode & syscall.S_IFMT
+	d.DiskBytes += stat.Blocks * blockSize
+	if kind != syscall.S_IFDIR {
+		d.Files++
+	}
+	if kind == syscall.S_IFREG {
+		d.Bytes += stat.Size
+	}
+
+	isDeep, isLinked := length > maxPath, kind != syscall.S_IFDIR && stat.Nlink > 1
+	if !isDeep && !isLinked {
+		return nil
+	}
+
+	if isDeep {
+		d.recreatedBytes += stat.Size
+		if parentLength := length - len("/"+filepath.Base(name)); parentLength <= maxPath {
+			d.Deep = append(d.Deep, name)
+		}
+	}
+	if isLinked {
+		group, seen := d.groups[stat.Ino]
+		if !seen {
+			group = len(d.Links)
+			d.groups[stat.Ino] = group
+			d.Links = append(d.Links, nil)
+		}
+		d.Links[group] = append(d.Links[group], name)
+	}
+
+	d.recreated++
+	switch {
+	case d.recreated > maxRecreated || d.recreatedBytes > maxRecreatedBytes:
+		return unsupported("it has too many hard links or very long paths")
+	case !utf8.ValidString(name) || stat.Mode&0o400 == 0:
+		return unsupported("it has an unusual hard link or very long path")
+	}
+	return nil
 }

@@ -9,9 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
 )
 
-// Copy copies a file, a symbolic link or a directory to a path that does not exist. Files keep their permissions and
+// Copy copies a file, a symbolic link or a directory to a path that does not exist. Entries keep their permissions and
 // modification times. A file system with reflinks shares their blocks.
 func Copy(from, to string) error {
 	info, err := os.Lstat(from)
@@ -23,7 +26,8 @@ func Copy(from, to string) error {
 		if err != nil {
 			return err
 		}
-		return os.Symlink(target, to)
+		times := slices.Repeat([]unix.Timespec{unix.NsecToTimespec(info.ModTime().UnixNano())}, 2)
+		return errors.Join(os.Symlink(target, to), unix.UtimesNanoAt(unix.AT_FDCWD, to, times, unix.AT_SYMLINK_NOFOLLOW))
 	case !info.IsDir():
 		return copyFile(from, to, info)
 	}
@@ -37,7 +41,7 @@ func Copy(from, to string) error {
 	if err != nil {
 		return err
 	}
-	return os.Chmod(to, info.Mode().Perm())
+	return errors.Join(os.Chtimes(to, info.ModTime(), info.ModTime()), os.Chmod(to, info.Mode().Perm()))
 }
 
 func copyFile(from, to string, info fs.FileInfo) error {

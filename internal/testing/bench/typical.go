@@ -137,8 +137,26 @@ func (p *project) build(ctx context.Context, sha string) (result pushed, err err
 	slices.SortFunc(result.jobs, func(a, b api.Job) int { return a.StartedAt.Compare(b.StartedAt) })
 	for i, j := range result.jobs {
 		logf("job %s ran on %s", j.ID, result.attempt(i).NodeName)
+		if err := t.printUnpacking(ctx, j); err != nil {
+			return result, err
+		}
 	}
 	return result, t.waitQuiet(ctx)
+}
+
+// printUnpacking prints the reasons why a job has not mounted a cache, which would explain a slow round.
+func (b *bench) printUnpacking(ctx context.Context, j api.Job) error {
+	var log strings.Builder
+	if err := b.client.ReadLog(ctx, j.ID, len(j.Attempts), &log); err != nil {
+		return err
+	}
+
+	for line := range strings.Lines(log.String()) {
+		if strings.Contains(line, "instead of mounting it") {
+			logf("%s", strings.TrimSpace(line))
+		}
+	}
+	return nil
 }
 
 func (b *bench) printFailedLogs(ctx context.Context, build api.Build) {

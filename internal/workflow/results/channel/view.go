@@ -28,6 +28,8 @@ type Tree struct {
 	Parts []string `json:"parts"`
 	// Links has the groups of paths that are hard links to one file. They are relative to the tree.
 	Links [][]string `json:"links,omitempty"`
-	Files int        `json:"files"`
-	Bytes int64      `json:"bytes"`
+	// Deep has the outermost paths that are too long for an overlay to rename. They are relative to the tree.
+	Deep  []string `json:"deep,omitempty"`
+	Files int      `json:"files"`
+	Bytes int64    `json:"bytes"`
 }

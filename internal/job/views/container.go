@@ -34,6 +34,17 @@ func isPlainDir(anchor string) bool {
 	return true
 }
 
+// hasMountsBelow reports whether there may be a mount point in dir, such as a volume of the image.
+func hasMountsBelow(dir string) bool {
+	table, err := os.ReadFile("/proc/self/mountinfo")
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Fields(line); len(fields) > 4 && strings.HasPrefix(fields[4], dir+"/") {
+			return true
+		}
+	}
+	return err != nil
+}
+
 // processes lists the container's processes.
 func processes() (pids []int) {
 	entries, _ := os.ReadDir("/proc") // isInUse needs it too, and then fails safely

@@ -32,7 +32,9 @@ type jobSpec struct {
 	Client   bool
 	Archives []string // names
 	Paths    []string
+	Setup    string // root runs it in the new root file system
 	Before   string
+	Between  string // it runs after each restore but the last
 	After    []string
 }
 
@@ -42,9 +44,14 @@ type jobResult struct {
 	Files []map[string]string
 }
 
-func (n *node) run(spec jobSpec, archives ...string) (result jobResult) {
+func (n *node) run(spec jobSpec, archives ...string) jobResult {
 	n.t.Helper()
-	job := n.newJob()
+	return n.runIn(n.newJob(), spec, archives...)
+}
+
+// runIn runs a job in its directory, and then deletes that.
+func (n *node) runIn(job Job, spec jobSpec, archives ...string) (result jobResult) {
+	n.t.Helper()
 	spec.Dir = job.Dir
 	for _, path := range archives {
 		spec.Archives = append(spec.Archives, filepath.Base(n.stage(job, path)))
@@ -79,7 +86,8 @@ func enterRoot(spec jobSpec) error {
 		mkdir -p dev proc usr old narwhal/src narwhal/job .%[1]s; chown %[2]d:%[2]d ../src .%[1]s
 		for dir in bin lib lib64; do ln -s usr/$dir; done
 		for dir in dev usr; do mount --rbind /$dir $dir; done
-		mount -t proc none proc; mount --bind ../src narwhal/src; mount --bind .. narwhal/job`, home, spec.UID))
+		mount -t proc none proc; mount --bind ../src narwhal/src; mount --bind .. narwhal/job
+		%[3]s`, home, spec.UID, spec.Setup))
 	if err != nil {
 		return err
 	}
@@ -105,7 +113,13 @@ func runJob(in io.Reader, out io.Writer) error {
 	}
 
 	var result jobResult
-	for _, name := range spec.Archives {
+	for i, name := range spec.Archives {
+		if i > 0 {
+			if _, err := shell(Workspace, spec.UID, spec.Between); err != nil {
+				return err
+			}
+		}
+
 		refusal, err := restore(restorer, spec, name)
 		if err != nil {
 			return err

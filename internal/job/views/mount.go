@@ -20,6 +20,8 @@ import (
 const (
 	upperDir = "upper"
 	workDir  = "work"
+	// mountedFile exists once the job has had the overlay.
+	mountedFile = "mounted"
 )
 
 // workspaceName is the workspace's name in the root of its overlay. Other anchors keep their names.
@@ -39,15 +41,17 @@ const overlayOptions = "redirect_dir=on,metacopy=on,index=off,xino=auto,volatile
 // overlaySource is the name of the overlays in the table of mounts.
 const overlaySource = "narwhal-view"
 
-// mountRequest describes one overlay. Dir and Layers are relative to the data directory.
+// mountRequest describes one overlay. Dir, Layers and Workspace are relative to the data directory.
 type mountRequest struct {
 	PID       int    `json:"pid"`       // of the container's first process
 	Container string `json:"container"` // its ID, which guards against a reused PID
 	Anchor    string `json:"anchor"`
-	// InImage is true if the anchor is a directory of the image. Otherwise its files are already in upperDir.
+	// InImage is true if the anchor is a directory of the image. Otherwise it is the workspace.
 	InImage bool     `json:"in_image,omitempty"`
 	Dir     string   `json:"dir"`
 	Layers  []string `json:"layers"`
+	// Workspace, unless it is empty, is the directory to move into upperDir first.
+	Workspace string `json:"workspace,omitempty"`
 	// Socket, unless it is empty, is the container's socket that gets the descriptor of the overlay.
 	Socket string `json:"socket,omitempty"`
 }
@@ -67,7 +71,13 @@ func mountView(dataDir string, r mountRequest) error {
 		return err
 	}
 
-	return withOverlay(namespace, dataDir, r, func(whole, anchor *os.File) error {
+	if r.Workspace != "" {
+		if err := moveWorkspace(filepath.Join(dataDir, r.Workspace), filepath.Join(dir, upperDir, workspaceName)); err != nil {
+			return err
+		}
+	}
+
+	err = withOverlay(namespace, dataDir, r, func(whole, anchor *os.File) error {
 		if err := enter(namespace); err != nil {
 			return err
 		}
@@ -78,6 +88,23 @@ func mountView(dataDir string, r mountRequest) error {
 		}
 		return attach(anchor, r.Anchor)
 	})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, mountedFile), nil, 0o644)
+}
+
+// moveWorkspace moves a directory that may belong to the job's user, which a node that is not root cannot do. The
+// container's bind mount follows the directory. The link in its place lets the container start again.
+func moveWorkspace(from, to string) error {
+	target, err := filepath.Rel(filepath.Dir(from), to) // the data directory has another path on the host
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return os.Symlink(target, from)
 }
 
 // withOverlay calls use with the results of assemble, on a thread of its own.

@@ -91,9 +91,6 @@ func checkParent(path string) error {
 // plan records how from gets to its place. Like unpacking, it replaces files and keeps directories.
 func (p *placement) plan(from, to string, outermost bool) error {
 	source, err := os.Lstat(from)
-	if errors.Is(err, fs.ErrNotExist) {
-		return unsupported("the job has restored it before")
-	}
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"archive/tar"
 	"crypto/rand"
 	"errors"
 	"flag"
@@ -190,8 +191,8 @@ func TestRefusedViews(t *testing.T) {
 	const files = "mkdir -p deps/dir $H/.cache/tool; head -c 1100000 /dev/urandom >deps/large; echo 1 >deps/dir/file\n"
 	n := newNode(t)
 	for name, c := range map[string]struct {
-		create, before, reason string
-		times                  int
+		create, setup, before, between, reason string
+		times                                  int
 	}{
 		"setgid archive": {create: "chmod g+s deps/dir", reason: "setgid"},
 		"pipe":           {create: "mkfifo deps/pipe", reason: "special file"},
@@ -199,11 +200,18 @@ func TestRefusedViews(t *testing.T) {
 		"link in place":  {before: "mkdir deps other; ln -s ../other deps/dir", reason: "the same path"},
 		"open file":      {before: "cd /; sleep 60 >" + home + "/log 2>&1 &", reason: "a running process uses /home"},
 		"second time":    {times: 1, reason: "restored it before"},
+		"second time after a merge": {
+			before: "mkdir -p deps " + home + "/.cache/tool", between: "rm -r deps", times: 1, reason: "restored it before",
+		},
+		"mount in the workspace": {
+			setup:  "mkdir narwhal/src/mounted; mount -t tmpfs none narwhal/src/mounted; echo 1 >narwhal/src/mounted/file",
+			reason: ErrNotOffered.Error(),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n.t = t
 			caches := []string{pack(t, files+c.create, 0, true)}
-			spec := jobSpec{Client: true, Before: c.before, Unpacks: true}
+			spec := jobSpec{Client: true, Setup: c.setup, Before: c.before, Between: c.between, Unpacks: true}
 			for range c.times {
 				spec.Archives = append(spec.Archives, filepath.Base(caches[0]))
 			}
@@ -216,5 +224,17 @@ func TestRefusedViews(t *testing.T) {
 			}
 			wantSameFiles(t, got, want)
 		})
+	}
+}
+
+// Many images have this directory. The files of the store must not hide it in the overlay.
+func TestCacheInTopLevelWorkspace(t *testing.T) {
+	n := newNode(t)
+	n.openTree(n.newJob(), clientArchive(t, "first", tar.Header{Name: "file"}))
+
+	cache := clientArchive(t, "second", tar.Header{Name: "/workspace/file", Size: MinSize})
+	got := n.run(jobSpec{Client: true, Setup: "mkdir workspace", After: []string{"test -f /workspace/file"}}, cache)
+	if len(got.Refusals) > 0 {
+		t.Errorf("the job got no view: %s", got.Refusals)
 	}
 }

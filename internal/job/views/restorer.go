@@ -33,6 +33,7 @@ type Restorer struct {
 
 	mu       sync.Mutex
 	overlays map[string]*os.File // by anchor
+	placed   map[string]bool     // the IDs of the trees whose files have been moved, or may have been
 	failure  error               // of a mount
 }
 
@@ -43,7 +44,7 @@ func NewRestorer(node *channel.Client, offer *Offer) *Restorer {
 	}
 	return &Restorer{
 		node: node, offer: *offer, workspace: Workspace, socket: socketPath, own: processes(),
-		overlays: make(map[string]*os.File),
+		overlays: make(map[string]*os.File), placed: make(map[string]bool),
 	}
 }
 
@@ -61,7 +62,7 @@ func (r *Restorer) Close() {
 
 // Prepare mounts the workspace's overlay if an action is likely to need it. That is not possible once a step runs there.
 func (r *Restorer) Prepare(ctx context.Context) {
-	if r == nil || !r.offer.Workspace || !r.offer.Likely {
+	if r == nil || !r.offer.Likely || !r.isOffered(r.workspace) {
 		return
 	}
 	r.mu.Lock()
@@ -113,9 +114,13 @@ func (r *Restorer) restore(ctx context.Context, file string, recipe channel.Reci
 		return sum, err
 	}
 	tree := response.Tree
+	if r.placed[tree.ID] {
+		return sum, unsupported("the job has restored it before")
+	}
 
 	parts, err := r.locate(ctx, tree, recipe)
 	if err == nil {
+		r.placed[tree.ID] = true
 		err = place(tree, recipe, parts)
 	}
 	return archive.Summary{Files: tree.Files, Bytes: tree.Bytes}, err
@@ -145,7 +150,7 @@ func (r *Restorer) mayHaveAnchors(recipe channel.Recipe) bool {
 
 func (r *Restorer) isOffered(anchor string) bool {
 	if anchor == r.workspace {
-		return r.offer.Workspace
+		return r.offer.Workspace && !hasMountsBelow(anchor)
 	}
 	return anchor != "" && r.offer.Image && isPlainDir(anchor)
 }

@@ -30,8 +30,9 @@ const (
 	// storeDir is in the data directory. It has a directory for each scope, with a tree and a record for each ID.
 	storeDir     = "trees"
 	recordSuffix = ".json"
-	// likelyFile is in the directory of a scope that has had a tree for the workspace.
-	likelyFile = "workspace"
+	// likelyFile is in the directory of a scope that has had a tree for the workspace. Like a tree, it hides the
+	// image's top-level directory of that name.
+	likelyFile = "has-workspace-tree"
 
 	// JobDir is in an attempt's directory. It has the overlays, and a hard link to the record of each tree in use.
 	JobDir        = "views"
@@ -285,23 +286,15 @@ func (s *Store) Mount(ctx context.Context, job Job, anchor string) error {
 		return err
 	}
 
-	if anchor == Workspace { // the container's bind mount follows the directory, and the link serves a restart
-		moved := filepath.Join(dir, upperDir, workspaceName)
-		if err := os.Rename(job.Workspace, moved); err != nil {
-			return err
-		}
-		if err := os.Symlink(moved, job.Workspace); err != nil {
-			return err
-		}
-	}
 	return s.mount(ctx, job, dir, anchor, socketPath)
 }
 
 // Remount mounts a job's overlays again, after its container has been restarted.
 func (s *Store) Remount(ctx context.Context, job Job) error {
-	pattern := filepath.Join(JobDir, overlayPrefix+"*")
-	dirs, _ := fs.Glob(os.DirFS(job.Dir), pattern) // it fails only for an invalid pattern
-	for _, dir := range dirs {
+	pattern := filepath.Join(JobDir, overlayPrefix+"*", mountedFile)
+	files, _ := fs.Glob(os.DirFS(job.Dir), pattern) // it fails only for an invalid pattern
+	for _, file := range files {
+		dir := filepath.Dir(file)
 		anchor, err := hex.DecodeString(filepath.Base(dir)[len(overlayPrefix):])
 		if err == nil {
 			err = s.mount(ctx, job, filepath.Join(job.Dir, dir), string(anchor), "")
@@ -317,6 +310,11 @@ func (s *Store) mount(ctx context.Context, job Job, dir, anchor, socket string) 
 	r := mountRequest{Anchor: anchor, InImage: anchor != Workspace, Socket: socket}
 	if r.Dir, err = filepath.Rel(s.cfg.Dir, dir); err != nil {
 		return err
+	}
+	if anchor == Workspace && socket != "" { // the first mount
+		if r.Workspace, err = filepath.Rel(s.cfg.Dir, job.Workspace); err != nil {
+			return err
+		}
 	}
 	for _, scope := range job.Scopes {
 		layer := scopeDir(job.Repo, scope)

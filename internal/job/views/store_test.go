@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,7 +28,8 @@ func clientArchive(t *testing.T, name string, entries ...tar.Header) string {
 	_, err = file.WriteString(archive.CacheMarker)
 	must(t, err)
 
-	compressed := gzip.NewWriter(file)
+	compressed, err := gzip.NewWriterLevel(file, gzip.NoCompression)
+	must(t, err)
 	w := tar.NewWriter(compressed)
 	for _, h := range entries {
 		h.Format, h.Mode, h.ModTime = tar.FormatPAX, 0o755, time.Unix(1, 1)
@@ -217,5 +219,37 @@ func TestTreesCountTowardsDiskLimit(t *testing.T) {
 
 	if _, err := n.Open(t.Context(), job, n.stage(job, clientArchive(t, "c", file)), clientRecipe); err == nil {
 		t.Error("a job that is over its limit got another tree")
+	}
+}
+
+// A failed job's container is started again for a shell.
+func TestRemountSkipsFailedMounts(t *testing.T) {
+	n := newNode(t)
+	job := n.newJob()
+	n.pids.Store(job.Ref, -1)
+	for _, anchor := range []string{Workspace, "/root"} {
+		if err := n.Mount(t.Context(), job, anchor); err == nil {
+			t.Fatalf("%s was mounted without a container", anchor)
+		}
+	}
+
+	must(t, n.Remount(t.Context(), job))
+}
+
+// The supervisor gives the workspace to the job's user, and only its owner or root can move a directory.
+func TestNodeThatIsNotRoot(t *testing.T) {
+	n := newNode(t)
+	job := n.newJob()
+	must(t, n.Check(t.Context()))
+	for _, dir := range []string{filepath.Join(job.Dir, JobDir), filepath.Join(n.cfg.Dir, scopeDir(job.Repo, "main"))} {
+		must(t, os.Mkdir(dir, 0o700)) // otherwise root would create it
+	}
+	n.uid = 1000
+	_, err := shell(n.cfg.Dir, 0, fmt.Sprintf("chmod 755 .. %s; chown -R %d .", job.Workspace, n.uid))
+	must(t, err)
+
+	cache := pack(t, "mkdir -p deps $H/.cache/tool; head -c 1100000 /dev/urandom >deps/large", 1001, true)
+	if got := n.runIn(job, jobSpec{UID: 1001, Client: true}, cache); len(got.Refusals) > 0 {
+		t.Errorf("the job got no view: %s", got.Refusals)
 	}
 }

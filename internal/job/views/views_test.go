@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -50,6 +51,7 @@ func must(t *testing.T, err error) {
 type node struct {
 	*Store
 	t        *testing.T
+	uid      int // with which it accesses files for MountView
 	attempts int
 	starts   int      // of the mounter
 	pids     sync.Map // by fsm.AttemptRef
@@ -120,7 +122,7 @@ func (n *node) serve(ctx context.Context, job Job) {
 
 		var response channel.Response
 		if request.Op == channel.MountView {
-			err = n.Mount(ctx, job, request.View.Anchor)
+			err = asUser(n.uid, func() error { return n.Mount(ctx, job, request.View.Anchor) })
 		} else {
 			response.Tree, err = n.Open(ctx, job, filepath.Join(in, request.View.File), request.View.Recipe)
 		}
@@ -132,6 +134,13 @@ func (n *node) serve(ctx context.Context, job Job) {
 		}
 		i++
 	}
+}
+
+// asUser calls f on a thread that has only the access of the user uid to files.
+func asUser(uid int, f func() error) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	return errors.Join(syscall.Setfsuid(uid), f(), syscall.Setfsuid(0))
 }
 
 // shell runs a script as the user uid.

@@ -238,3 +238,15 @@ func TestCacheInTopLevelWorkspace(t *testing.T) {
 		t.Errorf("the job got no view: %s", got.Refusals)
 	}
 }
+
+// An overlay keeps a job from renaming files into it, so a job that unpacks must have none.
+func TestRefusedViewMountsNothing(t *testing.T) {
+	n := newNode(t)
+	cache := clientArchive(t, "a", tar.Header{Name: home + "/file", Size: MinSize}, tar.Header{Name: "file"})
+	spec := jobSpec{
+		Client: true, Before: "sleep 60 >/dev/null 2>&1 &", After: []string{"! grep " + overlaySource + " /proc/mounts"},
+	}
+	if got := n.run(spec, cache); len(got.Refusals) != 1 {
+		t.Errorf("the refusals are %q, want one", got.Refusals)
+	}
+}

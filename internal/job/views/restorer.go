@@ -158,6 +158,7 @@ func (r *Restorer) isOffered(anchor string) bool {
 // locate returns the parts of a tree, and mounts the overlays that they need.
 func (r *Restorer) locate(ctx context.Context, tree channel.Tree, recipe channel.Recipe) ([]part, error) {
 	parts := make([]part, len(tree.Parts))
+	anchors := make(map[string]bool)
 	for i, path := range tree.Parts {
 		resolved, err := resolveParent(path)
 		switch {
@@ -171,6 +172,13 @@ func (r *Restorer) locate(ctx context.Context, tree channel.Tree, recipe channel
 			return nil, unsupported("two of its paths lead to one directory")
 		}
 		parts[i].seen = resolved
+		anchors[anchorOf(resolved, r.workspace)] = true
+	}
+
+	for anchor := range anchors { // before the first mount, which would be of no use otherwise
+		if r.overlays[anchor] == nil && isInUse(anchor, r.own) {
+			return nil, fmt.Errorf("a running process uses %s", anchor)
+		}
 	}
 
 	for i := range parts {
@@ -203,14 +211,12 @@ func resolveParent(path string) (string, error) {
 	return filepath.Join(resolved, name), err
 }
 
-// overlay returns a path to the root of an anchor's overlay, and has it mounted if necessary. The caller holds mu.
+// overlay returns a path to the root of an anchor's overlay, and has it mounted if necessary. The caller holds mu, and
+// knows that no process uses the anchor.
 func (r *Restorer) overlay(ctx context.Context, anchor string) (root string, err error) {
 	if r.overlays[anchor] == nil {
 		if r.failure != nil {
 			return "", r.failure
-		}
-		if isInUse(anchor, r.own) {
-			return "", fmt.Errorf("a running process uses %s", anchor)
 		}
 
 		// After an error, the node could still act on the request, so the job sends no other.

@@ -253,3 +253,16 @@ func TestNodeThatIsNotRoot(t *testing.T) {
 		t.Errorf("the job got no view: %s", got.Refusals)
 	}
 }
+
+func TestHardLinksAreCountedOnce(t *testing.T) {
+	const size = 1 << 20
+	n := newNode(t)
+	job := n.newJob()
+	link := tar.Header{Name: "link", Typeflag: tar.TypeLink, Linkname: "file"}
+	tree := n.openTree(job, clientArchive(t, "a", tar.Header{Name: "file", Size: size}, link))
+	must(t, os.RemoveAll(job.Dir))
+
+	if onDisk := n.List()[0].Bytes; tree.Files != 2 || tree.Bytes != size || onDisk >= 2*size {
+		t.Errorf("the tree has %d files with %d bytes, and %d on disk; want 2 files with %d", tree.Files, tree.Bytes, onDisk, size)
+	}
+}

@@ -134,12 +134,14 @@ type description struct {
 // add records an entry. length is that of its path in the overlay.
 func (d *description) add(name string, stat *syscall.Stat_t, length int) error {
 	kind := stat.Mode & syscall.S_IFMT
-	d.DiskBytes += stat.Blocks * blockSize
 	if kind != syscall.S_IFDIR {
 		d.Files++
 	}
-	if kind == syscall.S_IFREG {
-		d.Bytes += stat.Size
+	if _, counted := d.groups[stat.Ino]; !counted {
+		d.DiskBytes += stat.Blocks * blockSize
+		if kind == syscall.S_IFREG {
+			d.Bytes += stat.Size
+		}
 	}
 
 	isDeep, isLinked := length > maxPath, kind != syscall.S_IFDIR && stat.Nlink > 1

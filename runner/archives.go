@@ -125,6 +125,11 @@ func (at *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fs
 	if err != nil {
 		return err
 	}
+	return at.stageFile(ctx, t, from, name)
+}
+
+// stageFile is like stageBlob, for the blob's local file.
+func (at *archiveTransfer) stageFile(ctx context.Context, t *executor.Task, from, name string) error {
 	to := filepath.Join(t.Dir, executor.InDir, name)
 	if err := os.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -114,10 +114,6 @@ func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c p
 // useCache stages a cache and records its use. If its archive is lost, it deletes the entry, so that a job saves it again.
 func (at *archiveTransfer) useCache(ctx context.Context, t *executor.Task, e fsm.CacheEntry, file string, logf logFunc) error {
 	err := at.stageCache(ctx, t, e, file, logf)
-	if err == nil && at.views != nil {
-		at.warnOnError("cannot allow a view of a cache", e, at.views.Allow(t.ViewJob(), file, e))
-	}
-
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, ErrNoBlob):

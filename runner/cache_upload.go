@@ -73,7 +73,7 @@ func (at *archiveTransfer) upload(ctx context.Context, e fsm.CacheEntry) error {
 
 // stageCache is like stageBlob, but waits for the holder of a new cache that has no second copy yet.
 func (at *archiveTransfer) stageCache(ctx context.Context, t *executor.Task, e fsm.CacheEntry, file string, logf logFunc) error {
-	err := at.stageBlob(ctx, t, e.Blob, file)
+	err := at.stageForView(ctx, t, e, file)
 	retryable := func() bool { return err != nil && !errors.Is(err, ErrNoBlob) }
 	holders := e.Blob.Holders
 	if !retryable() || len(holders) != 1 || holders[0] == at.node || at.now().Sub(e.SavedAt) > newCacheAge {
@@ -84,7 +84,7 @@ func (at *archiveTransfer) stageCache(ctx context.Context, t *executor.Task, e f
 		if !backoff.Sleep(ctx, time.Second) {
 			break
 		}
-		err = at.stageBlob(ctx, t, e.Blob, file)
+		err = at.stageForView(ctx, t, e, file)
 	}
 	return err
 }

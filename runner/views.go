@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
@@ -31,6 +32,22 @@ func viewsOf(e Executor) *views.Store {
 // mayUseViews reports whether a job may ask for views of the caches in its narwhal.yml.
 func (at *archiveTransfer) mayUseViews(t executor.Task) bool {
 	return at.views != nil && len(t.Work.Spec.Cache) > 0
+}
+
+// stageForView is like stageBlob, but also lets the job ask for a view of the cache.
+func (at *archiveTransfer) stageForView(ctx context.Context, t *executor.Task, e fsm.CacheEntry, file string) error {
+	blob, err := at.blobs.Path(ctx, e.Blob)
+	if err != nil {
+		return err
+	}
+	if err := at.stageFile(ctx, t, blob, file); err != nil {
+		return err
+	}
+
+	if at.views != nil {
+		at.warnOnError("cannot allow a view of a cache", e, at.views.Allow(t.ViewJob(), file, blob, e))
+	}
+	return nil
 }
 
 func (s *channelServer) handleView(ctx context.Context, r channel.Request) (response channel.Response, err error) {

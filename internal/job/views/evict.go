@@ -1,6 +1,6 @@
 package views
 
-// This file deletes the trees that no job uses. Their archives remain, so a later job can create them again.
+// This file deletes the trees that no job uses. A later job can create them again from their archives.
 
 import (
 	"context"
@@ -32,7 +32,7 @@ type Idle struct {
 	Used  time.Time
 
 	path    string // relative to the data directory
-	invalid bool   // it is of another boot, or is incomplete
+	invalid bool   // it is incomplete or of another boot, or its archive has been deleted
 }
 
 // List returns the idle trees, the least recently used first.
@@ -51,7 +51,9 @@ func (s *Store) List() (list []Idle) {
 		s.mu.Unlock()
 		if idle {
 			rec, err := channel.ReadJSON[record](s.cfg.Dir, tree+recordSuffix)
-			list = append(list, Idle{Bytes: max(rec.DiskBytes, 1), Used: used, path: tree, invalid: err != nil || rec.Boot != s.cfg.Boot})
+			_, errBlob := os.Lstat(rec.Blob)
+			invalid := err != nil || rec.Boot != s.cfg.Boot || errors.Is(errBlob, fs.ErrNotExist)
+			list = append(list, Idle{Bytes: max(rec.DiskBytes, 1), Used: used, path: tree, invalid: invalid})
 		}
 	}
 

@@ -112,10 +112,12 @@ func (s *Store) Likely(job Job) bool {
 type source struct {
 	Scope  string `json:"scope"`
 	Digest string `json:"digest"`
+	Blob   string `json:"blob"` // the archive's path in the node's storage
 }
 
-// Allow lets a job open the tree of a cache that is staged under the name file.
-func (s *Store) Allow(job Job, file string, e fsm.CacheEntry) error {
+// Allow lets a job open the tree of a cache that is staged under the name file. blob is the archive's path in the node's
+// storage. Once that file is deleted, for example because the cache was cleared, Trim deletes the tree.
+func (s *Store) Allow(job Job, file, blob string, e fsm.CacheEntry) error {
 	if e.Blob.Size < MinSize {
 		return nil
 	}
@@ -124,7 +126,7 @@ func (s *Store) Allow(job Job, file string, e fsm.CacheEntry) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return channel.WriteJSON(dir, sourcePrefix+file, source{Scope: e.Scope, Digest: e.Blob.Digest})
+	return channel.WriteJSON(dir, sourcePrefix+file, source{Scope: e.Scope, Digest: e.Blob.Digest, Blob: blob})
 }
 
 // checkQuota returns an error if a job has asked for too many views, or for trees beyond its disk limit.
@@ -177,7 +179,7 @@ func (s *Store) Open(ctx context.Context, job Job, archive string, recipe channe
 	defer s.hold(r.Dir)()
 	rec, err := s.use(job, r.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = s.awaitTree(ctx, r); err == nil {
+		if err = s.awaitTree(ctx, r, from.Blob); err == nil {
 			rec, err = s.use(job, r.Dir)
 		}
 	}
@@ -219,10 +221,10 @@ func (s *Store) use(job Job, tree string) (record, error) {
 }
 
 // awaitTree creates a tree, once for all jobs that wait for it. That continues if ctx ends.
-func (s *Store) awaitTree(ctx context.Context, r unpackRequest) error {
+func (s *Store) awaitTree(ctx context.Context, r unpackRequest, blob string) error {
 	done := s.unpacks.DoChan(r.Dir, func() (any, error) {
 		defer s.hold(r.Dir)()
-		return nil, s.create(context.WithoutCancel(ctx), r)
+		return nil, s.create(context.WithoutCancel(ctx), r, blob)
 	})
 
 	select {
@@ -233,7 +235,7 @@ func (s *Store) awaitTree(ctx context.Context, r unpackRequest) error {
 	}
 }
 
-func (s *Store) create(ctx context.Context, r unpackRequest) error {
+func (s *Store) create(ctx context.Context, r unpackRequest, blob string) error {
 	scope, id := filepath.Split(filepath.Join(s.cfg.Dir, r.Dir))
 	if _, err := os.Lstat(filepath.Join(scope, id+recordSuffix)); err == nil { // another job has just created it
 		return nil
@@ -251,6 +253,7 @@ func (s *Store) create(ctx context.Context, r unpackRequest) error {
 		return err
 	}
 	rec.Boot = s.cfg.Boot
+	rec.Blob = blob
 
 	if slices.ContainsFunc(rec.Parts, func(part string) bool { return within(part, Workspace) }) {
 		_ = os.WriteFile(filepath.Join(scope, likelyFile), nil, 0o600) // without it, more jobs unpack

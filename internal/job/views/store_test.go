@@ -85,7 +85,7 @@ func TestScopesAndRepositoriesShareNoTree(t *testing.T) {
 
 	fork := n.newJob()
 	staged := n.stage(fork, cache)
-	must(t, n.Allow(fork, "a", fsm.CacheEntry{Scope: "fork", Blob: fsm.Blob{Digest: "a", Size: MinSize}}))
+	must(t, n.Allow(fork, "a", cache, fsm.CacheEntry{Scope: "fork", Blob: fsm.Blob{Digest: "a", Size: MinSize}}))
 	_, err := n.Open(t.Context(), fork, staged, clientRecipe)
 	must(t, err)
 
@@ -119,20 +119,22 @@ func TestOnlyIdleTreesAreEvicted(t *testing.T) {
 }
 
 func TestTrimDeletesOldAndIncompleteTrees(t *testing.T) {
-	for name, spoil := range map[string]func(n *node, record string) error{
-		"reboot":    func(n *node, _ string) error { n.open(n.cfg.Dir, "second boot"); return nil },
-		"no record": func(_ *node, record string) error { return os.Remove(record) },
-		"unused": func(_ *node, record string) error {
+	for name, spoil := range map[string]func(n *node, record, cache string) error{
+		"reboot":        func(n *node, _, _ string) error { n.open(n.cfg.Dir, "second boot"); return nil },
+		"cleared cache": func(_ *node, _, cache string) error { return os.Remove(cache) },
+		"no record":     func(_ *node, record, _ string) error { return os.Remove(record) },
+		"unused": func(_ *node, record, _ string) error {
 			return os.Chtimes(record, time.Time{}, time.Now().Add(-2*maxIdleTime))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
 			job := n.newJob()
-			n.openTree(job, clientArchive(t, "a", tar.Header{Name: "file"}))
+			cache := clientArchive(t, "a", tar.Header{Name: "file"})
+			n.openTree(job, cache)
 			must(t, os.RemoveAll(job.Dir))
 
-			must(t, spoil(n, filepath.Dir(n.trees()[0])+recordSuffix))
+			must(t, spoil(n, filepath.Dir(n.trees()[0])+recordSuffix, cache))
 			must(t, n.Trim(t.Context()))
 			if trees := n.trees(); len(trees) > 0 {
 				t.Errorf("Trim left %q", trees)

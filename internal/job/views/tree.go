@@ -37,6 +37,7 @@ const (
 type record struct {
 	channel.Tree
 	Boot        string `json:"boot"`
+	Blob        string `json:"blob"` // see source
 	DiskBytes   int64  `json:"disk_bytes"`
 	Unsupported string `json:"unsupported,omitempty"`
 }

@@ -104,7 +104,7 @@ func (n *node) stage(job Job, archive string) string {
 	name := filepath.Base(archive)
 	staged := filepath.Join(job.Dir, "in", name)
 	must(n.t, os.Link(archive, staged))
-	must(n.t, n.Allow(job, name, fsm.CacheEntry{Scope: "main", Blob: fsm.Blob{Digest: name, Size: MinSize}}))
+	must(n.t, n.Allow(job, name, archive, fsm.CacheEntry{Scope: "main", Blob: fsm.Blob{Digest: name, Size: MinSize}}))
 	return staged
 }
 

@@ -25,6 +25,7 @@ var scenarios = []struct {
 	{"limits", testLimits},
 	{"cancel", testCancel},
 	{"narwhal_restart", testNarwhalRestart},
+	{"views", testViews},
 	{"docker_restart", testDockerRestart},
 	{"reboot", testReboot},
 	{"isolation", testIsolation},
@@ -139,11 +140,11 @@ func (n *node) awaitNone(t *testing.T, commands string) {
 	})
 }
 
-// testLeftovers checks the leftovers of the earlier scenarios and of one more job. A running node keeps one network and
-// its pre-warmed containers. It removes those when it stops, but gives the engine less time than the guest may need.
+// testLeftovers checks the leftovers of the earlier scenarios and of one more job. A running node keeps one network,
+// its pre-warmed containers and its mounter. It removes those when it stops, but gives the engine less time than the guest may need.
 func testLeftovers(t *testing.T, n *node) {
 	n.start(t, withService+"steps: [{command: 'sleep 1000 & echo done'}]").expectPass(t)
-	n.awaitNone(t, `docker ps -a --format '{{.Names}}' | grep -v -e warm -e netns || true
+	n.awaitNone(t, `docker ps -a --format '{{.Names}}' | grep -v -e warm -e netns -e mounter || true
 		docker network ls --format '{{.Name}}' --filter label=narwhal.node | tail -n +2
 		docker volume ls -q
 		find /var/lib/narwhal/attempts -mindepth 2 -maxdepth 2 -name src

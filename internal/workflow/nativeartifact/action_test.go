@@ -49,7 +49,7 @@ var scenarios = map[string][]string{
 	"several-missing": {"up: path=dist/app|none/x"},
 	"exclude":         {"up: path=dist|!**/*.map|!dist/sub|dist/sub/deep"},
 	"home":            {"up: path=~/notes|~/.m2/jar"},
-	"absolute":        {"up: path=ROOT/work/top.txt|logs"},
+	"absolute":        {"up: path=WORKSPACE/top.txt|logs"},
 	"links":           {"up: path=links"},
 	"link-root":       {"up: path=links/file"},
 	"large":           {"run: seq 100000 >large", "up: path=large", "down: name=artifact; path=out", "run: cmp large out/large"},

@@ -82,9 +82,9 @@ func (j *job) shell(dir, script string) string {
 }
 
 // step returns a step whose inputs have the form "NAME=VALUE; NAME=VALUE". In a value, | stands for a line break, ROOT
-// for the job's directory, and ID1 for the ID of its first upload.
+// for the job's directory, WORKSPACE for its workspace, and ID1 for the ID of its first upload.
 func (j *job) step(uses, inputs string) *steps.NativeStep {
-	pairs := []string{"|", "\n", "ROOT", j.root}
+	pairs := []string{"|", "\n", "ROOT", j.root, "WORKSPACE", j.root + "/work"}
 	for i, id := range j.ids {
 		pairs = append(pairs, fmt.Sprint("ID", i+1), id)
 	}

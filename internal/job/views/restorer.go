@@ -236,7 +236,7 @@ func (r *Restorer) mount(ctx context.Context, anchor string) (*os.File, error) {
 		return nil, err
 	}
 	defer os.Remove(r.socket)
-	defer conn.Close()
+	defer func() { _ = conn.Close() }() // nothing is written
 
 	if _, err := r.node.Lookup(ctx, channel.Request{Op: channel.MountView, View: channel.ViewRequest{Anchor: anchor}}); err != nil {
 		return nil, err

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/workflow/results"
 )
@@ -206,6 +208,24 @@ func TestTooLargeUploadLeavesNothing(t *testing.T) {
 	handled := j.runNative(j.step(version(8).upload, "path=large"))
 	if left, _ := os.ReadDir(j.out); handled || len(left) > 0 {
 		t.Errorf("handled is %v, and the node gets %v", handled, left)
+	}
+}
+
+func TestParallelUploadDoesNotReplaceArtifact(t *testing.T) {
+	var j *job
+	var started, otherHandled bool
+	runOtherStep := func(_ archive.Entry, content io.Reader) io.Reader {
+		if !started {
+			started = true
+			otherHandled = j.runNative(j.step(version(8).upload, "path=dist/app"))
+		}
+		return content
+	}
+	j = newJob(t, results.Config{Uploading: runOtherStep})
+
+	handled := j.runNative(j.step(version(8).upload, "path=top.txt"))
+	if stored := strings.Join(j.artifacts(), "\n"); handled || !otherHandled || !strings.Contains(stored, "dist/app") {
+		t.Errorf("the first step to end has passed: %v, and the second: %v; the job has:\n%s", otherHandled, handled, stored)
 	}
 }
 

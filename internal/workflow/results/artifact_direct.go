@@ -26,7 +26,7 @@ func (s *Server) DeleteArtifact(name string) error { return s.store.delete(name)
 // SaveArtifact stores an artifact with the files that fill adds. Their paths are relative to the artifact. It returns the
 // ID, and the SHA-256 of the archive in hexadecimal.
 func (s *Server) SaveArtifact(a channel.Artifact, fill func(add addFile) error) (id uint64, digest string, err error) {
-	if a.ID, err = s.store.save(a, fill); err != nil {
+	if a.ID, err = s.store.save(a, keepExisting, fill); err != nil {
 		return 0, "", err
 	}
 

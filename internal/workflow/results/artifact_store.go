@@ -76,9 +76,21 @@ func (s *artifactStore) newest(all []channel.Artifact) (kept []channel.Artifact)
 // addFile adds a file or a directory to an artifact. Its path is relative to the artifact.
 type addFile = func(archive.Entry, io.Reader) error
 
-// save stores an artifact with the files that fill adds, and returns its ID. It replaces the job's own artifact of
-// that name.
-func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint64, error) {
+// onConflict says what save does if the job has uploaded an artifact of that name.
+type onConflict uint8
+
+const (
+	keepExisting onConflict = iota // a parallel step may have used the name since the caller has checked it
+	replaceExisting
+)
+
+func nameInUse(name string) error {
+	return errorf(http.StatusConflict,
+		"this workflow run already has an artifact named %s; use another name, or set overwrite: true", name)
+}
+
+// save stores an artifact with the files that fill adds, and returns its ID.
+func (s *artifactStore) save(a channel.Artifact, conflict onConflict, fill func(addFile) error) (uint64, error) {
 	path, size, err := s.scratch.write(func(w io.Writer) error {
 		limits := archive.Limits{Bytes: s.ArtifactsLimit * channel.UnpackedRatio}
 		if s.ArtifactsLimit > 0 {
@@ -96,13 +108,19 @@ func (s *artifactStore) save(a channel.Artifact, fill func(addFile) error) (uint
 		return 0, err
 	}
 	defer remove(path) // unless it is renamed
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	others := withoutName(s.manifest.Uploaded, a.Name)
+	if len(others) < len(s.manifest.Uploaded) && conflict == keepExisting {
+		return 0, nameInUse(a.Name)
+	}
+
 	s.lastID = channel.NextID(s.lastID, s.Seq)
 	a.ID = s.lastID
 	s.sizes[a.ID] = size
 	next := s.manifest
-	next.Uploaded = append(withoutName(next.Uploaded, a.Name), a)
+	next.Uploaded = append(others, a)
 	if err := s.checkLimits(next); err != nil {
 		return 0, err
 	}

@@ -148,7 +148,7 @@ func (s *containerService) finalize(w http.ResponseWriter, r *http.Request) erro
 	if c == nil {
 		return errNoUpload
 	}
-	_, err := s.store.save(c.artifact, func(add addFile) error {
+	_, err := s.store.save(c.artifact, replaceExisting, func(add addFile) error {
 		for _, path := range slices.Sorted(maps.Keys(c.files)) {
 			if err := c.files[path].addTo(add, path); err != nil {
 				return err

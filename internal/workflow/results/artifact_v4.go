@@ -56,8 +56,7 @@ func (s *artifactService) create(_ context.Context, in *resultspb.NewArtifact) (
 		return nil, invalid(err)
 	}
 	if len(s.store.list(a.Name)) > 0 {
-		return nil, errorf(http.StatusConflict,
-			"this workflow run already has an artifact named %s; use another name, or set overwrite: true", a.Name)
+		return nil, nameInUse(a.Name)
 	}
 	u := &upload{scratch: s.store.scratch, limit: s.store.ArtifactsLimit}
 	s.pending.put(a.Name, pendingArtifact{a, u})
@@ -87,7 +86,7 @@ func (s *artifactService) finalize(_ context.Context, in *resultspb.UploadedArti
 		p.artifact.Digest = in.Hash.GetValue()
 	}
 
-	id, err := s.store.save(p.artifact, func(add addFile) error {
+	id, err := s.store.save(p.artifact, keepExisting, func(add addFile) error {
 		if p.artifact.MediaType == "" {
 			return unzip(path, add)
 		}

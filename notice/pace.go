@@ -46,7 +46,7 @@ func (p *pace) untilFewer(starts []time.Time, limit int) time.Duration {
 	if len(starts) < limit {
 		return 0
 	}
-	return starts[len(starts)-limit].Add(time.Minute).Sub(p.now())
+	return max(0, starts[len(starts)-limit].Add(time.Minute).Sub(p.now())) // the minute may just have ended
 }
 
 // isLimited reports whether the quota of n has a limit. GitHub Enterprise Server has none by default, so it is assumed

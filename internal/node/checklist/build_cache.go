@@ -33,7 +33,8 @@ func (t cacheableTool) usersAmong(jobs []job) []job {
 	use, ownCache := regexp.MustCompile(`\b(`+t.use+`)\b`), regexp.MustCompile(t.ownCache)
 	return slices.DeleteFunc(slices.Clone(jobs), func(j job) bool {
 		text := j.text()
-		hasOwnCache := len(j.Spec.BuildCache) > 0 || t.ownCache != "" && ownCache.MatchString(text)
+		configuresCache := t.ownCache != "" && ownCache.MatchString(text)
+		hasOwnCache := len(j.Spec.BuildCache) > 0 || configuresCache
 		return hasOwnCache || !use.MatchString(text)
 	})
 }

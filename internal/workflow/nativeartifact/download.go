@@ -43,7 +43,8 @@ func (c *call) download(ctx context.Context) error {
 		return errNeedsAction
 	}
 
-	inRoot := name != "" || merge || len(selected) == 1 && c.major >= 5
+	isOnlyOne := len(selected) == 1 && c.major >= 5
+	inRoot := name != "" || merge || isOnlyOne
 	for _, a := range slices.Backward(selected) {
 		dir := root
 		if !inRoot {
@@ -96,7 +97,8 @@ func (c *call) selectArtifacts(name, ids, pattern string) ([]channel.Artifact, e
 
 	return slices.DeleteFunc(all, func(a channel.Artifact) bool {
 		matches, _ := filepath.Match(pattern, a.Name) // only * has a meaning
-		return !matches || a.Name[0] == '.' && pattern[0] != '.'
+		isHidden := a.Name[0] == '.' && pattern[0] != '.'
+		return !matches || isHidden
 	}), nil
 }
 

@@ -48,7 +48,8 @@ var releases = []release{
 // releaseOf returns the release that a step's "uses" names. A full URL can name a fork, so it has none.
 func releaseOf(uses string) (release, bool) {
 	u, err := jobspec.ParseUses(uses)
-	if err != nil || u.Path != "" || u.Server != "" && u.Server != "https://github.com" {
+	isOtherServer := u.Server != "" && u.Server != "https://github.com"
+	if err != nil || u.Path != "" || isOtherServer {
 		return release{}, false
 	}
 

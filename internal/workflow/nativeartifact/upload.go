@@ -32,7 +32,8 @@ func (c *call) upload(ctx context.Context) error {
 
 	var err error
 	a.Retention, err = c.retention()
-	if err != nil || !c.in.areKnown() || a.Check() != nil || !overwrite && c.server.HasArtifact(a.Name) {
+	isDuplicate := !overwrite && c.server.HasArtifact(a.Name)
+	if err != nil || !c.in.areKnown() || a.Check() != nil || isDuplicate {
 		return errNeedsAction
 	}
 
@@ -79,7 +80,8 @@ func (c *call) retention() (time.Duration, error) {
 // findFiles returns the paths of the files to upload, and the directory that becomes the artifact's root.
 func (c *call) findFiles(ctx context.Context, patterns string, withHidden bool) (root string, files []string, err error) {
 	home := c.Getenv("HOME")
-	if strings.ContainsAny(patterns, `?[\`) || strings.Contains(patterns, "~") && !filepath.IsAbs(home) {
+	lacksHome := strings.Contains(patterns, "~") && !filepath.IsAbs(home)
+	if strings.ContainsAny(patterns, `?[\`) || lacksHome {
 		return "", nil, errNeedsAction // package glob differs from the action in rare forms of these
 	}
 

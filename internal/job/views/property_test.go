@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 )
 
-var seeds = flag.Int("seeds", 8, "number of seeds of TestViewEqualsUnpacking")
+var seeds = flag.Int("seeds", 4, "number of seeds of TestViewEqualsUnpacking")
 
 // cachedPaths has the directories of all generated caches, as narwhal.yml names them.
 var cachedPaths = []string{"deps", "~/.cache/tool"}

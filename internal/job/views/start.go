@@ -26,12 +26,37 @@ func (s *Store) Failure() error {
 	return nil
 }
 
-// Check returns the reason why jobs cannot have views, or nil. It starts the mounter.
+// Check returns the reason why jobs cannot have views, or nil. It leaves no mounter running that no job has needed.
 func (s *Store) Check(ctx context.Context) error {
+	if err := s.lock(ctx); err != nil {
+		return err
+	}
+	defer s.unlock()
+	if s.isRunning() {
+		return nil
+	}
+
 	s.failure.Store(nil)
-	_, err := s.connect(ctx)
-	return err
+	m, err := s.startUnlessFailed(ctx)
+	if err != nil {
+		return err
+	}
+	return m.conn.Close()
 }
+
+func (s *Store) lock(ctx context.Context) error {
+	select {
+	case s.starting <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *Store) unlock() { <-s.starting }
+
+// isRunning reports whether there is a mounter. The caller holds the lock.
+func (s *Store) isRunning() bool { return s.mounter != nil && !s.mounter.hasExited() }
 
 // Close ends the mounter. The views of running jobs keep working.
 func (s *Store) Close() {
@@ -40,33 +65,36 @@ func (s *Store) Close() {
 	if s.mounter != nil {
 		_ = s.mounter.conn.Close() // the next sweep removes a container that remains
 	}
-	<-s.starting
+	s.unlock()
 	s.running.Wait()
 }
 
 // connect returns the mounter, and starts it if necessary.
-func (s *Store) connect(ctx context.Context) (*mounter, error) {
-	select {
-	case s.starting <- struct{}{}:
-		defer func() { <-s.starting }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+func (s *Store) connect(ctx context.Context) (m *mounter, err error) {
+	if err := s.lock(ctx); err != nil {
+		return nil, err
 	}
+	defer s.unlock()
 
-	switch failure := s.Failure(); {
-	case s.closed:
+	if !s.isRunning() {
+		s.mounter, err = s.startUnlessFailed(ctx)
+	}
+	return s.mounter, err
+}
+
+// startUnlessFailed records a failure. The caller holds the lock.
+func (s *Store) startUnlessFailed(ctx context.Context) (*mounter, error) {
+	if s.closed {
 		return nil, errMounterExited
-	case s.mounter != nil && !s.mounter.hasExited():
-		return s.mounter, nil
-	case failure != nil:
-		return nil, failure
+	}
+	if err := s.Failure(); err != nil {
+		return nil, err
 	}
 
 	m, err := s.start(ctx)
 	if err != nil && ctx.Err() == nil {
 		s.failure.Store(&failedStart{err: err, at: time.Now()})
 	}
-	s.mounter = m
 	return m, err
 }
 

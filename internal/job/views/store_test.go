@@ -268,3 +268,11 @@ func TestHardLinksAreCountedOnce(t *testing.T) {
 		t.Errorf("the tree has %d files with %d bytes, and %d on disk; want 2 files with %d", tree.Files, tree.Bytes, onDisk, size)
 	}
 }
+
+func TestCheckLeavesNoMounter(t *testing.T) {
+	n := newNode(t)
+	must(t, n.Check(t.Context()))
+	if n.starts != 1 || n.isRunning() {
+		t.Errorf("after %d starts, the mounter is running: %t; want one start, and no mounter", n.starts, n.isRunning())
+	}
+}

@@ -6,7 +6,7 @@
 // Config.Floor, is pinned, or is waiting for upload.
 //
 // Disks can corrupt data silently, so Path verifies a blob before returning it, like Verify. A corrupt or unreadable
-// blob is deleted and fetched again from another node.
+// blob is deleted and fetched again from another node. verified.go limits how often Path reads a large blob.
 //
 // Start reading at Store. fetch.go downloads blobs from other nodes, evict.go frees space, and pending_upload.go
 // protects blobs that have no other copy yet.

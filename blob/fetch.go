@@ -9,11 +9,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Path returns the path of a blob's file, which must not be modified. It verifies the contents first, and fetches
+// Path returns the path of a blob's file, which must not be modified. It verifies the contents first, unless the
+// file is large, was verified within the last hour, and has the same inode, size and modification time. It fetches
 // the blob from a holder if it is missing or corrupt. Concurrent callers share one transfer. Pin the blob if the
 // file is needed for longer than Config.Floor.
 func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
-	switch err := s.Verify(ctx, b.Digest, -1); {
+	switch err := s.verifyIfNeeded(ctx, b.Digest); {
 	case errors.Is(err, ErrCorrupt):
 		s.log.Warn("blob is corrupt on this disk; fetching it again", "digest", b.Digest, "error", err)
 	case err != nil && !errors.Is(err, ErrNotFound):

@@ -85,6 +85,8 @@ type Store struct {
 	pinned  map[string]int       // pin counts
 	waiting map[string]time.Time // blobs protected until Settle, and since when
 	bytes   int64                // upper bound of the total size; corrected by the next eviction
+
+	verified map[string]verification // by digest; guarded by mu
 }
 
 var digestPattern = lazyregexp.New(`^[0-9a-f]{64}$`)
@@ -106,7 +108,10 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 			return nil, fmt.Errorf("open blobs: %w", err)
 		}
 	}
-	s := &Store{cfg: cfg, log: log, pinned: make(map[string]int), waiting: make(map[string]time.Time)}
+	s := &Store{
+		cfg: cfg, log: log, pinned: make(map[string]int), waiting: make(map[string]time.Time),
+		verified: make(map[string]verification),
+	}
 	if err := s.loadUploadMarkers(); err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
@@ -305,7 +310,7 @@ func (s *Store) touch(digest string) bool {
 	info, err := os.Lstat(s.path(digest))
 	now := time.Now()
 	if err == nil && now.Sub(info.ModTime()).Abs() > s.touchInterval() {
-		err = os.Chtimes(s.path(digest), now, now)
+		err = s.setUsedAt(digest, info, now)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		s.log.Warn("cannot update a blob's last-used time", "digest", digest, "error", err)

@@ -40,10 +40,13 @@ func (r *Runner) serveCredentials(ctx context.Context, t executor.Task, logf log
 
 func (r *Runner) relayCredentials(ctx context.Context, t executor.Task, logf logFunc) {
 	in := filepath.Join(t.Dir, executor.InDir)
+	wakeup := channel.OpenWakeup(in, channel.CredentialWakeup)
+	defer wakeup.Close()
+
 	for n := len(credentialResponses(t)) + 1; n <= channel.MaxCredentials; {
 		request, err := readOutputJSON[channel.CredentialRequest](t, channel.CredentialFile(n), channel.MaxRequestSize)
 		if errors.Is(err, fs.ErrNotExist) {
-			if !backoff.Sleep(ctx, requestPollInterval) {
+			if !wakeup.Wait(ctx, requestPollInterval) {
 				return
 			}
 			continue

@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
 
+// requestPollInterval is for supervisors that cannot write to a channel.Wakeup, such as those of earlier releases.
 const requestPollInterval = 25 * time.Millisecond
 
 // channelServer handles the requests of one attempt.
@@ -63,7 +64,9 @@ func (s *channelServer) inDir() string { return filepath.Join(s.task.Dir, execut
 
 // run handles the requests in order. Once running is done, it saves the remaining caches and returns.
 func (s *channelServer) run(ctx, running context.Context) {
-	poll := backoff.Exponential{First: time.Millisecond, Max: requestPollInterval} // requests often come in a row
+	wakeup := channel.OpenWakeup(s.inDir(), channel.RequestWakeup)
+	defer wakeup.Close()
+
 	for n := 1; n <= channel.MaxRequests && ctx.Err() == nil; {
 		if _, err := os.Lstat(filepath.Join(s.inDir(), channel.ResponseFile(n))); err == nil {
 			n++ // an earlier run of narwhal has responded
@@ -75,7 +78,7 @@ func (s *channelServer) run(ctx, running context.Context) {
 			if ended {
 				return
 			}
-			poll.Wait(running)
+			wakeup.Wait(running, requestPollInterval)
 			continue
 		}
 		var response channel.Response
@@ -86,7 +89,6 @@ func (s *channelServer) run(ctx, running context.Context) {
 			return // if narwhal is restarting, the next process handles the request
 		}
 		s.respond(n, response, err)
-		poll.Reset()
 		n++
 	}
 }

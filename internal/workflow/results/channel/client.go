@@ -95,6 +95,7 @@ func (c *Client) send(r Request) error {
 		return fmt.Errorf("send a request to the node: %w", err)
 	}
 	c.sent++
+	wakeNode(c.In, RequestWakeup)
 	return nil
 }
 

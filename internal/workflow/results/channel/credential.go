@@ -103,5 +103,6 @@ func (c *CredentialClient) send(r CredentialRequest) (name string, err error) {
 		return "", fmt.Errorf("send a request to the node: %w", err)
 	}
 	c.sent++
+	wakeNode(c.In, CredentialWakeup)
 	return name, nil
 }

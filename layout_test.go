@@ -140,7 +140,7 @@ var mayImport = map[string]string{
 	"pipeline": `internal/forge/activity internal/lib/textfile internal/lib/yamldoc internal/workflow/jobspec internal/job/credential internal/workflow/expr
 		internal/workflow/dockerflags internal/job/buildcache`,
 
-	"internal/job/buildcache/goprog": "internal/lib/tlstrust",
+	"internal/job/buildcache/goprog": "internal/job/buildcache internal/lib/tlstrust",
 	"internal/job/buildcache/packstore": `archive internal/job/buildcache
 		internal/workflow/results/channel joblog/mask`,
 
@@ -300,7 +300,7 @@ var mayImport = map[string]string{
 	"internal/remoteexec":     "",
 	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
 	"internal/job/imagebuild": "internal/job/registry internal/lib/textfile internal/lib/tlstrust pipeline",
-	"internal/job/views":      "archive fsm internal/lib/filetree internal/workflow/results/channel",
+	"internal/job/views":      "archive fsm internal/job/buildcache/packstore internal/lib/filetree internal/workflow/results/channel",
 	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
 	"internal/job/registry":   "internal/lib/tlstrust",
 	"internal/imageshare":     "fsm internal/lib/backoff",
@@ -317,7 +317,7 @@ var mayImport = map[string]string{
 
 	// Servers for the steps of a job
 	"internal/job/loopback":               "",
-	"internal/job/buildcache/cacheserver": "internal/job/loopback",
+	"internal/job/buildcache/cacheserver": "internal/job/buildcache internal/job/loopback",
 
 	// Identity of jobs
 	"internal/identity": `fsm internal/job/credential internal/job/grant internal/lib/backoff

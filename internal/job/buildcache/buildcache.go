@@ -75,3 +75,19 @@ func Valid(all []ToolUsage) bool {
 	}
 	return len(all) <= len(Tools()) && !slices.ContainsFunc(all, invalid)
 }
+
+// An entry of Go starts with a header of GoHeaderSize bytes, and the rest is the file that the go command reads.
+const GoHeaderSize = 64
+
+// A request for an entry of Go can have the HTTP header AcceptFile, with the value SharedFile or AnyFile. If the response
+// has the HTTP header File, its value is the escaped path of the entry's file, and the body has only the entry's header.
+const (
+	AcceptFile = "Narwhal-Accept-File"
+	File       = "Narwhal-File"
+
+	SharedFile = "shared" // in the directory that all of the job's containers have
+	AnyFile    = "any"    // also in ViewDir
+)
+
+// ViewDir has the views of packs. It exists only in the supervisor's container, and only if the job can have views.
+const ViewDir = "/tmp/.narwhal-build-cache"

@@ -79,7 +79,10 @@ func confine(dir string) error {
 }
 
 // unpackEntries returns the absolute paths of the archive's entries, in its order.
-func unpackEntries(ctx context.Context, file io.Reader, r unpackRequest) (entries []string, err error) {
+func unpackEntries(ctx context.Context, file *os.File, r unpackRequest) (entries []string, err error) {
+	if r.Recipe.Pack {
+		return unpackPack(ctx, file, r)
+	}
 	if r.Recipe.Client {
 		return unpackClientTar(ctx, file, r.Recipe, r.Limit)
 	}

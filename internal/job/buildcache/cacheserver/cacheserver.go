@@ -26,6 +26,9 @@ import (
 type Store interface {
 	// Get returns a verified entry after a bounded wait, and counts a hit or a miss.
 	Get(ctx context.Context, tool, key string) (body io.ReadCloser, size int64, found bool)
+	// GetFile is like Get for an entry of Go. If it returns a path, body has only the entry's header. The path is in
+	// buildcache.ViewDir only if inView is true.
+	GetFile(ctx context.Context, tool, key string, inView bool) (body io.ReadCloser, size int64, path string, found bool)
 	// Has returns the size of an entry, and counts nothing.
 	Has(ctx context.Context, tool, key string) (size int64, found bool)
 	// Put adds or replaces an entry. It stores nothing if body returns an error, and fails if the cache is full.

@@ -5,9 +5,6 @@ import (
 	"net/http"
 )
 
-// newGo serves narwhal's own program for GOCACHEPROG, which reads URLVariable and TokenVariable.
-func newGo(e endpoint) (tool, error) { return tool{handler: e.routes()}, nil }
-
 // newCcache serves ccache's HTTP storage. The URL has no attributes, because their syntax depends on the version.
 func newCcache(e endpoint) (tool, error) {
 	const name, nameBefore47 = "CCACHE_REMOTE_STORAGE", "CCACHE_SECONDARY_STORAGE"

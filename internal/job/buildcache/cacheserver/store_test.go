@@ -51,6 +51,11 @@ func (s *mapStore) Get(_ context.Context, tool, key string) (io.ReadCloser, int6
 	return io.NopCloser(body), int64(len(data)), true
 }
 
+func (s *mapStore) GetFile(ctx context.Context, tool, key string, _ bool) (io.ReadCloser, int64, string, bool) {
+	body, size, found := s.Get(ctx, tool, key)
+	return body, size, "", found
+}
+
 func (s *mapStore) Has(_ context.Context, tool, key string) (int64, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -65,11 +66,15 @@ type response struct {
 	DiskPath      string    `json:",omitempty"`
 }
 
+// maxUploads limits the uploads that continue after their response. The server compresses that many at once.
+const maxUploads = 4
+
 // session serves one go command.
 type session struct {
 	dir      directory
 	remote   *remote
 	handlers sync.WaitGroup
+	uploads  chan struct{} // has a value for each upload in progress
 
 	mu  sync.Mutex
 	out *json.Encoder
@@ -78,10 +83,12 @@ type session struct {
 // Serve handles the requests of a go command until it closes the cache or its end of in.
 func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	s := &session{dir: directory(cfg.Dir), remote: newRemote(cfg), out: json.NewEncoder(out)}
+	s.uploads = make(chan struct{}, maxUploads)
 	defer s.remote.client.CloseIdleConnections()
 	defer s.handlers.Wait()
 	s.respond(response{KnownCommands: []string{"get", "put", "close"}})
-	input := bufio.NewReaderSize(in, chunkSize)
+	pipe := newInput(in)
+	input := bufio.NewReaderSize(pipe, chunkSize)
 	for {
 		r, err := readRequest(input)
 		switch {
@@ -96,6 +103,7 @@ func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 		case r.Command == "get":
 			s.handlers.Go(func() { s.respond(s.get(ctx, r)) })
 		default:
+			pipe.expected = r.BodySize - int64(input.Buffered())
 			if err := s.put(ctx, r, input); err != nil {
 				return fmt.Errorf("read an entry from the go command: %w", err)
 			}
@@ -143,11 +151,21 @@ func (s *session) put(ctx context.Context, r request, in *bufio.Reader) error {
 		s.respond(response{ID: r.ID, Err: err.Error()})
 		return nil
 	}
-	s.handlers.Go(func() {
-		s.remote.upload(ctx, r, path)
-		s.respond(response{ID: r.ID, DiskPath: path})
-	})
+	s.handlers.Go(func() { s.share(ctx, r, path) })
 	return nil
+}
+
+// share responds to a put request, and uploads its output while the build continues.
+func (s *session) share(ctx context.Context, put request, path string) {
+	s.uploads <- struct{}{}
+	defer func() { <-s.uploads }()
+
+	f, err := os.Open(path) // before the response, after which the go command may move the file
+	s.respond(response{ID: put.ID, DiskPath: path})
+	if err == nil {
+		defer f.Close()
+		s.remote.upload(ctx, put, f)
+	}
 }
 
 const chunkSize = 64 << 10

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/job/buildcache"
 )
 
 // With an argument that is no flag, the test binary is the GOCACHEPROG of a real go command.
@@ -36,6 +39,7 @@ type server struct {
 	mu       sync.Mutex
 	entries  map[string][]byte
 	truncate bool
+	files    string // if not empty, it writes the outputs into this directory
 }
 
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -50,6 +54,12 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.entries[r.URL.Path] = body
 	case !found:
 		w.WriteHeader(http.StatusNotFound)
+	case s.files != "" && r.Header.Get(buildcache.AcceptFile) != "":
+		path := filepath.Join(s.files, filepath.Base(r.URL.Path))
+		if os.WriteFile(path, entry[buildcache.GoHeaderSize:], 0o600) == nil {
+			w.Header().Set(buildcache.File, url.QueryEscape(path))
+			_, _ = w.Write(entry[:buildcache.GoHeaderSize])
+		}
 	default:
 		w.Header().Set("Content-Length", strconv.Itoa(len(entry)))
 		if s.truncate {
@@ -85,6 +95,9 @@ func TestRealGo(t *testing.T) {
 		if compiled := strings.Contains(string(out), "example.com/p"); err != nil || compiled != wantCompile {
 			t.Fatalf("%s: error %v, output %q", what, err, out)
 		}
+		if _, err := os.Readlink(output); err == nil {
+			t.Fatalf("%s: the archive is a link", what)
+		}
 		archive, err := os.ReadFile(output)
 		if first == nil {
 			first = archive
@@ -100,6 +113,21 @@ func TestRealGo(t *testing.T) {
 	build("first build", dir, true)
 	build("another job", t.TempDir(), false)
 	cache.mu.Lock()
+	cache.files = filepath.Join(dir, "100% of files")
+	cache.mu.Unlock()
+	withFiles := t.TempDir()
+	for _, what := range []string{"files of the server", "the same job, after they are deleted"} {
+		if err := os.Mkdir(cache.files, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		build(what, withFiles, false)
+		if err := os.RemoveAll(cache.files); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	cache.mu.Lock()
+	cache.files = ""
 	cache.truncate = true
 	cache.mu.Unlock()
 	build("truncated responses", t.TempDir(), true)

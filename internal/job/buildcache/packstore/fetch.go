@@ -83,7 +83,25 @@ func (s *Store) loadIndexes() {
 		for _, info := range x.Packs {
 			loaded.packs = append(loaded.packs, s.packOf(info))
 		}
+		loaded.recordLastUse()
 		s.indexes = append(s.indexes, loaded)
+	}
+}
+
+// recordLastUse sets the field lastUse of the packs, if the index is of this job.
+func (x *loadedIndex) recordLastUse() {
+	if !x.SameJob {
+		return
+	}
+
+	used := make(map[*pack]int64)
+	for _, r := range x.records {
+		if r.Used == x.Saved {
+			used[x.packs[r.Pack]] += r.Stored
+		}
+	}
+	for p, bytes := range used {
+		p.lastUse = max(p.lastUse, bytes)
 	}
 }
 
@@ -108,10 +126,15 @@ func readIndex(path string, room *int64) (*index, error) {
 type pack struct {
 	packInfo
 	pending
+	lastUse int64 // the compressed bytes that the last run of this job has used; set while the indexes are loaded
+
 	start sync.Once
 	// These fields are set when the fetch is done. file is nil if it has failed.
-	file *os.File
-	lost bool // the cluster no longer has the pack
+	file   *os.File
+	staged string // the name of file in Config.In
+	lost   bool   // the cluster no longer has the pack
+
+	view view
 }
 
 func (s *Store) packOf(info packInfo) *pack {
@@ -141,6 +164,7 @@ func (s *Store) startFetch(p *pack) {
 			if p.lost {
 				err = errors.New("it was evicted")
 			} else if err == nil {
+				p.staged = response.File
 				p.file, err = os.Open(filepath.Join(s.cfg.In, response.File))
 			}
 			if err != nil {
@@ -154,14 +178,8 @@ func (s *Store) startFetch(p *pack) {
 // one at a time, so that a pack that a tool waits for comes next.
 func (s *Store) prefetch() {
 	for _, x := range s.indexes {
-		recent := make(map[uint32]bool)
-		for _, r := range x.records {
-			if r.Used == x.Saved {
-				recent[r.Pack] = true
-			}
-		}
-		for i, p := range x.packs {
-			if x.SameJob && recent[uint32(i)] || x.Own && s.isSmall(p.Size) {
+		for _, p := range x.packs {
+			if p.lastUse > 0 || x.Own && s.isSmall(p.Size) {
 				s.startFetch(p)
 				<-p.done
 			}

@@ -7,7 +7,8 @@
 //
 // Invariant: an entry is returned only if it matches its digest. Any failure or long wait is a miss.
 //
-// Start reading at Open. read.go finds entries, write.go adds them, and save.go decides what the next index keeps.
+// Start reading at Open. read.go finds entries, files.go unpacks or mounts those of Go, write.go adds entries, and
+// save.go decides what the next index keeps.
 package packstore
 
 import (
@@ -48,6 +49,11 @@ type Node interface {
 type Config struct {
 	Node Node
 	In   string // the directory in which the node stages files
+	// Dir gets the files of GetFile. It exists before the first call.
+	Dir string
+	// Mount makes dir, which is in ViewDir, a view of what Unpack gives for a staged pack. It is nil if the job has no views.
+	Mount   func(ctx context.Context, staged, dir string) error
+	ViewDir string
 	// Limit is the maximum compressed size in bytes of the entries that the job keeps. 0 means 2 GiB.
 	Limit int64
 	// Secrets holds the values that no entry may contain, because less trusted builds read the cache.

@@ -92,13 +92,16 @@ type job struct {
 }
 
 func (c *cluster) open(name string, secrets ...string) job {
+	return job{Open(c.t.Context(), c.config(name, secrets...)), c.t}
+}
+
+func (c *cluster) config(name string, secrets ...string) Config {
 	printf := func(format string, args ...any) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.log = append(c.log, fmt.Sprintf(format, args...))
 	}
-	cfg := Config{Node: node{c, name}, In: c.dir, Limit: testLimit, Secrets: mask.New(secrets), Printf: printf}
-	return job{Open(c.t.Context(), cfg), c.t}
+	return Config{Node: node{c, name}, In: c.dir, Limit: testLimit, Secrets: mask.New(secrets), Printf: printf}
 }
 
 func (c *cluster) wantLogged(text string) {

@@ -36,6 +36,11 @@ func (e entry) verify() error {
 // Get returns an entry, and counts a hit or a miss. The caller must close body.
 func (s *Store) Get(ctx context.Context, tool, key string) (body io.ReadCloser, size int64, found bool) {
 	e, found := s.find(ctx, keyOf(tool, key))
+	return s.open(tool, e, found)
+}
+
+// open completes Get with the results of find.
+func (s *Store) open(tool string, e entry, found bool) (body io.ReadCloser, size int64, ok bool) {
 	if found {
 		var err error
 		if body, err = s.decompress(e); err != nil {
@@ -46,8 +51,15 @@ func (s *Store) Get(ctx context.Context, tool, key string) (body io.ReadCloser, 
 		s.count(tool, func(u *buildcache.ToolUsage) { u.Misses++ })
 		return nil, 0, false
 	}
-	s.count(tool, func(u *buildcache.ToolUsage) { u.Hits, u.BytesRead = u.Hits+1, u.BytesRead+e.Size })
+	s.countHit(tool, e)
 	return body, e.Size, true
+}
+
+func (s *Store) countHit(tool string, e entry) {
+	s.count(tool, func(u *buildcache.ToolUsage) {
+		u.Hits++
+		u.BytesRead += e.Size
+	})
 }
 
 // Has is like Get, but counts nothing. An entry that it finds stays available until the job ends.

@@ -12,13 +12,15 @@ type ViewRequest struct {
 // Recipe has everything besides an archive that determines the result of unpacking it.
 type Recipe struct {
 	// Client is true for an archive of GitHub's cache client, which tar unpacks. It is false for narwhal's own format.
-	Client bool     `json:"client,omitempty"`
-	Root   string   `json:"root"` // the base of relative names
-	Home   string   `json:"home,omitempty"`
-	Paths  []string `json:"paths,omitempty"` // as in archive.UnpackOptions
-	UID    int      `json:"uid,omitempty"`
-	GID    int      `json:"gid,omitempty"`
-	Umask  int      `json:"umask,omitempty"`
+	Client bool `json:"client,omitempty"`
+	// Pack is true for a pack of the build cache, whose files belong in Root.
+	Pack  bool     `json:"pack,omitempty"`
+	Root  string   `json:"root"` // the base of relative names
+	Home  string   `json:"home,omitempty"`
+	Paths []string `json:"paths,omitempty"` // as in archive.UnpackOptions
+	UID   int      `json:"uid,omitempty"`
+	GID   int      `json:"gid,omitempty"`
+	Umask int      `json:"umask,omitempty"`
 }
 
 // Tree describes an archive that the node has unpacked. It is the directory ID, with the entries "0", "1" and so on.

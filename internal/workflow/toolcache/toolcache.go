@@ -23,6 +23,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/lib/display"
@@ -45,6 +46,9 @@ type Cache struct {
 	Printf    func(format string, args ...any)
 	// Unpack unpacks a staged archive, whose links may point anywhere. Only Restore needs it.
 	Unpack func(ctx context.Context, file string, opts archive.UnpackOptions) (archive.Summary, error)
+
+	mu       sync.Mutex
+	contents map[string][]string // the tools in the caches that this job has restored or saved, by key
 }
 
 // list returns the complete tools in dir, as relative paths. It omits those that archive.Pack would take for patterns.
@@ -149,6 +153,10 @@ func nameOf(tool string) string { return path.Dir(path.Dir(tool)) }
 
 // restore returns the tools that it has added. It unpacks them elsewhere first, so that an error leaves no partial tool.
 func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []string, err error) {
+	if c.hasContents(request.Key) { // the job repeats an action
+		return nil, nil
+	}
+
 	response, err := c.Node.Lookup(ctx, request)
 	if err != nil || !response.Found {
 		return nil, err
@@ -167,7 +175,10 @@ func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []s
 	if _, err := c.Unpack(ctx, response.File, archive.UnpackOptions{Places: archive.Places{Root: temp}}); err != nil {
 		return nil, err
 	}
-	for _, tool := range list(temp) {
+
+	contents := list(temp)
+	c.setContents(request.Key, contents)
+	for _, tool := range contents {
 		installed, err := c.install(tool, filepath.Join(temp, tool), os.Rename)
 		if err != nil {
 			return tools, err
@@ -178,6 +189,28 @@ func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []s
 		}
 	}
 	return tools, nil
+}
+
+func (c *Cache) setContents(key string, tools []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.contents == nil {
+		c.contents = make(map[string][]string)
+	}
+	c.contents[key] = tools
+}
+
+// hasContents reports whether the job has restored or saved a cache, and still has all of its tools.
+func (c *Cache) hasContents(key string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	tools, known := c.contents[key]
+	if !known {
+		return false
+	}
+
+	present := list(c.Dir)
+	return !slices.ContainsFunc(tools, func(tool string) bool { return !slices.Contains(present, tool) })
 }
 
 func (c *Cache) save(ctx context.Context, request channel.Request, tools []string) error {
@@ -192,6 +225,8 @@ func (c *Cache) save(ctx context.Context, request channel.Request, tools []strin
 	if err != nil {
 		return err
 	}
+
+	c.setContents(request.Key, tools)
 	c.Printf("saved %s from the tool cache: %s", strings.Join(tools, ", "), display.Bytes(size))
 	return nil
 }

@@ -137,3 +137,33 @@ func TestRestoreKeepsPresentTools(t *testing.T) {
 		t.Errorf("the tool has %q, %v", data, err)
 	}
 }
+
+func TestRepeatedActionUnpacksOnlyMissingTools(t *testing.T) {
+	const tool = "go/1.26.0/x64"
+	store := t.TempDir()
+	for job, wantUnpacks := range []int{0, 1} { // the first job installs the tool
+		c, end := startJob(t, store)
+		unpacks, unpack := 0, c.Unpack
+		c.Unpack = func(ctx context.Context, name string, opts archive.UnpackOptions) (archive.Summary, error) {
+			unpacks++
+			return unpack(ctx, name, opts)
+		}
+
+		save := c.Restore(t.Context(), "acme/setup@v1", nil)
+		if job == 0 {
+			addTool(t, c.Dir, tool, "program")
+		}
+		save()
+		c.Restore(t.Context(), "acme/setup@v1", nil)()
+		if unpacks != wantUnpacks {
+			t.Errorf("job %d unpacked %d times; want %d", job, unpacks, wantUnpacks)
+		}
+
+		must(t, os.RemoveAll(filepath.Join(c.Dir, "go")))
+		c.Restore(t.Context(), "acme/setup@v1", nil)()
+		if got := strings.Join(list(c.Dir), " "); got != tool {
+			t.Errorf("job %d has %q after it has deleted the tool and repeated the action", job, got)
+		}
+		end()
+	}
+}

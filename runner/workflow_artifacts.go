@@ -97,8 +97,8 @@ func (s *channelServer) stageArtifact(ctx context.Context, stored fsm.Blob, a ch
 	return file, channel.Publish(out.Name(), filepath.Join(s.inDir(), file))
 }
 
-// openArtifacts opens a stored archive. Blobs.Path hashes the whole file, so the attempt calls it again only if the file
-// has been evicted.
+// openArtifacts opens a stored archive. Blobs.Path may hash the whole file, so the attempt calls it again only if the
+// file has been evicted.
 func (s *channelServer) openArtifacts(ctx context.Context, stored fsm.Blob) (*os.File, error) {
 	if f, err := os.Open(s.verified[stored.Digest]); err == nil {
 		return f, nil

@@ -60,6 +60,7 @@ require (
 	github.com/johannesboyne/gofakes3 v1.4.0
 	github.com/mdlayher/netlink v1.7.3-0.20250113171957-fbb4dce95f42
 	github.com/miekg/dns v1.1.73
+	github.com/moby/sys/mountinfo v0.7.2
 	github.com/moby/sys/user v0.4.0
 	github.com/prometheus/common v0.72.0
 	github.com/spf13/pflag v1.0.10

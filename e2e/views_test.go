@@ -76,31 +76,24 @@ func (r workflowRepo) saveWithTar(dirs string) string {
 }
 
 func (s *workflowSuite) testViewsOfActions(t *testing.T, r workflowRepo) {
-	r.testTarCaches("/root")
+	r.testTarCaches()
 }
 
 func (s *workflowSuite) testViewsAsRunner(t *testing.T, r workflowRepo) {
 	r.set("runs-on", "ubuntu-* image="+debianImage+" cpu=1 memory=512Mi user=runner")
-	r.testTarCaches("/home")
+	r.testTarCaches()
 }
 
-func (r workflowRepo) testTarCaches(homeAnchor string) {
+func (r workflowRepo) testTarCaches() {
 	const dirs = "~/.cache/tool node_modules"
 	saved := r.saveWithTar(dirs)
-	restore := viewStep("run", "echo kept >~/own; echo kept >own") + tarCache(dirs, "") +
-		viewStep("run", "show "+dirs+"; cat ~/own own; sudo cmp node_modules/hard node_modules/large; mounts; ruin "+dirs)
+	restore := viewStep("run", "echo kept >~/own; echo kept >own; cd; sleep 600 >/tmp/log &") + tarCache(dirs, "") +
+		viewStep("run", "show "+dirs+"; cat ~/own own; sudo cmp node_modules/hard node_modules/large; mounts; "+
+			"ln /tmp/log ~/.cache/tool; ruin "+dirs)
 
-	// The node learns from the first job that the workspace needs an overlay.
-	first := r.run(oneJob("ubuntu-latest", restore), fsm.Passed)
-	r.wantLines(first, "ci/test", "downloaded the whole archive", saved, "kept", "kept")
-
-	mounts := "mounts /narwhal/src " + homeAnchor
-	if homeAnchor < "/narwhal" {
-		mounts = "mounts " + homeAnchor + " /narwhal/src"
-	}
 	for i := range 2 { // the second job must not see the changes of the first
 		b := r.run(oneJob("ubuntu-latest", restore+fmt.Sprintf("\n- run: echo %d", i)), fsm.Passed)
-		r.wantLines(b, "ci/test", "downloaded an empty archive", saved, "kept", "kept", mounts)
+		r.wantLines(b, "ci/test", "downloaded an empty archive", saved, "kept", "kept", "mounts /")
 	}
 }
 
@@ -117,21 +110,17 @@ func (s *workflowSuite) testViewOfTool(t *testing.T, r workflowRepo) {
 	installed := r.shownFiles(r.run(oneJob("ubuntu-latest", steps), fsm.Passed), "ci/test")
 	for i := range 2 {
 		b := r.run(oneJob("ubuntu-latest", steps+fmt.Sprintf("\n- run: echo %d", i)), fsm.Passed)
-		r.wantLines(b, "ci/test", installed, "mounts /opt")
+		r.wantLines(b, "ci/test", installed, "mounts /")
 	}
 }
 
 func (s *workflowSuite) testCachesThatAreUnpacked(t *testing.T, r workflowRepo) {
 	const dir = "~/.cache/tool"
 	saved := r.saveWithTar(dir)
-	check := viewStep("run", "show "+dir+"; mounts")
+	check := viewStep("run", "show "+dir)
 
 	otherClient := r.run(oneJob("ubuntu-latest", tarCache(dir, "agent: buildkit")+check), fsm.Passed)
-	r.wantLines(otherClient, "ci/test", "downloaded the whole archive", saved, "mounts")
-
-	inUse := r.run(oneJob("ubuntu-latest", "\n- run: cd; sleep 600 &"+tarCache(dir, "")+check), fsm.Passed)
-	r.wantLines(inUse, "ci/test", "downloaded the whole archive", saved, "mounts")
-	wantOutput(t, r.testLog(inUse), "a running process uses /root")
+	r.wantLines(otherClient, "ci/test", "downloaded the whole archive", saved)
 }
 
 // testViewsAcrossRestart kills the node while a job of narwhal.yml has views, and then opens a shell in the failed job.
@@ -148,11 +137,11 @@ func (s *workflowSuite) testViewsAcrossRestart(t *testing.T, e engine) {
 
 	id := start("mounts; echo new >deps/sub/new; until [ -e /narwhal/job/in/go ]; do sleep 0.1; done; cat deps/sub/new; exit 1")
 	running := awaitRunning(t, r.c, id, "build").ID
-	awaitLog(t, r.c, running, "mounts /narwhal/src /root")
+	awaitLog(t, r.c, running, "mounts")
 	must(t, n.Kill())
 	must(t, os.WriteFile(filepath.Join(n.Dir, "attempts", running.String()+"-1", "in", "go"), nil, 0o644))
 	s.restart(t, n)
-	r.wantLines(r.finish(id, fsm.Failed), "build", "new")
+	r.wantLines(r.finish(id, fsm.Failed), "build", "mounts /", "new")
 
 	out, stderr, _ := cli(t, nil, "shell", "--addr", n.API, "--data-dir", n.Dir, running.String(), "--",
 		"sh", "-c", "cat deps/sub/new deps/sub/read-only/file ~/.cache/tool/sub/read-only/file")
@@ -166,5 +155,5 @@ func (s *workflowSuite) testViewsAcrossRestart(t *testing.T, e engine) {
 	}
 	must(t, e.api.ContainerRemove(t.Context(), e.container(t, running).ID, container.RemoveOptions{Force: true}))
 
-	r.wantLines(r.finish(start("show "+dirs+"; mounts"), fsm.Passed), "build", saved, "mounts /narwhal/src /root")
+	r.wantLines(r.finish(start("show "+dirs+"; mounts"), fsm.Passed), "build", saved, "mounts /")
 }

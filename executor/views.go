@@ -26,6 +26,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/internal/workflow/nativeartifact"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -44,9 +45,14 @@ func (d *Docker) Views() *views.Store { return d.views }
 
 // ViewJob describes the attempt to the store that Docker.Views returns.
 func (t Task) ViewJob() views.Job {
-	job := views.Job{Ref: t.Ref, Dir: t.Dir, Workspace: t.Workspace, Repo: t.Work.Commit.Repo, Scopes: t.Work.Scopes}
-	if t.Work.Spec != nil {
-		job.DiskBytes = t.Work.Spec.Resources.Disk
+	job := views.Job{Ref: t.Ref, Dir: t.Dir, Repo: t.Work.Commit.Repo, Scopes: t.Work.Scopes}
+	if t.Work.Spec == nil {
+		return job
+	}
+
+	job.DiskBytes = t.Work.Spec.Resources.Disk
+	if isShared := hasStepContainers(t) || t.Work.Spec.HasHostAccess() || hasPrivateEngine(t); !isShared {
+		job.Workspace = t.Workspace
 	}
 	return job
 }
@@ -77,27 +83,28 @@ func (e *Engine) checkViews() error {
 	return nil
 }
 
-// offerViews returns the views that a job may have, or nil.
+// offerViews returns nil if a job cannot have views, or has no use for them.
 func (d *Docker) offerViews(s *attemptSetup) *views.Offer {
 	t, job := s.t, s.t.Work.Spec
-	restores := len(t.Restore) > 0 || job.RunsActions()
-	if d.views == nil || !restores || len(t.Work.Scopes) == 0 || s.engine.checkViews() != nil || d.views.Failure() != nil {
+	if d.views == nil || len(t.Work.Scopes) == 0 || s.engine.checkViews() != nil || d.views.Failure() != nil {
+		return nil
+	}
+	if job.Resources.Disk > 0 && s.engine.DiskLimit { // the engine would not count the files in the overlay
 		return nil
 	}
 
-	// A view exists only in the job's own container, and the engine's limit would not count the files in it.
-	isShared := hasStepContainers(t) || job.HasHostAccess() || hasPrivateEngine(t)
-	offer := &views.Offer{Workspace: !isShared, Image: job.Resources.Disk == 0 || !s.engine.DiskLimit}
-	offer.Likely = offer.Workspace && hasCacheAction(job) && d.views.Likely(t.ViewJob())
-	return offer
+	if t.ViewJob().MayOpen() || mayRestoreLater(job) {
+		return &views.Offer{}
+	}
+	return nil
 }
 
-// hasCacheAction reports whether the name of one of a job's actions suggests that it restores a cache.
-func hasCacheAction(job *pipeline.Job) bool {
+// mayRestoreLater reports whether a job may restore a cache or a tool while its steps run.
+func mayRestoreLater(job *pipeline.Job) bool {
 	spec := job.StepRuntime()
 	return spec != nil && slices.ContainsFunc(spec.Actions, func(action jobspec.Action) bool {
 		name, _, _ := strings.Cut(strings.ToLower(action.Uses), "@")
-		return strings.Contains(name, "cache") || strings.Contains(name, "setup") || strings.Contains(name, "install")
+		return name != "actions/checkout" && !nativeartifact.Knows(action.Uses)
 	})
 }
 
@@ -130,6 +137,11 @@ func (d *Docker) startMounter(ctx context.Context) (_ io.ReadWriteCloser, err er
 		return nil, err
 	}
 
+	profile, err := seccompAllowing([]string{"pivot_root"})
+	if err != nil {
+		return nil, err
+	}
+
 	suffix := strings.ToLower(rand.Text()[:8])
 	name := fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, label.RoleMounter, suffix)
 	conn := &mounterConn{d: d, ctx: d.cleanupContext(ctx), name: name, image: "narwhal.invalid/mounter:" + suffix}
@@ -149,9 +161,10 @@ func (d *Docker) startMounter(ctx context.Context) (_ io.ReadWriteCloser, err er
 	config := sidecarContainer(conn.image, d.superviseCommand("--mounter", mounterDataDir), labels)
 	host := &container.HostConfig{
 		NetworkMode: "none", PidMode: "host", ReadonlyRootfs: true, AutoRemove: true, Init: new(false),
-		CapDrop: []string{"ALL"}, CapAdd: mounterCapabilities, SecurityOpt: []string{"no-new-privileges", "apparmor=unconfined"},
-		LogConfig: container.LogConfig{Type: "none"},
-		Mounts:    append(d.binaryMounts(), mount.Mount{Type: mount.TypeBind, Source: d.cfg.Dir, Target: mounterDataDir}),
+		CapDrop: []string{"ALL"}, CapAdd: mounterCapabilities,
+		SecurityOpt: []string{"no-new-privileges", "apparmor=unconfined", profile},
+		LogConfig:   container.LogConfig{Type: "none"},
+		Mounts:      append(d.binaryMounts(), mount.Mount{Type: mount.TypeBind, Source: d.cfg.Dir, Target: mounterDataDir}),
 	}
 	if _, err := d.api.ContainerCreate(conn.ctx, config, host, nil, nil, name); err != nil {
 		return nil, fmt.Errorf("create container: %w", err)

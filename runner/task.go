@@ -88,6 +88,8 @@ func (r *Runner) task(a *attempt) executor.Task {
 func (r *Runner) cleanAttempt(ctx context.Context, ref fsm.AttemptRef) { r.cleanDir(ctx, r.dir(ref)) }
 
 func (r *Runner) cleanDir(ctx context.Context, dir string) {
+	r.releaseViews(ctx, dir)
+
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.log.Warn("cannot list leftover files", "path", dir, "error", err)

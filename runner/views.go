@@ -57,10 +57,19 @@ func (s *channelServer) handleView(ctx context.Context, r channel.Request) (resp
 
 	job := s.task.ViewJob()
 	if r.Op == channel.MountView {
-		return response, s.views.Mount(ctx, job, r.View.Anchor)
+		return response, s.views.Mount(ctx, job)
 	}
 	response.Tree, err = s.views.Open(ctx, job, filepath.Join(s.inDir(), filepath.Base(r.View.File)), r.View.Recipe)
 	return response, err
+}
+
+func (r *Runner) releaseViews(ctx context.Context, attemptDir string) {
+	if r.archives.views == nil {
+		return
+	}
+	if err := r.archives.views.Release(ctx, attemptDir); err != nil { // the caller deletes what is left
+		r.log.Debug("cannot release the views of a job", "path", attemptDir, "error", err)
+	}
 }
 
 // trimTrees is called only by diskLoop.

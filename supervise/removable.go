@@ -6,19 +6,25 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/codepr/narwhal/internal/job/views"
 )
 
 // makeRemovable lets any user delete the contents of the workspace, if Task.Open is set. Deleting a file needs only
 // write permission on its directory, so only directories are changed. Directories that this process may not change
 // are skipped; they belong to the user who created the workspace.
-func makeRemovable(t *Task) error {
+func makeRemovable(t *Task, overlay *views.Restorer) (err error) {
 	if !t.Open {
 		return nil
 	}
+
 	if t.Runtime != nil {
-		return errors.Join(openDirectories(t.Dir), openDirectories(t.Runtime.Root))
+		err = openDirectories(t.Runtime.Root)
 	}
-	return openDirectories(t.root())
+	if overlay.Covers(t.root()) {
+		return err
+	}
+	return errors.Join(err, openDirectories(t.root()))
 }
 
 func openDirectories(root string) error {

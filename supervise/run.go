@@ -132,7 +132,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 	res := r.runJob(r.recordInterrupt(ctx))
 	if r.host.inContainer() {
 		r.killAll() // a surviving process could write to the journal after the end record
-		if err := makeRemovable(&task); err != nil {
+		if err := makeRemovable(&task, r.views); err != nil {
 			log.Printf("cannot make all of the job's files removable: %v", err)
 		}
 	}
@@ -213,6 +213,9 @@ func (r *run) runJob(ctx context.Context) exitResult {
 		r.results[i] = r.newResult(i)
 	}
 	r.stepContainers = newStepContainers(r)
+	r.views = views.NewRestorer(ctx, r.node, r.task.Views)
+	defer r.views.Close()
+
 	closeFn, err := r.serveControl()
 	if err != nil {
 		return internalError("%v", err)
@@ -256,12 +259,9 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if res := r.becomeJobUser(); !passed(res) {
 		return res
 	}
-	r.views = views.NewRestorer(r.node, r.task.Views)
-	defer r.views.Close()
 
 	ctx, cancel := withTimeout(ctx, r.task.Timeout, errJobTimeout)
 	defer cancel()
-	r.views.Prepare(ctx)
 	for _, prepare := range []func(context.Context) error{r.stepContainers.connect, r.restore, r.awaitServices} {
 		if err := prepare(ctx); err != nil {
 			if ctx.Err() != nil {

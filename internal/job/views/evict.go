@@ -23,6 +23,9 @@ const (
 	maxIdleTime  = 7 * 24 * time.Hour
 )
 
+// scopePattern matches the results of scopeDir.
+const scopePattern = storeDir + "/*/" + hiddenDir
+
 // trashPrefix starts the name of a tree that is being deleted.
 const trashPrefix = "trash-"
 
@@ -37,7 +40,7 @@ type Idle struct {
 
 // List returns the idle trees, the least recently used first.
 func (s *Store) List() (list []Idle) {
-	paths, _ := fs.Glob(os.DirFS(s.cfg.Dir), storeDir+"/*/*") // it fails only for an invalid pattern
+	paths, _ := fs.Glob(os.DirFS(s.cfg.Dir), scopePattern+"/*") // it fails only for an invalid pattern
 	seen := make(map[string]bool)
 	for _, path := range paths {
 		tree := strings.TrimSuffix(strings.TrimSuffix(path, recordSuffix), stagingSuffix)
@@ -118,7 +121,7 @@ func (s *Store) discard(tree string) (discarded bool) {
 }
 
 func (s *Store) emptyTrash(ctx context.Context) (err error) {
-	paths, _ := fs.Glob(os.DirFS(s.cfg.Dir), storeDir+"/*/"+trashPrefix+"*") // it fails only for an invalid pattern
+	paths, _ := fs.Glob(os.DirFS(s.cfg.Dir), scopePattern+"/"+trashPrefix+"*") // it fails only for an invalid pattern
 	for _, path := range paths {
 		err = errors.Join(err, ctx.Err())
 		if ctx.Err() == nil {
@@ -133,17 +136,15 @@ func (s *Store) removeEmptyScopes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	scopes, _ := os.ReadDir(filepath.Join(s.cfg.Dir, storeDir)) // most nodes have none
+	scopes, _ := fs.Glob(os.DirFS(s.cfg.Dir), scopePattern) // it fails only for an invalid pattern
 	for _, scope := range scopes {
-		dir := filepath.Join(s.cfg.Dir, storeDir, scope.Name())
-		if info, err := scope.Info(); err != nil || time.Since(info.ModTime()) < maxIdleTime {
+		dir := filepath.Join(s.cfg.Dir, scope)
+		if info, err := os.Lstat(dir); err != nil || time.Since(info.ModTime()) < maxIdleTime {
 			continue
 		}
 
-		entries, _ := os.ReadDir(dir)
-		if len(entries) == 1 && entries[0].Name() == likelyFile {
-			_ = os.Remove(filepath.Join(dir, likelyFile))
+		if os.Remove(dir) == nil { // it fails if there is a tree
+			_ = os.Remove(filepath.Dir(dir))
 		}
-		_ = os.Remove(dir) // it fails if there is a tree
 	}
 }

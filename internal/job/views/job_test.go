@@ -22,7 +22,11 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
 
-const home = "/home/user"
+const (
+	home   = "/home/user"
+	jobIn  = "/narwhal/job/in"
+	jobOut = "/narwhal/job/out"
+)
 
 // jobSpec describes what a job does: Before, the restores, and then each script of After.
 type jobSpec struct {
@@ -75,7 +79,9 @@ func (n *node) runIn(job Job, spec jobSpec, archives ...string) (result jobResul
 		n.t.Fatalf("%v: %s", err, &stderr)
 	}
 	must(n.t, json.Unmarshal(stdout.Bytes(), &result))
-	must(n.t, os.RemoveAll(job.Dir))
+	if !n.keepJobs {
+		must(n.t, os.RemoveAll(job.Dir))
+	}
 	return result
 }
 
@@ -83,7 +89,7 @@ func (n *node) runIn(job Job, spec jobSpec, archives ...string) (result jobResul
 func enterRoot(spec jobSpec) error {
 	_, err := shell(spec.Dir, 0, fmt.Sprintf(`
 		mkdir root; mount -t tmpfs -o mode=755 none root; cd root
-		mkdir -p dev proc usr old narwhal/src narwhal/job .%[1]s; chown %[2]d:%[2]d ../src .%[1]s
+		mkdir -p dev proc usr old narwhal/src narwhal/job .%[1]s; mkdir -m 1777 tmp; chown %[2]d:%[2]d ../src .%[1]s
 		for dir in bin lib lib64; do ln -s usr/$dir; done
 		for dir in dev usr; do mount --rbind /$dir $dir; done
 		mount -t proc none proc; mount --bind ../src narwhal/src; mount --bind .. narwhal/job
@@ -107,7 +113,11 @@ func runJob(in io.Reader, out io.Writer) error {
 	}
 	syscall.Umask(0o022)
 
-	restorer := NewRestorer(&channel.Client{In: "/narwhal/job/in", Out: "/narwhal/job/out"}, &Offer{Workspace: true, Image: true})
+	var offer *Offer
+	if !spec.Unpacks {
+		offer = &Offer{}
+	}
+	restorer := NewRestorer(context.Background(), &channel.Client{In: jobIn, Out: jobOut}, offer)
 	if _, err := shell(Workspace, spec.UID, spec.Before); err != nil {
 		return err
 	}
@@ -145,7 +155,7 @@ func runJob(in io.Reader, out io.Writer) error {
 // restore does what the supervisor and the cache client do.
 func restore(r *Restorer, spec jobSpec, name string) (refusal, err error) {
 	ctx, places := context.Background(), archive.Places{Root: Workspace, Home: home}
-	content, err := os.ReadFile(filepath.Join(r.node.In, name))
+	content, err := os.ReadFile(filepath.Join(jobIn, name))
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +177,7 @@ func restore(r *Restorer, spec jobSpec, name string) (refusal, err error) {
 			content = empty
 		}
 	}
-	download := filepath.Join(r.node.Out, "download")
+	download := filepath.Join(jobOut, "download")
 	if err = os.WriteFile(download, content, 0o644); err == nil {
 		_, err = shell("/", spec.UID, "tar -xzf "+download+" -P -C "+Workspace)
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"sync"
 
@@ -24,6 +25,7 @@ type command struct {
 	N      int            `json:"n"`
 	Unpack *unpackRequest `json:"unpack,omitempty"`
 	Mount  *mountRequest  `json:"mount,omitempty"`
+	Remove string         `json:"remove,omitempty"`
 }
 
 type reply struct {
@@ -67,6 +69,8 @@ func (c command) run(ctx context.Context, dataDir string, unpacks *semaphore.Wei
 	switch {
 	case c.Mount != nil:
 		return record{}, mountView(dataDir, *c.Mount)
+	case c.Remove != "":
+		return record{}, os.RemoveAll(filepath.Join(dataDir, c.Remove))
 	case c.Unpack == nil:
 		return record{}, probe(dataDir)
 	}

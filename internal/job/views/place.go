@@ -18,11 +18,7 @@ import (
 const maxMoves = 2000
 
 // part is a part of a tree. Both paths are in one overlay.
-type part struct {
-	from, to string
-	// seen is the path of to for the job. Unlike to, it is on the mount that the job uses.
-	seen string
-}
+type part struct{ from, to string }
 
 // placement is the plan for one tree.
 type placement struct {

@@ -18,7 +18,7 @@ func probe(dataDir string) (err error) {
 
 	err = os.RemoveAll(dir)
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	for _, name := range []string{"lower/tree", upperDir + "/" + workspaceName, workDir} {
+	for _, name := range []string{"lower/tree", upperDir, workDir} {
 		err = errors.Join(err, os.MkdirAll(filepath.Join(dir, name), 0o700))
 	}
 	if err != nil {
@@ -31,8 +31,8 @@ func probe(dataDir string) (err error) {
 	}
 	defer namespace.Close()
 
-	return withOverlay(namespace, dataDir, r, func(whole, _ *os.File) error {
-		if err := unix.Renameat(int(whole.Fd()), "tree", int(whole.Fd()), workspaceName+"/tree"); err != nil {
+	return withOverlay(namespace, dataDir, r, nil, func(overlay, _ *os.File) error {
+		if err := unix.Renameat(int(overlay.Fd()), "tree", int(overlay.Fd()), "moved"); err != nil {
 			return fmt.Errorf("rename a directory in an overlay: %w", err)
 		}
 		return nil

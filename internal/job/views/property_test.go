@@ -47,7 +47,7 @@ func (g *generator) create() string {
 		case kind == 3:
 			script += fmt.Sprintf("ln -s %s %s\n", pick(g, "..", "/usr", "missing"), path)
 		case kind == 4 && len(g.files) > 0:
-			if target := pick(g, g.files...); target[0] == path[0] { // a job cannot link between its two mounts
+			if target := pick(g, g.files...); target[0] == path[0] { // without a view, the two directories are on different mounts
 				script += fmt.Sprintf("ln %s %s\n", target, path)
 				g.files = append(g.files, path)
 			}
@@ -63,21 +63,17 @@ func (g *generator) create() string {
 	return script + last
 }
 
-// before returns a script that creates some of the same paths, and others beside them. It creates no very long path in the
-// home directory, which docs/known-issues.md lists as impossible to rename.
+// before returns a script that creates some of the same paths, and others beside them.
 func (g *generator) before() (script string) {
-	isTooLong := func(path string) bool { return path[0] == '$' && len(path) > 200 }
-	dirs, files := slices.DeleteFunc(slices.Clone(g.dirs), isTooLong), slices.DeleteFunc(slices.Clone(g.files), isTooLong)
-
 	for range g.IntN(5) {
-		dir := pick(g, dirs...)
+		dir := pick(g, g.dirs...)
 		script += "mkdir -p " + dir + "\n"
 		if g.IntN(2) == 0 {
 			script += "echo own >" + dir + "/own\n"
 		}
 	}
-	for range min(g.IntN(3), len(files)) {
-		file := pick(g, files...)
+	for range min(g.IntN(3), len(g.files)) {
+		file := pick(g, g.files...)
 		script += fmt.Sprintf("mkdir -p \"$(dirname %s)\"; rm -f %[1]s; %s %[1]s\n", file, pick(g, "echo old >", "ln -s nowhere"))
 	}
 	return script
@@ -108,10 +104,10 @@ func (g *generator) changes() []string {
 	}
 }
 
-// elsewhere returns an unused path on the same mount as path.
+// elsewhere returns an unused path that is on the same mount as path in a job without views.
 func elsewhere(path string) string {
 	if path[0] == '$' {
-		return "$H/moved"
+		return "/tmp/moved"
 	}
 	return "moved"
 }
@@ -198,13 +194,12 @@ func TestRefusedViews(t *testing.T) {
 		"pipe":           {create: "mkfifo deps/pipe", reason: "special file"},
 		"setgid parent":  {before: "chmod g+s .", reason: "setgid"},
 		"link in place":  {before: "mkdir deps other; ln -s ../other deps/dir", reason: "the same path"},
-		"open file":      {before: "cd /; sleep 60 >" + home + "/log 2>&1 &", reason: "a running process uses /home"},
 		"second time":    {times: 1, reason: "restored it before"},
 		"second time after a merge": {
 			before: "mkdir -p deps " + home + "/.cache/tool", between: "rm -r deps", times: 1, reason: "restored it before",
 		},
-		"mount in the workspace": {
-			setup:  "mkdir narwhal/src/mounted; mount -t tmpfs none narwhal/src/mounted; echo 1 >narwhal/src/mounted/file",
+		"mount in a cached directory": {
+			setup:  "d=narwhal/src/deps/mounted; mkdir -p $d; mount -t tmpfs none $d; echo 1 >$d/file",
 			reason: ErrNotOffered.Error(),
 		},
 	} {
@@ -227,26 +222,33 @@ func TestRefusedViews(t *testing.T) {
 	}
 }
 
-// Many images have this directory. The files of the store must not hide it in the overlay.
-func TestCacheInTopLevelWorkspace(t *testing.T) {
-	n := newNode(t)
-	n.openTree(n.newJob(), clientArchive(t, "first", tar.Header{Name: "file"}))
+// The mounts of the container must be the same in the new root, and hide the same files.
+func TestNewRootKeepsMounts(t *testing.T) {
+	const setup = `chmod 751 .; chown 7:8 .
+		mkdir narwhal/src/volume 'a b'; mount -t tmpfs none narwhal/src/volume; echo 1 >narwhal/src/volume/file
+		mount -t tmpfs -o ro none 'a b'; touch single; mount --bind narwhal/src/volume/file single
+		mount --bind /dev/null proc/version`
+	const check = `stat -c '%a %u %g' / >root; cat /single /proc/version >content; ls -A / >entries
+		cut -d' ' -f2,4 /proc/mounts | grep -v -e '^/ ' -e '^/narwhal/src ' | sort >mounts`
 
-	cache := clientArchive(t, "second", tar.Header{Name: "/workspace/file", Size: MinSize})
-	got := n.run(jobSpec{Client: true, Setup: "mkdir workspace", After: []string{"test -f /workspace/file"}}, cache)
-	if len(got.Refusals) > 0 {
-		t.Errorf("the job got no view: %s", got.Refusals)
-	}
+	n := newNode(t)
+	n.openTree(n.newJob(), clientArchive(t, "other", tar.Header{Name: "file"}))
+	spec := jobSpec{Setup: setup, Before: check, Unpacks: true}
+	want := n.run(spec)
+
+	spec.Unpacks = false
+	spec.Before += "\ngrep -q '^" + overlaySource + " / ' /proc/mounts"
+	wantSameFiles(t, n.run(spec), want)
 }
 
-// An overlay keeps a job from renaming files into it, so a job that unpacks must have none.
-func TestRefusedViewMountsNothing(t *testing.T) {
+// A job can replace the workspace's directory, which a restart of its container would bind.
+func TestWorkspaceOnHostIsNoLink(t *testing.T) {
 	n := newNode(t)
-	cache := clientArchive(t, "a", tar.Header{Name: home + "/file", Size: MinSize}, tar.Header{Name: "file"})
-	spec := jobSpec{
-		Client: true, Before: "sleep 60 >/dev/null 2>&1 &", After: []string{"! grep " + overlaySource + " /proc/mounts"},
-	}
-	if got := n.run(spec, cache); len(got.Refusals) != 1 {
-		t.Errorf("the refusals are %q, want one", got.Refusals)
+	n.keepJobs = true
+	job := n.newJob()
+	n.runIn(job, jobSpec{Before: "cd /; mv " + Workspace + " /moved; ln -s /tmp " + Workspace})
+
+	if info, err := os.Lstat(job.Workspace); err != nil || !info.IsDir() {
+		t.Errorf("the source of the workspace's mount is %v, want a directory; error %v", info, err)
 	}
 }

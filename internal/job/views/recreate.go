@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/codepr/narwhal/internal/lib/filetree"
@@ -42,8 +41,7 @@ func partOf(name string, parts []part) (p part, rest string, err error) {
 	return parts[i], rest, nil
 }
 
-// relink creates a group of hard links again, because the overlay would separate them when the job changes one. It leaves
-// copies of files that are on different mounts.
+// relink creates a group of hard links again, because the overlay would separate them when the job changes one.
 func relink(group []string, parts []part) error {
 	var first string
 	for _, name := range group {
@@ -52,13 +50,12 @@ func relink(group []string, parts []part) error {
 			return err
 		}
 
-		path := filepath.Join(p.seen, rest)
+		path := filepath.Join(p.to, rest)
 		if first == "" {
 			first = path
 			continue
 		}
-		err = replace(path, func(temporary string) error { return os.Link(first, temporary) })
-		if err != nil && !errors.Is(err, syscall.EXDEV) {
+		if err := replace(path, func(temporary string) error { return os.Link(first, temporary) }); err != nil {
 			return err
 		}
 	}

@@ -3,9 +3,9 @@ package views
 // This file is the supervisor's side: it asks the node for trees and overlays.
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+
+	"github.com/moby/sys/mountinfo"
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
@@ -25,49 +27,40 @@ var ErrNotOffered = errors.New("the job has no view for it")
 // Restorer restores the caches of one job as views. After any error, the caller unpacks the archive. A nil Restorer returns
 // ErrNotOffered. It is safe for concurrent use.
 type Restorer struct {
-	node      *channel.Client
-	offer     Offer
-	workspace string
-	socket    string
-	own       []int // the supervisor's processes
+	node    *channel.Client
+	overlay *os.File // nil if it is not mounted
+	failure error    // of the mount
 
-	mu       sync.Mutex
-	overlays map[string]*os.File // by anchor
-	placed   map[string]bool     // the IDs of the trees whose files have been moved, or may have been
-	failure  error               // of a mount
+	mu     sync.Mutex
+	placed map[string]bool // the IDs of the trees whose files have been moved, or may have been
 }
 
-// NewRestorer returns nil if there is no offer. It must be called before the first step. The caller must call Close.
-func NewRestorer(node *channel.Client, offer *Offer) *Restorer {
+// NewRestorer has the node replace the container's root. It returns nil if there is no offer. It must be called before the
+// supervisor starts a process, and before it creates a socket outside its own directories. The caller must call Close.
+func NewRestorer(ctx context.Context, node *channel.Client, offer *Offer) *Restorer {
 	if offer == nil {
 		return nil
 	}
-	return &Restorer{
-		node: node, offer: *offer, workspace: Workspace, socket: socketPath, own: processes(),
-		overlays: make(map[string]*os.File), placed: make(map[string]bool),
-	}
+
+	r := &Restorer{node: node, placed: make(map[string]bool)}
+	r.overlay, r.failure = mountRoot(ctx, node)
+	return r
 }
 
-// Close releases the descriptors. The views remain.
+// Covers reports whether a directory is in the overlay, which the mounter deletes.
+func (r *Restorer) Covers(dir string) bool {
+	if r == nil || r.overlay == nil {
+		return false
+	}
+	mounts, err := mountinfo.GetMounts(nil)
+	return err == nil && isOnRoot(dir, mounts)
+}
+
+// Close releases the descriptor. The views remain.
 func (r *Restorer) Close() {
-	if r == nil {
-		return
+	if r != nil && r.overlay != nil {
+		_ = r.overlay.Close() // it is a directory
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, overlay := range r.overlays {
-		_ = overlay.Close() // it is a directory
-	}
-}
-
-// Prepare mounts the workspace's overlay if an action is likely to need it. That is not possible once a step runs there.
-func (r *Restorer) Prepare(ctx context.Context) {
-	if r == nil || !r.offer.Likely || !r.isOffered(r.workspace) {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	_, _ = r.overlay(ctx, r.workspace) // a restore reports the error
 }
 
 // Unpack has the result of archive.Unpack with OutsideLinks, for the staged cache in file. The summary lists no entries.
@@ -89,15 +82,23 @@ func (r *Restorer) restore(ctx context.Context, file string, recipe channel.Reci
 	if r == nil {
 		return sum, ErrNotOffered
 	}
-	if info, err := os.Stat(filepath.Join(r.node.In, file)); err != nil || info.Size() < MinSize || !r.mayHaveAnchors(recipe) {
+	if info, err := os.Stat(filepath.Join(r.node.In, file)); err != nil || info.Size() < MinSize {
+		return sum, ErrNotOffered
+	}
+	if r.failure != nil {
+		return sum, r.failure
+	}
+
+	mounts, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return sum, err
+	}
+	if !mayBeOnRoot(recipe, mounts) {
 		return sum, ErrNotOffered
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failure != nil {
-		return sum, r.failure
-	}
 
 	recipe.UID, recipe.GID = os.Geteuid(), os.Getegid()
 	if recipe.Client {
@@ -118,7 +119,7 @@ func (r *Restorer) restore(ctx context.Context, file string, recipe channel.Reci
 		return sum, unsupported("the job has restored it before")
 	}
 
-	parts, err := r.locate(ctx, tree, recipe)
+	parts, err := r.locate(tree, recipe, mounts)
 	if err == nil {
 		r.placed[tree.ID] = true
 		err = place(tree, recipe, parts)
@@ -126,13 +127,13 @@ func (r *Restorer) restore(ctx context.Context, file string, recipe channel.Reci
 	return archive.Summary{Files: tree.Files, Bytes: tree.Bytes}, err
 }
 
-// mayHaveAnchors saves the node from unpacking an archive in narwhal's format that the job cannot use.
-func (r *Restorer) mayHaveAnchors(recipe channel.Recipe) bool {
+// mayBeOnRoot saves the node from unpacking an archive in narwhal's format that belongs on another mount.
+func mayBeOnRoot(recipe channel.Recipe, mounts []*mountinfo.Info) bool {
 	if recipe.Client {
 		return true
 	}
 	if len(recipe.Paths) == 0 {
-		return r.isOffered(anchorOf(recipe.Root, r.workspace))
+		return isOnRoot(recipe.Root, mounts)
 	}
 
 	return !slices.ContainsFunc(recipe.Paths, func(path string) bool {
@@ -144,56 +145,27 @@ func (r *Restorer) mayHaveAnchors(recipe channel.Recipe) bool {
 		case !filepath.IsAbs(path):
 			path = filepath.Join(recipe.Root, path)
 		}
-		return !r.isOffered(anchorOf(filepath.Clean(path), r.workspace))
+		return !isOnRoot(filepath.Clean(path), mounts)
 	})
 }
 
-func (r *Restorer) isOffered(anchor string) bool {
-	if anchor == r.workspace {
-		return r.offer.Workspace && !hasMountsBelow(anchor)
-	}
-	return anchor != "" && r.offer.Image && isPlainDir(anchor)
-}
-
-// locate returns the parts of a tree, and mounts the overlays that they need.
-func (r *Restorer) locate(ctx context.Context, tree channel.Tree, recipe channel.Recipe) ([]part, error) {
-	parts := make([]part, len(tree.Parts))
-	anchors := make(map[string]bool)
+// locate returns the parts of a tree.
+func (r *Restorer) locate(tree channel.Tree, recipe channel.Recipe, mounts []*mountinfo.Info) (parts []part, err error) {
+	overlay := "/proc/self/fd/" + strconv.Itoa(int(r.overlay.Fd()))
 	for i, path := range tree.Parts {
 		resolved, err := resolveParent(path)
+		to := filepath.Join(overlay, resolved)
 		switch {
 		case err != nil:
 			return nil, err
 		case resolved != path && !recipe.Client: // archive.Unpack does not follow all links
 			return nil, unsupported("%s is behind a link", path)
-		case !r.isOffered(anchorOf(resolved, r.workspace)):
+		case !isOnRoot(resolved, mounts):
 			return nil, ErrNotOffered
-		case slices.ContainsFunc(parts[:i], func(p part) bool { return within(p.seen, resolved) || within(resolved, p.seen) }):
+		case slices.ContainsFunc(parts, func(p part) bool { return within(p.to, to) || within(to, p.to) }):
 			return nil, unsupported("two of its paths lead to one directory")
 		}
-		parts[i].seen = resolved
-		anchors[anchorOf(resolved, r.workspace)] = true
-	}
-
-	for anchor := range anchors { // before the first mount, which would be of no use otherwise
-		if r.overlays[anchor] == nil && isInUse(anchor, r.own) {
-			return nil, fmt.Errorf("a running process uses %s", anchor)
-		}
-	}
-
-	for i := range parts {
-		p := &parts[i]
-		anchor := anchorOf(p.seen, r.workspace)
-		root, err := r.overlay(ctx, anchor)
-		if err != nil {
-			return nil, err
-		}
-
-		p.from = filepath.Join(root, tree.ID, strconv.Itoa(i))
-		p.to = filepath.Join(root, p.seen)
-		if anchor == r.workspace {
-			p.to = filepath.Join(root, workspaceName, p.seen[len(anchor):])
-		}
+		parts = append(parts, part{from: filepath.Join(overlay, hiddenDir, tree.ID, strconv.Itoa(i)), to: to})
 	}
 	return parts, nil
 }
@@ -211,46 +183,31 @@ func resolveParent(path string) (string, error) {
 	return filepath.Join(resolved, name), err
 }
 
-// overlay returns a path to the root of an anchor's overlay, and has it mounted if necessary. The caller holds mu, and
-// knows that no process uses the anchor.
-func (r *Restorer) overlay(ctx context.Context, anchor string) (root string, err error) {
-	if r.overlays[anchor] == nil {
-		if r.failure != nil {
-			return "", r.failure
-		}
-
-		// After an error, the node could still act on the request, so the job sends no other.
-		overlay, err := r.mount(ctx, anchor)
-		if err != nil {
-			r.failure = err
-			return "", err
-		}
-		r.overlays[anchor] = overlay
-	}
-	return "/proc/self/fd/" + strconv.Itoa(int(r.overlays[anchor].Fd())), nil
-}
-
-func (r *Restorer) mount(ctx context.Context, anchor string) (*os.File, error) {
-	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: r.socket, Net: "unixgram"})
+// mountRoot asks the node for the overlay, and returns its descriptor.
+func mountRoot(ctx context.Context, node *channel.Client) (*os.File, error) {
+	workDir, err := os.Getwd()
 	if err != nil {
 		return nil, err
 	}
-	defer os.Remove(r.socket)
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socketPath, Net: "unixgram"})
+	if err != nil {
+		return nil, err
+	}
 	defer func() { _ = conn.Close() }() // nothing is written
 
-	if _, err := r.node.Lookup(ctx, channel.Request{Op: channel.MountView, View: channel.ViewRequest{Anchor: anchor}}); err != nil {
-		return nil, err
-	}
+	// A node that has exited may have mounted it. Without the socket, it can no longer do so.
+	_, errNode := node.Lookup(ctx, channel.Request{Op: channel.MountView})
+	errRemove := os.Remove(socketPath)
 	overlay, err := receiveDescriptor(conn)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(errNode, errRemove, err)
 	}
 
 	// With a runtime such as gVisor, the job would not see the mount.
-	var whole, mounted syscall.Stat_t
-	err = errors.Join(syscall.Fstat(int(overlay.Fd()), &whole), syscall.Stat(anchor, &mounted))
-	if err != nil || whole.Dev != mounted.Dev {
-		return nil, errors.Join(fmt.Errorf("the overlay is not mounted on %s", anchor), overlay.Close())
+	var mounted, root syscall.Stat_t
+	err = errors.Join(syscall.Fstat(int(overlay.Fd()), &mounted), syscall.Stat("/", &root), os.Chdir(workDir))
+	if err != nil || mounted.Dev != root.Dev {
+		return nil, errors.Join(cmp.Or(errNode, err, errors.New("the overlay is not the container's root")), overlay.Close())
 	}
 	return overlay, nil
 }

@@ -1,6 +1,6 @@
 package views
 
-// This file is the node's side: it creates the trees, and has them mounted.
+// This file is the node's side: it creates the trees.
 
 import (
 	"cmp"
@@ -9,12 +9,10 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,22 +25,18 @@ import (
 )
 
 const (
-	// storeDir is in the data directory. It has a directory for each scope, with a tree and a record for each ID.
+	// storeDir is in the data directory. It has a layer for each scope, whose hiddenDir has a tree and a record for each ID.
 	storeDir     = "trees"
 	recordSuffix = ".json"
-	// likelyFile is in the directory of a scope that has had a tree for the workspace. Like a tree, it hides the
-	// image's top-level directory of that name.
-	likelyFile = "has-workspace-tree"
 
-	// JobDir is in an attempt's directory. It has the overlays, and a hard link to the record of each tree in use.
-	JobDir        = "views"
-	overlayPrefix = "overlay-"
-	sourcePrefix  = "source-"
+	// JobDir is in an attempt's directory. It has the overlay, and a hard link to the record of each tree in use.
+	JobDir       = "views"
+	overlayDir   = "overlay"
+	sourcePrefix = "source-"
 
 	maxTreeBytes = 16 << 30
-	// maxJobEntries limits the work that a job can cause: each tree takes two entries of JobDir, and each overlay one.
+	// maxJobEntries limits the work that a job can cause: each tree takes two entries of JobDir.
 	maxJobEntries = 100
-	maxAnchor     = 64 // bytes
 )
 
 // Config has the dependencies of a Store.
@@ -64,7 +58,7 @@ type Config struct {
 type Job struct {
 	Ref       fsm.AttemptRef
 	Dir       string
-	Workspace string // on the host
+	Workspace string // on the host; empty if other containers use it, which would not see a view
 	Repo      string
 	Scopes    []string // of the caches that it may read
 	DiskBytes int64    // its limit, or 0
@@ -95,17 +89,9 @@ func shortHash(data []byte) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// scopeDir returns the directory of a scope, relative to the data directory.
+// scopeDir returns the directory with the trees of a scope, relative to the data directory. Its parent is the layer.
 func scopeDir(repo, scope string) string {
-	return filepath.Join(storeDir, shortHash([]byte(repo+"\x00"+scope)))
-}
-
-// Likely reports whether earlier jobs have restored trees of the job's scopes into their workspace.
-func (s *Store) Likely(job Job) bool {
-	return slices.ContainsFunc(job.Scopes, func(scope string) bool {
-		_, err := os.Lstat(filepath.Join(s.cfg.Dir, scopeDir(job.Repo, scope), likelyFile))
-		return err == nil
-	})
+	return filepath.Join(storeDir, shortHash([]byte(repo+"\x00"+scope)), hiddenDir)
 }
 
 // source is the origin of a staged archive.
@@ -254,10 +240,6 @@ func (s *Store) create(ctx context.Context, r unpackRequest, blob string) error 
 	}
 	rec.Boot = s.cfg.Boot
 	rec.Blob = blob
-
-	if slices.ContainsFunc(rec.Parts, func(part string) bool { return within(part, Workspace) }) {
-		_ = os.WriteFile(filepath.Join(scope, likelyFile), nil, 0o600) // without it, more jobs unpack
-	}
 	return channel.WriteJSON(scope, id+recordSuffix, rec)
 }
 
@@ -265,77 +247,5 @@ func (s *Store) create(ctx context.Context, r unpackRequest, blob string) error 
 func (s *Store) createScope(dir string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return errors.Join(os.MkdirAll(dir, 0o700), os.Chtimes(dir, time.Time{}, time.Now()))
-}
-
-// Mount mounts an overlay with the trees of the job's scopes on an anchor, and sends its descriptor to the supervisor.
-func (s *Store) Mount(ctx context.Context, job Job, anchor string) error {
-	if anchor == "" || anchor != anchorOf(anchor, Workspace) || len(anchor) > maxAnchor {
-		return errors.New("the directory cannot have a view")
-	}
-	if err := os.MkdirAll(filepath.Join(job.Dir, JobDir), 0o700); err != nil {
-		return err
-	}
-	if err := checkQuota(job); err != nil {
-		return err
-	}
-
-	// It fails if the anchor has an overlay.
-	dir := filepath.Join(job.Dir, JobDir, overlayPrefix+hex.EncodeToString([]byte(anchor)))
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	if err := os.Mkdir(filepath.Join(dir, upperDir), 0o755); err != nil {
-		return err
-	}
-
-	return s.mount(ctx, job, dir, anchor, socketPath)
-}
-
-// Remount mounts a job's overlays again, after its container has been restarted.
-func (s *Store) Remount(ctx context.Context, job Job) error {
-	pattern := filepath.Join(JobDir, overlayPrefix+"*", mountedFile)
-	files, _ := fs.Glob(os.DirFS(job.Dir), pattern) // it fails only for an invalid pattern
-	for _, file := range files {
-		dir := filepath.Dir(file)
-		anchor, err := hex.DecodeString(filepath.Base(dir)[len(overlayPrefix):])
-		if err == nil {
-			err = s.mount(ctx, job, filepath.Join(job.Dir, dir), string(anchor), "")
-		}
-		if err != nil {
-			return fmt.Errorf("mount the view of %s: %w", anchor, err)
-		}
-	}
-	return nil
-}
-
-func (s *Store) mount(ctx context.Context, job Job, dir, anchor, socket string) (err error) {
-	r := mountRequest{Anchor: anchor, InImage: anchor != Workspace, Socket: socket}
-	if r.Dir, err = filepath.Rel(s.cfg.Dir, dir); err != nil {
-		return err
-	}
-	if anchor == Workspace && socket != "" { // the first mount
-		if r.Workspace, err = filepath.Rel(s.cfg.Dir, job.Workspace); err != nil {
-			return err
-		}
-	}
-	for _, scope := range job.Scopes {
-		layer := scopeDir(job.Repo, scope)
-		if err := s.createScope(filepath.Join(s.cfg.Dir, layer)); err != nil {
-			return err
-		}
-		if !slices.Contains(r.Layers, layer) {
-			r.Layers = append(r.Layers, layer)
-		}
-	}
-
-	m, err := s.connect(ctx)
-	if err != nil {
-		return err
-	}
-	if r.Container, r.PID, err = s.cfg.Container(ctx, job.Ref); err != nil {
-		return err
-	}
-	_, err = m.call(ctx, command{Mount: &r})
-	return err
+	return errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o711), os.Chtimes(dir, time.Time{}, time.Now()))
 }

@@ -42,7 +42,7 @@ func clientArchive(t *testing.T, name string, entries ...tar.Header) string {
 }
 
 func (n *node) trees() []string {
-	found, err := filepath.Glob(filepath.Join(n.cfg.Dir, storeDir, "*", "*", "0"))
+	found, err := filepath.Glob(filepath.Join(n.cfg.Dir, scopePattern, "*", "0"))
 	must(n.t, err)
 	return found
 }
@@ -167,20 +167,14 @@ func TestArchivesStayInTheirTree(t *testing.T) {
 	}
 }
 
-func TestInvalidRequests(t *testing.T) {
+func TestOnlyCachesBecomeTrees(t *testing.T) {
 	n := newNode(t)
 	job := n.newJob()
 	if _, err := n.Open(t.Context(), job, clientArchive(t, "artifact", tar.Header{Name: "file"}), clientRecipe); err == nil {
 		t.Error("a file that is not a cache became a tree")
 	}
-
-	for _, anchor := range []string{"", "/", "root", "/proc", "/narwhal", "/narwhal/job", "/root/.cache", "/root/..", "/..", Workspace + "/a"} {
-		if err := n.Mount(t.Context(), job, anchor); err == nil {
-			t.Errorf("the anchor %q was accepted", anchor)
-		}
-	}
 	if n.starts > 0 {
-		t.Error("the requests have reached the mounter")
+		t.Error("the request has reached the mounter")
 	}
 }
 
@@ -206,7 +200,7 @@ func TestDataDirectoryWithoutOverlays(t *testing.T) {
 	if err := n.Check(t.Context()); err == nil || n.Failure() == nil {
 		t.Fatalf("Check returned %v and Failure %v, want errors", err, n.Failure())
 	}
-	if err := n.Mount(t.Context(), n.newJob(), "/root"); err == nil || n.starts != 1 {
+	if err := n.Mount(t.Context(), n.newJob()); err == nil || n.starts != 1 {
 		t.Errorf("Mount returned %v after %d starts of the mounter, want an error without a second start", err, n.starts)
 	}
 }
@@ -229,10 +223,8 @@ func TestRemountSkipsFailedMounts(t *testing.T) {
 	n := newNode(t)
 	job := n.newJob()
 	n.pids.Store(job.Ref, -1)
-	for _, anchor := range []string{Workspace, "/root"} {
-		if err := n.Mount(t.Context(), job, anchor); err == nil {
-			t.Fatalf("%s was mounted without a container", anchor)
-		}
+	if err := n.Mount(t.Context(), job); err == nil {
+		t.Fatal("the overlay was mounted without a container")
 	}
 
 	must(t, n.Remount(t.Context(), job))
@@ -244,7 +236,7 @@ func TestNodeThatIsNotRoot(t *testing.T) {
 	job := n.newJob()
 	must(t, n.Check(t.Context()))
 	for _, dir := range []string{filepath.Join(job.Dir, JobDir), filepath.Join(n.cfg.Dir, scopeDir(job.Repo, "main"))} {
-		must(t, os.Mkdir(dir, 0o700)) // otherwise root would create it
+		must(t, os.MkdirAll(dir, 0o700)) // otherwise root would create it
 	}
 	n.uid = 1000
 	_, err := shell(n.cfg.Dir, 0, fmt.Sprintf("chmod 755 .. %s; chown -R %d .", job.Workspace, n.uid))

@@ -118,7 +118,7 @@ func adopt(dir string, uid, gid int) (record, error) {
 		if err := errors.Join(err, syscall.Lstat(path, &stat), os.Lchown(path, uid, gid)); err != nil {
 			return err
 		}
-		return d.add(strings.TrimPrefix(path, dir+"/"), &stat, len(path)-len(filepath.Dir(dir)))
+		return d.add(strings.TrimPrefix(path, dir+"/"), &stat, len("/"+hiddenDir+path)-len(filepath.Dir(dir)))
 	})
 	return d.record, err
 }

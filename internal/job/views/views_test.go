@@ -51,7 +51,8 @@ func must(t *testing.T, err error) {
 type node struct {
 	*Store
 	t        *testing.T
-	uid      int // with which it accesses files for MountView
+	uid      int  // with which it accesses files for MountView
+	keepJobs bool // runIn deletes no directory
 	attempts int
 	starts   int      // of the mounter
 	pids     sync.Map // by fsm.AttemptRef
@@ -122,7 +123,7 @@ func (n *node) serve(ctx context.Context, job Job) {
 
 		var response channel.Response
 		if request.Op == channel.MountView {
-			err = asUser(n.uid, func() error { return n.Mount(ctx, job, request.View.Anchor) })
+			err = asUser(n.uid, func() error { return n.Mount(ctx, job) })
 		} else {
 			response.Tree, err = n.Open(ctx, job, filepath.Join(in, request.View.File), request.View.Recipe)
 		}

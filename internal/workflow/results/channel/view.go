@@ -2,11 +2,10 @@ package channel
 
 // This file has the messages of package views.
 
-// ViewRequest is the argument of OpenTree, which reads File and Recipe, and of MountView, which reads Anchor.
+// ViewRequest is the argument of OpenTree.
 type ViewRequest struct {
 	File   string `json:"file,omitempty"` // a staged cache
 	Recipe Recipe `json:"recipe,omitzero"`
-	Anchor string `json:"anchor,omitempty"` // a directory in the job's container
 }
 
 // Recipe has everything besides an archive that determines the result of unpacking it.

@@ -1,0 +1,93 @@
+package views
+
+// This file is the node's side of a job's overlay.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// MayOpen reports whether Allow has let a job open a tree.
+func (job Job) MayOpen() bool {
+	sources, _ := fs.Glob(os.DirFS(job.Dir), filepath.Join(JobDir, sourcePrefix+"*")) // it fails only for an invalid pattern
+	return len(sources) > 0
+}
+
+func (job Job) overlayDir() string { return filepath.Join(job.Dir, JobDir, overlayDir) }
+
+// Mount gives a job's container an overlay with the trees of its scopes, and sends the descriptor to the supervisor.
+func (s *Store) Mount(ctx context.Context, job Job) error {
+	// It fails if the job has asked before.
+	if err := errors.Join(os.MkdirAll(filepath.Dir(job.overlayDir()), 0o700), os.Mkdir(job.overlayDir(), 0o700)); err != nil {
+		return err
+	}
+	return s.mount(ctx, job, socketPath)
+}
+
+// Remount mounts a job's overlay again, if it had one, after its container has been restarted.
+func (s *Store) Remount(ctx context.Context, job Job) error {
+	if _, err := os.Lstat(filepath.Join(job.overlayDir(), mountedFile)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := s.mount(ctx, job, ""); err != nil {
+		return fmt.Errorf("mount the job's files: %w", err)
+	}
+	return nil
+}
+
+func (s *Store) mount(ctx context.Context, job Job, socket string) (err error) {
+	r := mountRequest{Socket: socket}
+	if r.Dir, err = filepath.Rel(s.cfg.Dir, job.overlayDir()); err != nil {
+		return err
+	}
+	if job.Workspace != "" {
+		if r.Workspace, err = filepath.Rel(s.cfg.Dir, job.Workspace); err != nil {
+			return err
+		}
+	}
+
+	for _, scope := range job.Scopes {
+		dir := scopeDir(job.Repo, scope)
+		if err := s.createScope(filepath.Join(s.cfg.Dir, dir)); err != nil {
+			return err
+		}
+		if layer := filepath.Dir(dir); !slices.Contains(r.Layers, layer) {
+			r.Layers = append(r.Layers, layer)
+		}
+	}
+
+	m, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if r.Container, r.PID, err = s.cfg.Container(ctx, job.Ref); err != nil {
+		return err
+	}
+	_, err = m.call(ctx, command{Mount: &r})
+	return err
+}
+
+// Release deletes the overlay of a job whose container has been removed. A node that is not root would otherwise need a
+// container for that.
+func (s *Store) Release(ctx context.Context, attemptDir string) error {
+	job := Job{Dir: attemptDir}
+	if _, err := os.Lstat(job.overlayDir()); errors.Is(err, fs.ErrNotExist) || os.Geteuid() == 0 {
+		return nil
+	}
+
+	dir, err := filepath.Rel(s.cfg.Dir, job.overlayDir())
+	if err != nil {
+		return err
+	}
+	m, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = m.call(ctx, command{Remove: dir})
+	return err
+}

@@ -72,6 +72,12 @@ func timeInTurn(ctx context.Context, pair [2]*bench, files [2]map[string]string)
 	}
 	defer func() { _ = docker.Close() }()
 
+	for i, b := range pair {
+		if err := b.planOnFirstNode(ctx, files[i]); err != nil {
+			return medians, err
+		}
+	}
+
 	n := envInt("N", 40)
 	logf("running %d jobs on each cluster, alternating", n)
 	var took [2][]float64
@@ -93,4 +99,26 @@ func timeInTurn(ctx context.Context, pair [2]*bench, files [2]map[string]string)
 		medians[i] = percentile(took[i][unmeasured:], 50)
 	}
 	return medians, nil
+}
+
+// planOnFirstNode builds a commit while the other nodes are drained. The node that has planned a push also plans the next.
+// Otherwise chance would decide, for a whole run, whether a cluster's jobs must fetch their commit from another node.
+func (b *bench) planOnFirstNode(ctx context.Context, files map[string]string) error {
+	others := b.cluster.Nodes[1:]
+	for _, n := range others {
+		if _, err := b.client.Drain(ctx, n.Name); err != nil {
+			return err
+		}
+	}
+
+	if _, err := b.buildFiles(ctx, "first", files); err != nil {
+		return err
+	}
+
+	for _, n := range others {
+		if _, err := b.client.Resume(ctx, n.Name); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -71,6 +71,7 @@ func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, 
 	}
 	// Remove the socket before any step runs, so that no step can connect to it.
 	defer closeFn()
+	_, _ = json.Marshal(Task{}) // package json then has the fields of the spec's types before the job waits for them
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()

@@ -48,7 +48,10 @@ func (r *run) newToolServer() *toolServer {
 	}
 
 	s := &toolServer{run: r, shims: job.Shims, release: runnertools.ParseRelease(steps.ImageOS())}
-	if _, path := findInstaller(systemEnv); s.release == "" || path == "" {
+	if s.release == "" {
+		return nil
+	}
+	if _, path := findInstaller(systemEnv); path == "" {
 		return nil
 	}
 	if err := runnertools.ExtendSudoPath(func(path string) string { return s.withShims(path, nil) }); err != nil {

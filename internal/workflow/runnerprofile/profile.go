@@ -42,7 +42,12 @@ var homeDirs = []string{".cache", ".config", ".local", ".local/bin"}
 // Apply sets up this container, and sets the limits of this process for its children. It needs root. home is the
 // steps' HOME. After an error, the other parts are still applied.
 func (spec *Spec) Apply(home string) error {
-	err := errors.Join(applyCommon(home, spec.ToolCache), linkWork(spec))
+	var err error
+	if preset != (commonDirs{home, spec.ToolCache}) {
+		err = applyCommon(home, spec.ToolCache)
+	}
+
+	err = errors.Join(err, linkWork(spec))
 	if spec.AsRunner {
 		err = errors.Join(err, equipUser(spec))
 	}
@@ -50,10 +55,19 @@ func (spec *Spec) Apply(home string) error {
 }
 
 // Preset applies the parts that all jobs without AsRunner have in common, while a warm container waits for its job.
-// Apply then finds them in place. It repeats a part that has failed, and reports the error. home is the image's HOME.
+// Apply repeats them only if one has failed, or if the job has other directories. home is the image's HOME.
 func Preset(home, toolCache string) {
-	_ = applyCommon(cmp.Or(home, "/root"), toolCache)
+	home = cmp.Or(home, "/root")
+	if applyCommon(home, toolCache) == nil {
+		preset = commonDirs{home, toolCache}
+	}
 }
+
+// commonDirs has the arguments of applyCommon.
+type commonDirs struct{ home, toolCache string }
+
+// preset is set if Preset has succeeded. A supervisor calls that before it starts the job's goroutines.
+var preset commonDirs
 
 // applyCommon applies the parts that do not depend on the job's directories.
 func applyCommon(home, toolCache string) error {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
@@ -23,6 +24,7 @@ func TestBuildCache(t *testing.T) {
 	s.runParallel(t, map[string]workflowScenario{
 		"pipeline": (*workflowSuite).testBuildCacheInPipeline,
 		"workflow": (*workflowSuite).testBuildCacheInWorkflow,
+		"views":    (*workflowSuite).testBuildCacheViews,
 	})
 	t.Run("restart", func(t *testing.T) { s.testBuildCacheWhileDown(t, s.addRepo(t)) })
 }
@@ -89,6 +91,31 @@ func (s *workflowSuite) testBuildCacheInWorkflow(_ *testing.T, r workflowRepo) {
 	run(2, "topic", "m/lib")
 	run(0, "topic", "")
 	run(1, "main", "m/lib")
+}
+
+// testBuildCacheViews damages a job's view of the cache, which must not affect the next job.
+func (s *workflowSuite) testBuildCacheViews(t *testing.T, r workflowRepo) {
+	const (
+		build     = `echo "built: [$(go build -v runtime 2>&1)] $(go run . 2>&1)"`
+		isMounted = `go list -export -f "{{.Export}}" runtime | grep -q "^` + buildcache.ViewDir + `/"`
+		damage    = `for f in ` + buildcache.ViewDir + `/*/*; do echo damage | dd of=$f conv=notrunc; done 2>/dev/null`
+	)
+	run := func(steps string) fsm.JobID {
+		b := r.runPipeline("image: "+goImage+"\nlabels: {node: "+s.tc.Nodes[1].Name+"}\nbuild_cache: [go]\nsteps:\n"+steps, fsm.Passed)
+		return job(t, b, "build").ID
+	}
+	r.commit("go.mod", "module m\ngo 1.24\n")
+	r.commit("main.go", "package main\nfunc main() { println(`hello`) }\n")
+	run("  - {command: go build .}\n")
+
+	for range 2 {
+		id := run(`  - command: ['` + build + `', '` + isMounted + `']
+  - {user: "1000", env: {HOME: /tmp/other, GOCACHE: /tmp/other}, command: 'echo "other user: [$(go build -v runtime 2>&1)]"'}
+  - {command: '` + damage + `'}
+  - {command: 'rm -r ` + buildcache.ViewDir + `; echo "removed: [$(go build -v runtime 2>&1)]"'}
+`)
+		wantLogLines(t, r.c, id, "built: [] hello", "other user: []", "removed: []", "build cache: mounted 1 part")
+	}
 }
 
 // testBuildCacheWhileDown kills narwhal while a job compiles. Its entries are saved after the restart.

@@ -24,6 +24,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/emptyimage"
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/buildcache"
 	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/nativeartifact"
@@ -93,7 +94,8 @@ func (d *Docker) offerViews(s *attemptSetup) *views.Offer {
 		return nil
 	}
 
-	if t.ViewJob().MayOpen() || mayRestoreLater(job) {
+	cachesGo := slices.Contains(job.BuildCache, buildcache.Go)
+	if t.ViewJob().MayOpen() || mayRestoreLater(job) || cachesGo {
 		return &views.Offer{}
 	}
 	return nil

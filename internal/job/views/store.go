@@ -35,8 +35,9 @@ const (
 	sourcePrefix = "source-"
 
 	maxTreeBytes = 16 << 30
-	// maxJobEntries limits the work that a job can cause: each tree takes two entries of JobDir.
-	maxJobEntries = 100
+	// maxJobEntries limits the work that a job can cause: each tree takes two entries of JobDir. One index of the
+	// build cache can list 64 packs.
+	maxJobEntries = 300
 )
 
 // Config has the dependencies of a Store.

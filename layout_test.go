@@ -210,7 +210,7 @@ var mayImport = map[string]string{
 	"internal/workflow/dockerinputs": "internal/workflow/expr internal/workflow/jobspec",
 	"internal/workflow/nativedocker": `archive internal/job/imagebuild internal/workflow/dockerinputs internal/workflow/expr
 		internal/workflow/nativecheckout internal/workflow/results/channel internal/workflow/steps pipeline internal/job/registry`,
-	"internal/workflow/nativecheckout": `internal/lib/filetree internal/lib/gitconfig
+	"internal/workflow/nativecheckout": `internal/job/keptcheckout internal/lib/filetree internal/lib/gitconfig
 		internal/workflow/expr internal/workflow/jobspec internal/workflow/steps`,
 	"internal/workflow/nativeartifact": `archive internal/workflow/expr internal/workflow/glob internal/workflow/jobspec
 		internal/workflow/results internal/workflow/results/channel internal/workflow/steps`,
@@ -249,7 +249,7 @@ var mayImport = map[string]string{
 
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
 		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
-	"runner": `internal/job/views
+	"runner": `internal/job/keptcheckout internal/job/views
 		archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
 		internal/job/reportfinder internal/job/testoutput internal/job/pullcache
@@ -258,7 +258,7 @@ var mayImport = map[string]string{
 		internal/workflow/actions internal/workflow/jobspec internal/workflow/nativecheckout internal/job/credential
 		internal/storage/cacheindex
 		internal/workflow/preview internal/lib/tlstrust internal/workflow`,
-	"executor": `internal/job/views
+	"executor": `internal/job/views internal/workflow/nativeartifact
 		executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
 		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
@@ -296,11 +296,13 @@ var mayImport = map[string]string{
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec
 		internal/workflow/preview internal/lib/backoff internal/workflow/payload internal/forge/activity
 		internal/workflow/obstacles`,
-	"runner/internal/reuse":   "archive link pipeline",
-	"internal/remoteexec":     "",
-	"internal/node/trigger":   "internal/settings fsm internal/lib/backoff",
-	"internal/job/imagebuild": "internal/job/registry internal/lib/textfile internal/lib/tlstrust pipeline",
-	"internal/job/views":      "archive fsm internal/job/buildcache/packstore internal/lib/filetree internal/workflow/results/channel",
+	"runner/internal/reuse":     "archive link pipeline",
+	"internal/remoteexec":       "",
+	"internal/node/trigger":     "internal/settings fsm internal/lib/backoff",
+	"internal/job/imagebuild":   "internal/job/registry internal/lib/textfile internal/lib/tlstrust pipeline",
+	"internal/job/keptcheckout": "internal/lib/filetree",
+	"internal/job/views": `archive fsm internal/job/buildcache/packstore internal/job/keptcheckout internal/lib/filetree
+		internal/workflow/results/channel`,
 	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
 	"internal/job/registry":   "internal/lib/tlstrust",
 	"internal/imageshare":     "fsm internal/lib/backoff",
@@ -311,7 +313,8 @@ var mayImport = map[string]string{
 	"internal/job/script":     "",
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",
-	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/diskusage
+	"checkout": `bundle checkout/internal/gitproto fsm internal/job/keptcheckout
+		internal/lib/atomicfile internal/lib/diskusage
 		internal/lib/gitconfig internal/lib/gitversion internal/lib/tlstrust internal/workflow/jobspec pipeline`,
 	"bundle": "blob fsm internal/lib/gitversion",
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -46,7 +47,12 @@ func (s *Mirrors) createWorkspace(ctx context.Context, w workspace) error {
 			return markPermanent(ErrNoLFS)
 		}
 	}
-	err = w.create(ctx)
+
+	if kept := keptcheckout.From(ctx); kept != "" && !clone.LFS && !clone.Submodules {
+		err = w.createWithKept(ctx, kept)
+	} else {
+		err = w.create(ctx)
+	}
 	if err != nil && m.repairStore(ctx, w.mirror, c) {
 		w.mirror = m
 		if err = w.clear(); err == nil {
@@ -96,6 +102,10 @@ func (w *workspace) create(ctx context.Context) error {
 	if err := w.writeGitDir(ctx); err != nil {
 		return err
 	}
+	return w.writeFiles(ctx)
+}
+
+func (w *workspace) writeFiles(ctx context.Context) error {
 	plain, err := w.writePlain(ctx)
 	if err != nil {
 		return err

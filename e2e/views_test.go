@@ -1,17 +1,21 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
@@ -34,6 +38,7 @@ func TestViews(t *testing.T) {
 			"workflow":  (*workflowSuite).testViewsOfActions,
 			"as runner": (*workflowSuite).testViewsAsRunner,
 			"tool":      (*workflowSuite).testViewOfTool,
+			"checkout":  (*workflowSuite).testViewsOfCheckouts,
 			"unpacked":  (*workflowSuite).testCachesThatAreUnpacked,
 		})
 	})
@@ -113,6 +118,49 @@ func (s *workflowSuite) testViewOfTool(t *testing.T, r workflowRepo) {
 		r.wantLines(b, "ci/test", installed, "mounts /")
 	}
 }
+
+// testViewsOfCheckouts uses both file formats. Each job must get its commit with new times, although the
+// previous one has changed its files.
+func (s *workflowSuite) testViewsOfCheckouts(t *testing.T, r workflowRepo) {
+	files := make(map[string]string)
+	for i := range keptcheckout.MinFiles {
+		files[fmt.Sprintf("many/%d/%d", i%20, i)] = "1"
+	}
+	_, err := r.local.Commit("Add files", files)
+	must(t, err)
+
+	const workflow = ".github/workflows/ci.yml"
+	var inodes []string
+	for i := range 4 {
+		script := fmt.Sprintf(`mounts; git diff-index --exit-code HEAD; test -z "$(git status --porcelain)"; git fsck
+			test $(cat many/changed) = %d; test -z "$(find . -path ./.git -prune -o ! -newermt @%d -print)"
+			echo inode $(stat -c %%i many/0/0); echo 2 >>many/0/0; touch many/new; mv many/1 /tmp; rm -r many/2 README`,
+			i, time.Now().Unix()-1)
+		r.commit("many/changed", fmt.Sprint(i))
+
+		name, file, text := "ci/test", workflow, oneJob("ubuntu-latest", "\n- uses: actions/checkout@v4"+viewStep("run", script))
+		if i == 3 {
+			name, file, text = "build", "narwhal.yml", "image: "+debianImage+"\nsteps:"+viewStep("command", script)
+			r.git("rm", "-q", workflow)
+		}
+		sha := r.commit(file, text)
+		r.push("HEAD:refs/heads/main")
+
+		b := r.finish(r.awaitCreated(fsm.EventPush, sha), fsm.Passed)
+		r.wantLines(b, name, "mounts /")
+		inodes = append(inodes, inodeLine.FindString(logText(t, r.c, job(t, b, name).ID)))
+		await(t, "the node to keep the checkout", func(context.Context) (bool, error) {
+			kept, err := filepath.Glob(filepath.Join(s.tc.Nodes[0].Dir, "trees/*/proc/*/files/many"))
+			return len(kept) == 1, err
+		})
+	}
+
+	if inodes[0] == "" || len(slices.Compact(inodes)) != 1 {
+		t.Errorf("an unchanged file was written again: %q", inodes)
+	}
+}
+
+var inodeLine = regexp.MustCompile(`(?m)^inode \d+$`)
 
 func (s *workflowSuite) testCachesThatAreUnpacked(t *testing.T, r workflowRepo) {
 	const dir = "~/.cache/tool"

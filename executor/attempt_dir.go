@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,7 +16,7 @@ import (
 
 // prepare creates the files and directories that the containers mount, and writes the spec. Files are mounted
 // individually, so the job cannot replace a file that narwhal reads with a symbolic link.
-func (d *Docker) prepare(s *attemptSetup) error {
+func (d *Docker) prepare(ctx context.Context, s *attemptSetup) error {
 	t, images := s.t, s.images
 	if err := t.createMountSources(); err != nil {
 		return err
@@ -27,7 +28,6 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
 	spec.Engine = hasPrivateEngine(t)
-	spec.Views = d.offerViews(s)
 	spec.BuildCache = buildcache.NewSpec(t.Work.Spec.BuildCache, binaryCommand(len(d.libraries) > 0))
 	spec.OOMScore = t.oomScore(containerOOMScore, stepOOMScore)
 	spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)
@@ -57,6 +57,9 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	}
 	if spec.Chown, err = prepareOwnership(s); err != nil {
 		return fmt.Errorf("prepare workspace: %w", err)
+	}
+	if spec.Views, err = d.offerViews(ctx, s, spec.Chown); err != nil {
+		return fmt.Errorf("prepare the view of the checkout: %w", err)
 	}
 	setUsers(&spec, t.Work.Spec, images)
 	return supervise.WriteSpec(t.Dir, spec)

@@ -33,7 +33,7 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 		return d.abortStart(ctx, t, err)
 	}
 	defer release()
-	if err := d.prepare(s); err != nil {
+	if err := d.prepare(ctx, s); err != nil {
 		return nil, setupError{err}
 	}
 

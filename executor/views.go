@@ -51,6 +51,8 @@ func (t Task) ViewJob() views.Job {
 		return job
 	}
 
+	job.Trust = namespaceScope(t)
+	job.Objects = t.ObjectsDir
 	job.DiskBytes = t.Work.Spec.Resources.Disk
 	if isShared := hasStepContainers(t) || t.Work.Spec.HasHostAccess() || hasPrivateEngine(t); !isShared {
 		job.Workspace = t.Workspace
@@ -84,21 +86,28 @@ func (e *Engine) checkViews() error {
 	return nil
 }
 
-// offerViews returns nil if a job cannot have views, or has no use for them.
-func (d *Docker) offerViews(s *attemptSetup) *views.Offer {
+// offerViews returns nil if a job cannot have views, or has no use for them. chown is the result of prepareOwnership.
+func (d *Docker) offerViews(ctx context.Context, s *attemptSetup, chown bool) (_ *views.Offer, err error) {
 	t, job := s.t, s.t.Work.Spec
 	if d.views == nil || len(t.Work.Scopes) == 0 || s.engine.checkViews() != nil || d.views.Failure() != nil {
-		return nil
+		return nil, nil
 	}
 	if job.Resources.Disk > 0 && s.engine.DiskLimit { // the engine would not count the files in the overlay
-		return nil
+		return nil, nil
+	}
+
+	var offer views.Offer
+	if asRunner := job.Workflow != nil && job.Workflow.AsRunner; !chown && !asRunner { // changing owners is slow in a view
+		if offer.Checkout, err = d.views.LendCheckout(ctx, t.ViewJob()); err != nil {
+			return nil, err
+		}
 	}
 
 	cachesGo := slices.Contains(job.BuildCache, buildcache.Go)
-	if t.ViewJob().MayOpen() || mayRestoreLater(job) || cachesGo {
-		return &views.Offer{}
+	if offer.Checkout || t.ViewJob().MayOpen() || mayRestoreLater(job) || cachesGo {
+		return &offer, nil
 	}
-	return nil
+	return nil, nil
 }
 
 // mayRestoreLater reports whether a job may restore a cache or a tool while its steps run.

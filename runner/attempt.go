@@ -281,12 +281,12 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	}
 	c, err := r.workspaceCommit(a, sysLog)
 	if err == nil && spec != nil {
-		err = r.stageSources(a, c, runtimeDir(t), sysLog)
+		err = r.stageSources(a, t, c, sysLog)
 	}
 	if err != nil || a.work.Spec.Workflow != nil || a.work.Spec.Clone.Skip {
 		return err
 	}
-	return r.cfg.Checkout.Checkout(a.prepCtx, c, a.work.Spec.Clone, t.Workspace)
+	return r.cfg.Checkout.Checkout(r.withKeptCheckout(a.prepCtx, t), c, a.work.Spec.Clone, t.Workspace)
 }
 
 // wait waits for the job to end, forwards stop requests to it, and collects its artifacts, caches and test reports.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/job/views"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 )
@@ -29,9 +30,9 @@ func viewsOf(e Executor) *views.Store {
 	return nil
 }
 
-// mayUseViews reports whether a job may ask for views of the caches in its narwhal.yml.
+// mayUseViews reports whether a job may ask for views of its checkout or of the caches in its narwhal.yml.
 func (at *archiveTransfer) mayUseViews(t executor.Task) bool {
-	return at.views != nil && len(t.Work.Spec.Cache) > 0
+	return at.views != nil && (len(t.Work.Spec.Cache) > 0 || t.ViewJob().HasCheckout())
 }
 
 // stageForView is like stageBlob, but also lets the job ask for a view of the cache.
@@ -61,6 +62,20 @@ func (s *channelServer) handleView(ctx context.Context, r channel.Request) (resp
 	}
 	response.Tree, err = s.views.Open(ctx, job, filepath.Join(s.inDir(), filepath.Base(r.View.File)), r.View.Recipe)
 	return response, err
+}
+
+// withKeptCheckout returns the context for the one checkout of a job that the node may keep.
+func (r *Runner) withKeptCheckout(ctx context.Context, t executor.Task) context.Context {
+	if r.archives.views == nil {
+		return ctx
+	}
+
+	dir, err := r.archives.views.TakeCheckout(t.ViewJob())
+	if err != nil {
+		r.log.Warn("cannot use a kept checkout", "attempt", t.Ref.String(), "error", err)
+		return ctx
+	}
+	return keptcheckout.With(ctx, dir)
 }
 
 func (r *Runner) releaseViews(ctx context.Context, attemptDir string) {

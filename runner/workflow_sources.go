@@ -45,21 +45,21 @@ func fetchedClone(job *pipeline.Job) pipeline.Clone {
 }
 
 // stageSources stages the parts of the build's commit c that a job's steps use: its actions, and its checkouts.
-func (r *Runner) stageSources(a *attempt, c fsm.Commit, root string, sysLog *systemLog) error {
+func (r *Runner) stageSources(a *attempt, t executor.Task, c fsm.Commit, sysLog *systemLog) error {
 	spec := a.work.Spec.StepRuntime()
-	actionsDir, checkoutDir := filepath.Join(root, jobspec.ActionsDir), filepath.Join(root, jobspec.CheckoutDir)
 	if i := slices.IndexFunc(spec.Actions, jobspec.Action.IsOwn); i >= 0 { // they share one directory
-		dir := filepath.Join(actionsDir, spec.Actions[i].Dir())
-		if _, err := r.checkOutInto(a, c, jobspec.Checkout{Depth: 1}, dir, sysLog); err != nil {
+		dir := filepath.Join(runtimeDir(t), jobspec.ActionsDir, spec.Actions[i].Dir())
+		if _, err := r.checkOutInto(a.prepCtx, a, c, jobspec.Checkout{Depth: 1}, dir, sysLog); err != nil {
 			return err
 		}
 	}
-	return r.stageCheckouts(a, c, checkoutDir, sysLog)
+	return r.stageCheckouts(a, t, c, sysLog)
 }
 
-// stageCheckouts creates one checkout in dir for each checkout step. own is the commit that github.sha names. A failure
+// stageCheckouts creates one checkout for each checkout step. own is the commit that github.sha names. A failure
 // that a retry would repeat is left to the step, which may be skipped or may run the real action.
-func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *systemLog) error {
+func (r *Runner) stageCheckouts(a *attempt, t executor.Task, own fsm.Commit, sysLog *systemLog) error {
+	dir := filepath.Join(runtimeDir(t), jobspec.CheckoutDir)
 	var rule jobspec.RefRule
 	if a.work.Workflow != nil {
 		rule = a.work.Workflow.OwnRef
@@ -80,8 +80,13 @@ func (r *Runner) stageCheckouts(a *attempt, own fsm.Commit, dir string, sysLog *
 			}
 		}
 
+		ctx := a.prepCtx
+		if i == 0 && a.work.Spec.Workflow != nil { // in other jobs, dir is outside the workspace
+			ctx = r.withKeptCheckout(ctx, t)
+		}
+
 		err := staged.Create(dir, c.SHA, rule, func(want jobspec.Checkout, dir string) (sha, ref string, err error) {
-			got, err := r.checkOutInto(a, c, want, dir, sysLog)
+			got, err := r.checkOutInto(ctx, a, c, want, dir, sysLog)
 			return got.SHA, got.Ref, err
 		})
 		if err != nil {
@@ -162,20 +167,22 @@ type stager interface {
 }
 
 // checkOutInto returns the commit that it has checked out.
-func (r *Runner) checkOutInto(a *attempt, c fsm.Commit, want jobspec.Checkout, dir string, sysLog *systemLog) (fsm.Commit, error) {
+func (r *Runner) checkOutInto(
+	ctx context.Context, a *attempt, c fsm.Commit, want jobspec.Checkout, dir string, sysLog *systemLog,
+) (fsm.Commit, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return c, fmt.Errorf("stage a checkout: %w", err)
 	}
 
 	if git, ok := r.cfg.Checkout.(stager); ok {
-		return git.Stage(a.prepCtx, c, want, dir, func(err error) { warnOfOldRefs(a, sysLog, err) })
+		return git.Stage(ctx, c, want, dir, func(err error) { warnOfOldRefs(a, sysLog, err) })
 	}
 	if want.Ref != "" {
 		return c, fmt.Errorf("this runner's Checkout cannot look up %s", want.Ref)
 	}
 
 	clone := pipeline.Clone{Depth: want.Depth, Submodules: want.Submodules, LFS: want.LFS}
-	return c, r.cfg.Checkout.Checkout(a.prepCtx, c, clone, dir)
+	return c, r.cfg.Checkout.Checkout(ctx, c, clone, dir)
 }
 
 // actionEvictionSource offers the unpacked actions that no job has used recently.

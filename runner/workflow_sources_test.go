@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
@@ -61,8 +62,9 @@ func TestNodeStagesTheOwnRefByItsRule(t *testing.T) {
 		}
 
 		git := &stagingCheckout{ref: "not staged"}
-		r := &Runner{cfg: Config{Checkout: git}}
-		err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, work.Commit, t.TempDir(), &systemLog{})
+		r := &Runner{cfg: Config{Checkout: git}, archives: &archiveTransfer{}}
+		task := executor.Task{Work: work, Workspace: t.TempDir()}
+		err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, task, work.Commit, &systemLog{})
 		if err != nil || git.ref != tt.want {
 			t.Errorf("%s: the node staged %q, error %v; want %q", name, git.ref, err, tt.want)
 		}
@@ -82,8 +84,8 @@ func TestRollbackStagesTheCommitOfItsRule(t *testing.T) {
 		}
 
 		git := &stagingCheckout{}
-		r := &Runner{cfg: Config{Checkout: git}}
-		err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, work.Commit, t.TempDir(), &systemLog{})
+		r := &Runner{cfg: Config{Checkout: git}, archives: &archiveTransfer{}}
+		err := r.stageCheckouts(&attempt{work: work, prepCtx: t.Context()}, executor.Task{Work: work, Workspace: t.TempDir()}, work.Commit, &systemLog{})
 		if err != nil || git.sha != want {
 			t.Errorf("the node staged %q, error %v; want %q", git.sha, err, want)
 		}

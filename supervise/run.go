@@ -213,7 +213,9 @@ func (r *run) runJob(ctx context.Context) exitResult {
 		r.results[i] = r.newResult(i)
 	}
 	r.stepContainers = newStepContainers(r)
-	r.views = views.NewRestorer(ctx, r.node, r.task.Views)
+	if res := r.mountViews(ctx); !passed(res) {
+		return res
+	}
 	defer r.views.Close()
 
 	closeFn, err := r.serveControl()

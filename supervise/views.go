@@ -8,8 +8,22 @@ import (
 	"sync/atomic"
 
 	"github.com/codepr/narwhal/archive"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/views"
 )
+
+// mountViews sets r.views. If the checkout cannot be mounted, the job runs again, and the node then writes the files.
+func (r *run) mountViews(ctx context.Context) exitResult {
+	var err error
+	r.views, err = views.NewRestorer(ctx, r.node, r.task.Views)
+	switch {
+	case err == nil:
+		return exitResult{status: fsm.Passed}
+	case ctx.Err() != nil:
+		return stoppedResult(ctx)
+	}
+	return exitResult{status: fsm.Errored, cause: fsm.CauseEngine, message: err.Error()}
+}
 
 // restoreCache is like unpackFile, but prefers a view.
 func (r *run) restoreCache(ctx context.Context, name string, opts archive.UnpackOptions) (archive.Summary, error) {

@@ -14,7 +14,9 @@ import (
 
 // newCheckoutMover returns the runner of the checkout steps of a workflow's job.
 func (r *run) newCheckoutMover() *nativecheckout.Mover {
-	return &nativecheckout.Mover{Job: r.task.runtime(), Git: r.runGit, Mask: func(value string) { r.mask.Add(value) }}
+	return &nativecheckout.Mover{
+		Job: r.task.runtime(), Git: r.runGit, Mask: func(value string) { r.mask.Add(value) }, Mounted: r.task.Views.HasCheckout(),
+	}
 }
 
 // removeGitCredentials deletes the tokens that post steps have left, before the job's artifacts and caches are saved.

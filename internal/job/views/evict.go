@@ -39,8 +39,11 @@ type Idle struct {
 }
 
 // List returns the idle trees, the least recently used first.
-func (s *Store) List() (list []Idle) {
-	paths, _ := fs.Glob(os.DirFS(s.cfg.Dir), scopePattern+"/*") // it fails only for an invalid pattern
+func (s *Store) List() []Idle { return s.list(scopePattern) }
+
+// list is List for the scopes that match a pattern.
+func (s *Store) list(scopes string) (list []Idle) {
+	paths, _ := fs.Glob(os.DirFS(s.cfg.Dir), scopes+"/*") // it fails only for an invalid pattern
 	seen := make(map[string]bool)
 	for _, path := range paths {
 		tree := strings.TrimSuffix(strings.TrimSuffix(path, recordSuffix), stagingSuffix)

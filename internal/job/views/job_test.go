@@ -117,7 +117,10 @@ func runJob(in io.Reader, out io.Writer) error {
 	if !spec.Unpacks {
 		offer = &Offer{}
 	}
-	restorer := NewRestorer(context.Background(), &channel.Client{In: jobIn, Out: jobOut}, offer)
+	restorer, err := NewRestorer(context.Background(), &channel.Client{In: jobIn, Out: jobOut}, offer)
+	if err != nil {
+		return err
+	}
 	if _, err := shell(Workspace, spec.UID, spec.Before); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // MayOpen reports whether Allow has let a job open a tree.
@@ -26,7 +27,12 @@ func (s *Store) Mount(ctx context.Context, job Job) error {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(job.overlayDir()), 0o700), os.Mkdir(job.overlayDir(), 0o700)); err != nil {
 		return err
 	}
-	return s.mount(ctx, job, socketPath)
+
+	err := s.mount(ctx, job, socketPath)
+	if err != nil && ctx.Err() == nil && job.HasCheckout() {
+		s.failedMount.Store(new(time.Now()))
+	}
+	return err
 }
 
 // Remount mounts a job's overlay again, if it had one, after its container has been restarted.
@@ -51,6 +57,12 @@ func (s *Store) mount(ctx context.Context, job Job, socket string) (err error) {
 		}
 	}
 
+	if layer := job.checkout().Layer(); layer != "" {
+		if layer, err = filepath.Rel(s.cfg.Dir, layer); err != nil {
+			return err
+		}
+		r.Layers = append(r.Layers, layer)
+	}
 	for _, scope := range job.Scopes {
 		dir := scopeDir(job.Repo, scope)
 		if err := s.createScope(filepath.Join(s.cfg.Dir, dir)); err != nil {
@@ -72,10 +84,13 @@ func (s *Store) mount(ctx context.Context, job Job, socket string) (err error) {
 	return err
 }
 
-// Release deletes the overlay of a job whose container has been removed. A node that is not root would otherwise need a
-// container for that.
+// Release keeps the checkout of a job that has ended, and deletes its overlay if the node could not.
 func (s *Store) Release(ctx context.Context, attemptDir string) error {
 	job := Job{Dir: attemptDir}
+	return errors.Join(s.keepCheckout(job), s.removeOverlay(ctx, job))
+}
+
+func (s *Store) removeOverlay(ctx context.Context, job Job) error {
 	if _, err := os.Lstat(job.overlayDir()); errors.Is(err, fs.ErrNotExist) || os.Geteuid() == 0 {
 		return nil
 	}

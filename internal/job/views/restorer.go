@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -35,16 +36,21 @@ type Restorer struct {
 	placed map[string]bool // the IDs of the trees whose files have been moved, or may have been
 }
 
-// NewRestorer has the node replace the container's root. It returns nil if there is no offer. It must be called before the
-// supervisor starts a process, and before it creates a socket outside its own directories. The caller must call Close.
-func NewRestorer(ctx context.Context, node *channel.Client, offer *Offer) *Restorer {
+// NewRestorer has the node replace the container's root. It must be called before the supervisor starts a process, and
+// before it creates a socket outside its own directories. The caller must call Close.
+//
+// It returns nil if there is no offer, and an error only if the job's checkout is missing.
+func NewRestorer(ctx context.Context, node *channel.Client, offer *Offer) (*Restorer, error) {
 	if offer == nil {
-		return nil
+		return nil, nil
 	}
 
 	r := &Restorer{node: node, placed: make(map[string]bool)}
-	r.overlay, r.failure = mountRoot(ctx, node)
-	return r
+	r.overlay, r.failure = mountRoot(ctx, node, offer.Checkout)
+	if r.failure != nil && offer.Checkout {
+		return nil, fmt.Errorf("mount the checkout: %w", r.failure)
+	}
+	return r, nil
 }
 
 // Covers reports whether a directory is in the overlay, which the mounter deletes.
@@ -183,8 +189,8 @@ func resolveParent(path string) (string, error) {
 	return filepath.Join(resolved, name), err
 }
 
-// mountRoot asks the node for the overlay, and returns its descriptor.
-func mountRoot(ctx context.Context, node *channel.Client) (*os.File, error) {
+// mountRoot asks the node for the overlay, and returns its descriptor. With required, it waits for a node that is down.
+func mountRoot(ctx context.Context, node *channel.Client, required bool) (*os.File, error) {
 	workDir, err := os.Getwd()
 	if err != nil {
 		return nil, err
@@ -196,7 +202,7 @@ func mountRoot(ctx context.Context, node *channel.Client) (*os.File, error) {
 	defer func() { _ = conn.Close() }() // nothing is written
 
 	// A node that has exited may have mounted it. Without the socket, it can no longer do so.
-	_, errNode := node.Lookup(ctx, channel.Request{Op: channel.MountView})
+	errNode := node.Mount(ctx, required)
 	errRemove := os.Remove(socketPath)
 	overlay, err := receiveDescriptor(conn)
 	if err != nil {

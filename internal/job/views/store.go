@@ -61,6 +61,8 @@ type Job struct {
 	Dir       string
 	Workspace string // on the host; empty if other containers use it, which would not see a view
 	Repo      string
+	Trust     string   // its trust level
+	Objects   string   // the directory of its repository's objects; kept checkouts are deleted with it
 	Scopes    []string // of the caches that it may read
 	DiskBytes int64    // its limit, or 0
 }
@@ -78,6 +80,8 @@ type Store struct {
 	mounter  *mounter
 	closed   bool
 	failure  atomic.Pointer[failedStart]
+
+	failedMount atomic.Pointer[time.Time] // of the last job whose checkout could not be mounted
 }
 
 // NewStore returns the store in a data directory. The caller must close it.

@@ -33,7 +33,13 @@ const MinSize = 1 << 20
 const socketPath = "/narwhal/job/sock/view.sock"
 
 // Offer tells a supervisor that its job may have views.
-type Offer struct{}
+type Offer struct {
+	// Checkout is true if the workspace lacks the files of a checkout until the overlay is mounted.
+	Checkout bool `json:"checkout,omitempty"`
+}
+
+// HasCheckout returns Checkout. o may be nil.
+func (o *Offer) HasCheckout() bool { return o != nil && o.Checkout }
 
 // errUnsupported is returned if a view of an archive would differ from unpacking it.
 var errUnsupported = errors.New("a view cannot hold it")

@@ -71,6 +71,9 @@ func Move(from, to string) error {
 	return err
 }
 
+// MoveFile moves a file to another path, also on another file system.
+func MoveFile(from, to string) error { return moveEntry(from, to, false) }
+
 func moveEntry(from, to string, isDir bool) error {
 	if old, err := os.Lstat(to); err == nil && old.IsDir() && isDir {
 		return Move(from, to)

@@ -58,7 +58,12 @@ func (c *stepCheckout) fetchWithoutTransfer(ctx context.Context, remote string) 
 		return err
 	}
 
-	repack := []string{"repack", "-a", "-d", "-n", "-q", "--window=0"}
+	kept, err := c.adoptPacks()
+	if err != nil {
+		return err
+	}
+
+	repack := append([]string{"repack", "-a", "-d", "-n", "-q", "--window=0"}, kept...)
 	if c.commit == "" {
 		return c.gitAll(ctx, repack)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/steps"
@@ -115,6 +116,7 @@ type job struct {
 	server          *httptest.Server
 	private         bool // the forge requires the token
 	mirrors         *checkout.Mirrors
+	kept            keptcheckout.Dir // of the node
 	env             []string
 	uses            string
 
@@ -243,7 +245,7 @@ func (j *job) stage(steps ...string) {
 				c.SHA = rule.Commits[len(rule.Commits)-1]
 			}
 
-			ctx := checkout.WithScope(j.Context(), checkout.Scope{Depth: want.Depth})
+			ctx := checkout.WithScope(keptcheckout.With(j.Context(), j.kept), checkout.Scope{Depth: want.Depth})
 			must(j, j.mirrors.EnsureFor(ctx, c, 1))
 			must(j, j.mirrors.Refresh(ctx, c, 1))
 			err := s.Create(j.Job.Checkout, c.SHA, j.Job.OwnRef, func(want jobspec.Checkout, dir string) (sha, ref string, err error) {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/lib/filetree"
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
@@ -29,7 +30,8 @@ func originURL(cloneURL string, github expr.Value) string {
 // moveWithoutGit moves the whole staged checkout. The action would download only the files. The node's git directory is for
 // a later step that installs git.
 func (c *stepCheckout) moveWithoutGit() error {
-	if err := c.arrange(filepath.Join(c.stagedDir, ".git")); err != nil {
+	staged := filepath.Join(c.stagedDir, ".git")
+	if err := errors.Join(c.arrange(staged), os.RemoveAll(filepath.Join(staged, keptcheckout.PacksDir))); err != nil {
 		return err
 	}
 

@@ -22,6 +22,8 @@ type Mover struct {
 	Mask func(value string)
 	// Git runs git in a directory, and returns its output. It returns exec.ErrNotFound if the job has no git.
 	Git func(ctx context.Context, dir string, env []string, args ...string) (string, error)
+	// Mounted is true if the job has a view of a staged checkout. Nothing has then changed the owners of the staged files.
+	Mounted bool
 
 	mu     sync.Mutex // steps of narwhal.yml can run in parallel
 	loaded bool
@@ -153,6 +155,7 @@ func (m *Mover) take(c *stepCheckout, canRunAction bool) (reason string) {
 	}
 
 	c.staged = &s
+	c.mounted = m.Mounted
 	c.follows = want.Ref != "" && !c.keepsCommit
 	c.stagedDir = filepath.Join(m.Job.Checkout, s.Dir)
 	return ""

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/lib/filetree"
 	"github.com/codepr/narwhal/internal/lib/gitconfig"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -42,6 +43,7 @@ type stepCheckout struct {
 
 	staged    *Staged // nil if the commit comes from the remote
 	stagedDir string
+	mounted   bool // see Mover.Mounted
 	follows   bool // the step gets the current commit of its ref
 	reused    bool // dir has the repository of an earlier checkout
 }
@@ -163,6 +165,12 @@ const noGC = "[gc]\n\tauto = 0\n"
 
 // checkOutFiles updates HEAD, the index and the files.
 func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
+	if c.staged != nil && c.hasCurrentIndex() {
+		if err := c.adoptFiles(ctx, t); !errors.Is(err, keptcheckout.ErrUnsuitable) {
+			return err
+		}
+	}
+
 	// git writes only the files that differ from an earlier checkout, or that a sparse one selects.
 	hasMore := c.lfs || c.submodules
 	moves := c.staged != nil && (hasMore || !c.reused && len(c.sparse) == 0)

@@ -2,6 +2,18 @@ package channel
 
 // This file has the messages of package views.
 
+import "context"
+
+// Mount asks for the job's overlay. With wait, it waits for a node that is down.
+func (c *Client) Mount(ctx context.Context, wait bool) (err error) {
+	if wait {
+		_, err = c.call(ctx, Request{Op: MountView}, 0)
+	} else {
+		_, err = c.Lookup(ctx, Request{Op: MountView})
+	}
+	return err
+}
+
 // ViewRequest is the argument of OpenTree.
 type ViewRequest struct {
 	File   string `json:"file,omitempty"` // a staged cache

@@ -1,0 +1,64 @@
+package nativecheckout
+
+// This file has the shortcuts for a large checkout. See package keptcheckout.
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/job/keptcheckout"
+	"github.com/codepr/narwhal/internal/lib/filetree"
+)
+
+// adoptPacks moves the node's packs of the commit's blobs, if there are any, into the repository. It returns the options with
+// which git repack leaves them alone.
+func (c *stepCheckout) adoptPacks() (options []string, err error) {
+	from := filepath.Join(c.stagedDir, ".git", keptcheckout.PacksDir)
+	files, _ := os.ReadDir(from) // a small checkout has none
+	for _, file := range files {
+		_, name, _ := strings.Cut(file.Name(), "-")
+		name = "pack-" + name
+		if err := filetree.MoveFile(filepath.Join(from, file.Name()), filepath.Join(c.dir, ".git", "objects", "pack", name)); err != nil {
+			return nil, err
+		}
+
+		if strings.HasSuffix(name, ".pack") {
+			options = append(options, "--keep-pack="+name)
+		}
+	}
+	return options, nil
+}
+
+// hasCurrentIndex reports whether the staged index will be right for all files below the top level, after they have been moved.
+func (c *stepCheckout) hasCurrentIndex() bool {
+	var from, to unix.Stat_t
+	isRenamed := unix.Stat(c.stagedDir, &from) == nil && unix.Stat(c.dir, &to) == nil && from.Dev == to.Dev
+	return c.mounted && isRenamed && !c.reused && !c.lfs && !c.submodules && len(c.sparse) == 0
+}
+
+// adoptFiles has the result of checkOutFiles, but does not examine each file. It returns keptcheckout.ErrUnsuitable, and
+// changes nothing, if the checkout is small.
+func (c *stepCheckout) adoptFiles(ctx context.Context, t target) error {
+	index, err := keptcheckout.ReadIndex(c.stagedDir, t.sha)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(emptyExcept(filepath.Join(c.stagedDir, ".git"), "index"), filetree.Move(c.stagedDir, c.dir)); err != nil {
+		return err
+	}
+	if err := index.MovedTo(c.dir); err != nil {
+		return err
+	}
+
+	const reason = "checkout"
+	if t.branch == "" {
+		return c.gitAll(ctx, []string{"update-ref", "--no-deref", "-m", reason, "HEAD", t.sha})
+	}
+	return c.gitAll(ctx,
+		[]string{"branch", "--quiet", "--", t.branch, t.start}, []string{"symbolic-ref", "-m", reason, "HEAD", branchPrefix + t.branch})
+}

@@ -47,7 +47,7 @@ func (w *workspace) createWithKept(ctx context.Context, kept keptcheckout.Dir) e
 	}
 
 	if w.step != nil && w.clone.Depth == 1 {
-		err = w.packBlobs(ctx, index)
+		err = w.packCommit(ctx, index)
 	} else {
 		err = os.RemoveAll(filepath.Join(w.gitDir(), keptcheckout.PacksDir))
 	}
@@ -97,9 +97,9 @@ func (w *workspace) switchFrom(ctx context.Context, old string) error {
 	return w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", old, w.commit.SHA)
 }
 
-// packBlobs updates the packs for a step's repository. They have no other objects, because a job may publish its git
-// directory. Each has the blobs of a range of paths, so a commit changes few of them.
-func (w *workspace) packBlobs(ctx context.Context, index *keptcheckout.Index) error {
+// packCommit updates the packs for a step's repository. They have no other objects, because a job may publish its git
+// directory. One has the commit and its trees. Each other has the blobs of a range of paths, so few of them change.
+func (w *workspace) packCommit(ctx context.Context, index *keptcheckout.Index) error {
 	dir := filepath.Join(w.gitDir(), keptcheckout.PacksDir)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -109,7 +109,15 @@ func (w *workspace) packBlobs(ctx context.Context, index *keptcheckout.Index) er
 		return err
 	}
 
+	var trees bytes.Buffer
+	err = w.mirror.git.run(ctx, invocation{gitDir: w.gitDir(), stdout: &trees},
+		"rev-list", "--objects", "--no-object-names", "--filter=blob:none", "-1", "--end-of-options", w.commit.SHA)
+	if err != nil {
+		return localError(err)
+	}
+
 	wanted := blobLists(index)
+	wanted[w.commit.SHA] = trees.Bytes()
 	exists := make(map[string]bool)
 	for _, file := range files {
 		name, _, _ := strings.Cut(file.Name(), "-")

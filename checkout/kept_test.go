@@ -71,7 +71,7 @@ func describeFiles(t *testing.T, dir string) map[string]string {
 	return found
 }
 
-// keep does what happens around a job that has a view of the checkout. It returns the inode of an unchanged file.
+// keep does what happens around a job that has a view of the checkout. It returns the attributes of an unchanged file.
 func keep(t *testing.T, kept keptcheckout.Dir, dir string) fs.FileInfo {
 	unchanged, err := os.Lstat(filepath.Join(dir, "many/0/0"))
 	if err == nil {
@@ -122,7 +122,7 @@ func TestKeptCheckoutEqualsNewOne(t *testing.T) {
 		if changed := gitIn(t, dir, nil, "diff-index", "--name-only", "HEAD"); changed != "" {
 			t.Errorf("commit %d: git reports changes in %.200s", i, changed)
 		}
-		wantOnlyBlobsInPacks(t, dir)
+		wantCommitInPacks(t, dir)
 
 		unchanged := keep(t, kept, dir)
 		if i > 0 && !convertsLines && !os.SameFile(unchanged, previous) {
@@ -132,13 +132,11 @@ func TestKeptCheckoutEqualsNewOne(t *testing.T) {
 	}
 }
 
-func wantOnlyBlobsInPacks(t *testing.T, dir string) {
+func wantCommitInPacks(t *testing.T, dir string) {
 	t.Helper()
 	got, want := make(map[string]bool), make(map[string]bool)
-	for line := range strings.Lines(gitIn(t, dir, nil, "ls-tree", "-r", "HEAD")) {
-		if fields := strings.Fields(line); fields[1] == "blob" {
-			want[fields[2]] = true
-		}
+	for id := range strings.FieldsSeq(gitIn(t, dir, nil, "rev-list", "--objects", "--no-object-names", "HEAD")) {
+		want[id] = true
 	}
 
 	indexes, _ := filepath.Glob(filepath.Join(dir, ".git", keptcheckout.PacksDir, "*.idx"))
@@ -148,7 +146,7 @@ func wantOnlyBlobsInPacks(t *testing.T, dir string) {
 		}
 	}
 	if !maps.Equal(got, want) {
-		t.Errorf("the packs have %d objects, which are not the %d blobs of the commit", len(got), len(want))
+		t.Errorf("the packs have %d objects, which are not the %d of the commit", len(got), len(want))
 	}
 }
 

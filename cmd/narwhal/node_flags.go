@@ -150,7 +150,7 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 	f.BoolVar(&c.Worker.Executor.ShareImages, "share-images", true,
 		"copy image layers from and to other nodes, so that only one node downloads them from the registry")
 	f.BoolVar(&c.Worker.Executor.Views, "mount-caches", true,
-		"unpack large caches and tools once, and mount them in jobs; a privileged container on this host does that")
+		"unpack large caches, tools and checkouts once, and mount them in jobs; a privileged container on this host does that")
 	durationflag.Var(f, &c.Worker.Executor.PackageExpiry, "package-cache", 24*time.Hour,
 		"how long to reuse the packages installed by \"dependencies\" as a cached image; 0 installs them in every job")
 	addBuilderFlags(f, &c.Worker.Executor.Builder)

@@ -27,8 +27,9 @@ import (
 // MinFiles is the number of files in the smallest checkout that is kept.
 const MinFiles = 10_000
 
-// PacksDir is in the git directory of a staged checkout. If it exists, it has packs with exactly the blobs of the commit.
-const PacksDir = "blob-packs"
+// PacksDir is in the git directory of a staged checkout. If it exists, it has packs with exactly the commit, its trees
+// and its blobs.
+const PacksDir = "commit-packs"
 
 // Entries of a Dir.
 const (

@@ -40,6 +40,8 @@ func (c *stepCheckout) fetchStaged(ctx context.Context, temp string) (err error)
 		return c.fetchFrom(ctx, remote, c.refspecs(), "--update-shallow")
 	case c.reused || c.followsTags():
 		return c.fetchFrom(ctx, remote, c.refspecs())
+	case c.needsOnlyPacks():
+		return c.fetchFromPacks(ctx)
 	}
 	return c.fetchWithoutTransfer(ctx, remote)
 }
@@ -68,8 +70,13 @@ func (c *stepCheckout) fetchWithoutTransfer(ctx context.Context, remote string) 
 		return c.gitAll(ctx, repack)
 	}
 
-	const ref = "refs/staged" // the commit may be on no other ref
-	return c.gitAll(ctx, []string{"update-ref", ref, c.commit}, repack, []string{"update-ref", "-d", ref})
+	return c.withCommitRef(ctx, repack)
+}
+
+// withCommitRef runs a command while a ref points to the request's commit, which may be on no other.
+func (c *stepCheckout) withCommitRef(ctx context.Context, command []string) error {
+	const ref = "refs/staged"
+	return c.gitAll(ctx, []string{"update-ref", ref, c.commit}, command, []string{"update-ref", "-d", ref})
 }
 
 // quickPacking makes git search for no new deltas, and compress little. The pack does not cross a network.

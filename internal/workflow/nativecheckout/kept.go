@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/lib/filetree"
 )
 
-// adoptPacks moves the node's packs of the commit's blobs, if there are any, into the repository. It returns the options with
+// adoptPacks moves the node's packs of the commit, if there are any, into the repository. It returns the options with
 // which git repack leaves them alone.
 func (c *stepCheckout) adoptPacks() (options []string, err error) {
 	from := filepath.Join(c.stagedDir, ".git", keptcheckout.PacksDir)
@@ -32,6 +32,25 @@ func (c *stepCheckout) adoptPacks() (options []string, err error) {
 		}
 	}
 	return options, nil
+}
+
+// needsOnlyPacks reports whether the node has packs with all objects that the request fetches.
+func (c *stepCheckout) needsOnlyPacks() bool {
+	_, err := os.Lstat(filepath.Join(c.stagedDir, ".git", keptcheckout.PacksDir))
+	specs := c.refspecs()
+	isOnlyCommit := len(specs) == 1 && strings.HasPrefix(strings.TrimPrefix(specs[0], "+"), c.staged.SHA)
+	return err == nil && c.depth == 1 && c.commit == c.staged.SHA && isOnlyCommit
+}
+
+// fetchFromPacks has the result of fetchWithoutTransfer, but git visits no object besides the commit.
+func (c *stepCheckout) fetchFromPacks(ctx context.Context) error {
+	if _, err := c.adoptPacks(); err != nil {
+		return err
+	}
+	if err := writeFiles(filepath.Join(c.dir, ".git"), map[string]string{"shallow": c.commit}); err != nil {
+		return err
+	}
+	return c.withCommitRef(ctx, []string{"fetch", "--quiet", "--no-tags", "--no-recurse-submodules", ".", c.refspecs()[0]})
 }
 
 // hasCurrentIndex reports whether the staged index will be right for all files below the top level, after they have been moved.

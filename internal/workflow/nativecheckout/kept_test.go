@@ -17,7 +17,7 @@ func TestLargeCheckout(t *testing.T) {
 		git add many; commit large; git tag -fam v3 v3`, keptcheckout.MinFiles)
 
 	for _, c := range []struct{ event, inputs string }{
-		{"push", ""}, {"tag", "path=sub"}, {"push", "fetch-depth=0"}, {"push", "sparse-checkout=b"},
+		{"push", ""}, {"tag", "path=sub"}, {"push", "ref=main"}, {"push", "fetch-depth=0"}, {"push", "sparse-checkout=b"},
 	} {
 		result := func(isKept bool) []string {
 			j := newJob(t)

@@ -26,6 +26,7 @@ var scenarios = []struct {
 	{"cancel", testCancel},
 	{"narwhal_restart", testNarwhalRestart},
 	{"views", testViews},
+	{"views_of_checkouts", testViewOfCheckout},
 	{"docker_restart", testDockerRestart},
 	{"reboot", testReboot},
 	{"isolation", testIsolation},

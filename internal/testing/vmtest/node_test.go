@@ -95,7 +95,9 @@ func (n *node) start(t *testing.T, pipeline string, files ...string) build {
 	dir := t.TempDir()
 	files = append(files, "narwhal.yml", "image: "+busybox+"\n"+pipeline)
 	for i := 0; i < len(files); i += 2 {
-		must(t, os.WriteFile(filepath.Join(dir, files[i]), []byte(files[i+1]), 0o644))
+		path := filepath.Join(dir, files[i])
+		must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		must(t, os.WriteFile(path, []byte(files[i+1]), 0o644))
 	}
 	_, err := output(exec.CommandContext(t.Context(), "git", "init", "-q", dir))
 	must(t, err)

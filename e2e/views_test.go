@@ -45,13 +45,14 @@ func TestViews(t *testing.T) {
 	t.Run("restart", func(t *testing.T) { s.testViewsAcrossRestart(t, e) })
 }
 
-// Shell functions for the directories of a cache. Their file "large" makes the archive large enough.
+// Shell functions for the directories of a cache. Their file "large" makes the archive large enough. "mounts" also checks
+// that all files have one device.
 const viewFunctions = `
 fill() { for d; do mkdir -p $d/sub/read-only; head -c 1100000 /dev/urandom >$d/large; echo 1 >$d/sub/read-only/file;
   ln $d/large $d/hard; ln -s large $d/soft; chmod 555 $d/sub/read-only; touch -d 2020-01-01 $d/sub $d/large; done; }
 show() { echo files $( (find "$@" ! -type l -exec stat -c '%n %F %a %u %g %Y' {} +; stat -c %h $1/large; cat $1/soft) | sort | md5sum); }
 ruin() { for d; do echo more >>$d/hard; cmp $d/hard $d/large; chmod -R u+w $d; mv $d/sub $d/moved; mv $d $d.old; rm -r $d.old; done; }
-mounts() { echo mounts $(awk '$1 == "narwhal-view" {print $2}' /proc/mounts | sort); }
+mounts() { touch /tmp/new; test $(stat -c %d . / /tmp/new /bin/sh | uniq | wc -l) = 1; echo mounts $(awk '$1 == "narwhal-view" {print $2}' /proc/mounts | sort); }
 `
 
 // viewStep returns a step of either file format that can use viewFunctions.
@@ -149,10 +150,11 @@ func (s *workflowSuite) testViewsOfCheckouts(t *testing.T, r workflowRepo) {
 		b := r.finish(r.awaitCreated(fsm.EventPush, sha), fsm.Passed)
 		r.wantLines(b, name, "mounts /")
 		inodes = append(inodes, inodeLine.FindString(logText(t, r.c, job(t, b, name).ID)))
-		await(t, "the node to keep the checkout", func(context.Context) (bool, error) {
-			kept, err := filepath.Glob(filepath.Join(s.tc.Nodes[0].Dir, "trees/*/proc/*/files/many"))
-			return len(kept) == 1, err
-		})
+
+		// A dependent job could start now.
+		if kept, _ := filepath.Glob(filepath.Join(s.tc.Nodes[0].Dir, "trees/*/proc/*/files/many")); len(kept) != 1 {
+			t.Errorf("after the job's result, the node keeps %q; want one checkout", kept)
+		}
 	}
 
 	if inodes[0] == "" || len(slices.Compact(inodes)) != 1 {
@@ -204,4 +206,12 @@ func (s *workflowSuite) testViewsAcrossRestart(t *testing.T, e engine) {
 	must(t, e.api.ContainerRemove(t.Context(), e.container(t, running).ID, container.RemoveOptions{Force: true}))
 
 	r.wantLines(r.finish(start("show "+dirs+"; mounts"), fsm.Passed), "build", saved, "mounts /")
+
+	must(t, n.Kill())
+	n.Args = append(n.Args, "--mount-caches=false")
+	s.restart(t, n)
+	await(t, "the node to delete its trees", func(context.Context) (bool, error) {
+		trees, err := filepath.Glob(filepath.Join(n.Dir, "trees/*/proc/*/files"))
+		return len(trees) == 0, err
+	})
 }

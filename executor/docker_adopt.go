@@ -146,6 +146,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.removeAll(ctx, orphans),
 		d.namespaces.Sweep(ctx, found),
 		d.sweepMounterImages(ctx),
+		d.sweepTrees(ctx),
 		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
 		d.nets.Sweep(ctx, d.scope.Filter(), kept),
 		d.sweepVolumes(ctx, kept),

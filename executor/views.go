@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -68,6 +69,15 @@ func (d *Docker) newViewStore() *views.Store {
 		Dir: d.cfg.Dir, Boot: supervise.BootID(), Start: d.startMounter, Container: d.runningContainer, Remove: d.removeDir,
 		UnpackCommand: d.superviseCommand("--unpack-tree", "/"),
 	})
+}
+
+// sweepTrees deletes the idle trees of a node whose views have been turned off.
+func (d *Docker) sweepTrees(ctx context.Context) error {
+	if d.views != nil || d.cfg.Dir == "" {
+		return nil
+	}
+	_, err := views.NewStore(views.Config{Dir: d.cfg.Dir, Remove: d.removeDir}).Free(ctx, math.MaxInt64)
+	return err
 }
 
 // checkViews returns the reason why jobs on this engine cannot have views, or nil.

@@ -117,6 +117,7 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 	}
 	o.Unstarted = r.isUnstarted(a, &o)
 	o.FailedStart = r.failedStart(a, &o)
+	r.keepCheckout(a, o)
 	retained, err := r.finish(a, o, sysLog)
 	close(a.done)
 	if err != nil {

@@ -58,7 +58,8 @@ func (s *channelServer) handleView(ctx context.Context, r channel.Request) (resp
 
 	job := s.task.ViewJob()
 	if r.Op == channel.MountView {
-		return response, s.views.Mount(ctx, job)
+		response.Refusal, err = s.views.Mount(ctx, job)
+		return response, err
 	}
 	response.Tree, err = s.views.Open(ctx, job, filepath.Join(s.inDir(), filepath.Base(r.View.File)), r.View.Recipe)
 	return response, err
@@ -76,6 +77,16 @@ func (r *Runner) withKeptCheckout(ctx context.Context, t executor.Task) context.
 		return ctx
 	}
 	return keptcheckout.With(ctx, dir)
+}
+
+// keepCheckout makes a job's checkout available before its result lets a dependent job start.
+func (r *Runner) keepCheckout(a *attempt, o fsm.Outcome) {
+	if r.archives.views == nil || o.Status != fsm.Passed { // a shell may need the files of a failed job
+		return
+	}
+	if err := r.archives.views.KeepCheckout(r.dir(a.ref)); err != nil {
+		r.log.Warn("cannot keep a checkout", "attempt", a.ref.String(), "error", err)
+	}
 }
 
 func (r *Runner) releaseViews(ctx context.Context, attemptDir string) {

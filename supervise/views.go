@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/views"
 )
 
-// mountViews sets r.views. If the checkout cannot be mounted, the job runs again, and the node then writes the files.
+// mountViews sets r.views. If the checkout is missing, the job runs again, and the node then writes the files.
 func (r *run) mountViews(ctx context.Context) exitResult {
 	var err error
 	r.views, err = views.NewRestorer(ctx, r.node, r.task.Views)

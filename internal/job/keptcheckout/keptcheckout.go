@@ -20,6 +20,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/codepr/narwhal/internal/lib/filetree"
 )
@@ -146,15 +147,15 @@ func (d Dir) Lend(workspace, mountPoint string) error {
 		return err
 	}
 	for _, entry := range entries {
-		if err := lendEntry(entry, filepath.Join(i.Path, entry.Name()), filepath.Join(lent, entry.Name())); err != nil {
+		if err := moveEntry(entry, filepath.Join(i.Path, entry.Name()), filepath.Join(lent, entry.Name())); err != nil {
 			return err
 		}
 	}
 	return d.writeInfo(i)
 }
 
-// lendEntry lends a top-level entry. It copies a file, because a rename would change attributes that the index has.
-func lendEntry(entry fs.DirEntry, from, to string) error {
+// moveEntry moves a top-level entry to or from the layer. It copies a file, because a rename would change attributes that the index has.
+func moveEntry(entry fs.DirEntry, from, to string) error {
 	switch {
 	case entry.Name() == gitDir:
 		if err := os.Rename(filepath.Join(from, PacksDir), filepath.Join(to, PacksDir)); !errors.Is(err, fs.ErrNotExist) {
@@ -165,6 +166,32 @@ func lendEntry(entry fs.DirEntry, from, to string) error {
 		return os.Rename(from, to)
 	}
 	return filetree.Copy(from, to)
+}
+
+// GiveUp moves the lent files into the checkout again, for a job that has no overlay. No step must have run. d is empty
+// afterwards, unless there is an error.
+func (d Dir) GiveUp() error {
+	i, err := d.readInfo()
+	if err != nil {
+		return err
+	}
+	if _, err := os.Lstat(filepath.Join(i.Path, gitDir)); err != nil { // the workspace may be in an overlay
+		return err
+	}
+
+	// Reclaim must not take a part of the files.
+	lent := filepath.Join(d.path(layerDir), i.Lent)
+	entries, err := os.ReadDir(lent)
+	if err := errors.Join(err, os.Remove(d.path(infoFile))); err != nil {
+		return err
+	}
+
+	for _, entry := range slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() }) {
+		if err := moveEntry(entry, filepath.Join(lent, entry.Name()), filepath.Join(i.Path, entry.Name())); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(string(d))
 }
 
 // Reclaim takes back the lent files of a job that has ended, and returns their size. It returns fs.ErrNotExist if there

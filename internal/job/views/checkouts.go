@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/codepr/narwhal/internal/job/keptcheckout"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
@@ -21,9 +20,6 @@ const (
 	checkoutDir    = "checkout"
 	checkoutOrigin = "checkout-origin"
 )
-
-// checkoutPause is how long no checkout is lent after one could not be mounted.
-const checkoutPause = time.Hour
 
 // origin says where a job's checkout is kept.
 type origin struct {
@@ -46,10 +42,8 @@ func (s *Store) TakeCheckout(job Job) (keptcheckout.Dir, error) {
 		return "", err
 	}
 
-	// An attempt ends if its checkout cannot be mounted. That must not happen to a job twice, or to many jobs.
-	failed := s.failedMount.Load()
-	mayFail := job.Ref.N > 1 || s.Failure() != nil || failed != nil && time.Since(*failed) < checkoutPause
-	if job.Workspace == "" || mayFail {
+	// A restart of narwhal during the mount ends an attempt with a lent checkout. That must not happen to a job twice.
+	if job.Workspace == "" || job.Ref.N > 1 || s.Failure() != nil {
 		return "", nil
 	}
 
@@ -89,8 +83,9 @@ func (s *Store) LendCheckout(ctx context.Context, job Job) (lent bool, err error
 	return true, channel.WriteJSON(filepath.Join(job.Dir, JobDir), checkoutOrigin, o)
 }
 
-// keepCheckout stores the lent checkout of a job that has ended.
-func (s *Store) keepCheckout(job Job) error {
+// KeepCheckout stores the lent checkout of a job that has ended, if it has one.
+func (s *Store) KeepCheckout(attemptDir string) error {
+	job := Job{Dir: attemptDir}
 	o, err := channel.ReadJSON[origin](filepath.Join(job.Dir, JobDir), checkoutOrigin)
 	if err == nil {
 		o.Record.DiskBytes, err = job.checkout().Reclaim()

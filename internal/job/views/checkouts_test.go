@@ -50,7 +50,7 @@ func TestJobsDoNotChangeKeptCheckout(t *testing.T) {
 		if wasKept := n.checkOut(job); wasKept != (i > 0) {
 			t.Errorf("job %d got kept files: %t", i, wasKept)
 		}
-		n.runIn(job, jobSpec{Before: script})
+		n.runIn(job, jobSpec{Before: script, HasCheckout: true})
 		must(t, n.Release(t.Context(), job.Dir))
 	}
 
@@ -83,22 +83,27 @@ func TestCheckoutIsTakenOnlyIfValid(t *testing.T) {
 	}
 }
 
-// The job cannot run without its files, so its next attempt and other jobs must get them in the workspace.
-func TestCheckoutIsNotLentAfterFailure(t *testing.T) {
+func TestCheckoutWithoutOverlay(t *testing.T) {
+	n := newNode(t)
+	n.keepJobs = true
+	job := n.firstAttempt("protected")
+	n.checkOut(job)
+	n.runIn(job, jobSpec{
+		Setup: "rm lib; mkdir lib; ln -s /usr/lib/* lib; ln -sf /usr lib/ld-linux.so.2", HasCheckout: true,
+		Before: "test -z \"$(grep " + overlaySource + " /proc/mounts)\"; grep 1 top; grep 1 dir/file; echo 2 >dir/file",
+	})
+
+	must(t, n.Release(t.Context(), job.Dir))
+	if list := n.List(); len(list) > 0 {
+		t.Errorf("the store has kept files that a job could change: %v", list)
+	}
+}
+
+func TestRetryGetsNoKeptCheckout(t *testing.T) {
 	n := newNode(t)
 	job := n.firstAttempt("protected")
-	retry := job
-	retry.Ref.N = 2
-	if kept, err := n.TakeCheckout(retry); kept != "" || err != nil {
+	job.Ref.N = 2
+	if kept, err := n.TakeCheckout(job); kept != "" || err != nil {
 		t.Errorf("a second attempt got the directory %q; error %v", kept, err)
-	}
-
-	n.checkOut(job)
-	n.pids.Store(job.Ref, -1)
-	if err := n.Mount(t.Context(), job); err == nil {
-		t.Fatal("the overlay was mounted without a container")
-	}
-	if kept, err := n.TakeCheckout(n.firstAttempt("protected")); kept != "" || err != nil {
-		t.Errorf("after a failure, a job got the directory %q; error %v", kept, err)
 	}
 }

@@ -30,16 +30,17 @@ const (
 
 // jobSpec describes what a job does: Before, the restores, and then each script of After.
 type jobSpec struct {
-	Dir      string
-	UID      int
-	Unpacks  bool // it asks for no view
-	Client   bool
-	Archives []string // names
-	Paths    []string
-	Setup    string // root runs it in the new root file system
-	Before   string
-	Between  string // it runs after each restore but the last
-	After    []string
+	Dir         string
+	UID         int
+	Unpacks     bool // it asks for no view
+	Client      bool
+	HasCheckout bool
+	Archives    []string // names
+	Paths       []string
+	Setup       string // root runs it in the new root file system
+	Before      string
+	Between     string // it runs after each restore but the last
+	After       []string
 }
 
 type jobResult struct {
@@ -115,7 +116,7 @@ func runJob(in io.Reader, out io.Writer) error {
 
 	var offer *Offer
 	if !spec.Unpacks {
-		offer = &Offer{}
+		offer = &Offer{Checkout: spec.HasCheckout}
 	}
 	restorer, err := NewRestorer(context.Background(), &channel.Client{In: jobIn, Out: jobOut}, offer)
 	if err != nil {

@@ -36,7 +36,12 @@ const (
 
 // overlayOptions lets a job rename directories of the trees, and change the attributes of files without copying their
 // contents. With "volatile", unmounting does not sync the whole disk; a job does not survive a crash of its host anyway.
-const overlayOptions = "redirect_dir=on,metacopy=on,index=off,xino=auto,volatile"
+// With "xino", all files have one device and constant inode numbers, which tar and du rely on.
+const overlayOptions = "redirect_dir=on,metacopy=on,index=off,xino=on,volatile"
+
+// loaders32 has the dynamic loaders of 32-bit programs. Older ones cannot read the large inode numbers that "xino" gives the
+// image's files.
+var loaders32 = []string{"lib/ld-linux.so.2", "lib/ld-linux.so.3", "lib/ld-linux-armhf.so.3"}
 
 // overlaySource is the name of the overlays in the table of mounts.
 const overlaySource = "narwhal-view"
@@ -89,7 +94,7 @@ func mountView(dataDir string, r mountRequest) error {
 		return mount()
 	}
 
-	if err := createLayers(dir, r.PID); err != nil {
+	if err := prepareRoot(dir, r.PID); err != nil {
 		return err
 	}
 	if r.Workspace == "" {
@@ -129,13 +134,30 @@ func keptMounts(r mountRequest) (paths []string, err error) {
 	return paths, nil
 }
 
-// createLayers creates the directories of a new overlay. The upper one gives the new root its owner and mode.
-func createLayers(dir string, pid int) error {
-	var root syscall.Stat_t
-	if err := syscall.Stat("/proc/"+strconv.Itoa(pid)+"/root", &root); err != nil {
-		return fmt.Errorf("read the container's root: %w", err)
+// prepareRoot checks that a container's root may be replaced, and calls createLayers.
+func prepareRoot(dir string, pid int) error {
+	root, err := os.Open("/proc/" + strconv.Itoa(pid) + "/root")
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	for _, loader := range loaders32 {
+		how := &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT}
+		if fd, err := unix.Openat2(int(root.Fd()), loader, how); err == nil {
+			return errors.Join(errors.New("the image runs 32-bit programs"), unix.Close(fd))
+		}
 	}
 
+	var stat syscall.Stat_t
+	if err := syscall.Fstat(int(root.Fd()), &stat); err != nil {
+		return fmt.Errorf("read the container's root: %w", err)
+	}
+	return createLayers(dir, &stat)
+}
+
+// createLayers creates the directories of a new overlay. The upper one gives the new root its owner and mode.
+func createLayers(dir string, root *syscall.Stat_t) error {
 	upper := filepath.Join(dir, upperDir)
 	parent := filepath.Join(upper, filepath.Dir(Workspace))
 	return errors.Join(os.Mkdir(filepath.Join(dir, workDir), 0o700), os.MkdirAll(parent, 0o755), os.Chmod(parent, 0o755),

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 )
 
 // MayOpen reports whether Allow has let a job open a tree.
@@ -21,18 +20,24 @@ func (job Job) MayOpen() bool {
 
 func (job Job) overlayDir() string { return filepath.Join(job.Dir, JobDir, overlayDir) }
 
-// Mount gives a job's container an overlay with the trees of its scopes, and sends the descriptor to the supervisor.
-func (s *Store) Mount(ctx context.Context, job Job) error {
-	// It fails if the job has asked before.
+// Mount gives a job's container an overlay with the trees of its scopes, and sends the descriptor to the supervisor. If that
+// fails and the job can run without it, Mount returns the reason as refusal.
+func (s *Store) Mount(ctx context.Context, job Job) (refusal string, err error) {
+	// It fails if the job has asked before, so no step has run in the workspace.
 	if err := errors.Join(os.MkdirAll(filepath.Dir(job.overlayDir()), 0o700), os.Mkdir(job.overlayDir(), 0o700)); err != nil {
-		return err
+		return "", err
 	}
 
-	err := s.mount(ctx, job, socketPath)
-	if err != nil && ctx.Err() == nil && job.HasCheckout() {
-		s.failedMount.Store(new(time.Now()))
+	err = s.mount(ctx, job, socketPath)
+	if err == nil || ctx.Err() != nil { // the mounter may still be working
+		return "", err
 	}
-	return err
+	if job.HasCheckout() {
+		if errFiles := job.checkout().GiveUp(); errFiles != nil {
+			return "", errors.Join(err, errFiles)
+		}
+	}
+	return err.Error(), nil
 }
 
 // Remount mounts a job's overlay again, if it had one, after its container has been restarted.
@@ -86,8 +91,7 @@ func (s *Store) mount(ctx context.Context, job Job, socket string) (err error) {
 
 // Release keeps the checkout of a job that has ended, and deletes its overlay if the node could not.
 func (s *Store) Release(ctx context.Context, attemptDir string) error {
-	job := Job{Dir: attemptDir}
-	return errors.Join(s.keepCheckout(job), s.removeOverlay(ctx, job))
+	return errors.Join(s.KeepCheckout(attemptDir), s.removeOverlay(ctx, Job{Dir: attemptDir}))
 }
 
 func (s *Store) removeOverlay(ctx context.Context, job Job) error {

@@ -25,6 +25,9 @@ import (
 // ErrNotOffered is returned if an archive is too small for a view, or if the job can have none for its paths.
 var ErrNotOffered = errors.New("the job has no view for it")
 
+// errRefused is returned if the node has mounted nothing, and has left all files in the workspace.
+var errRefused = errors.New("the job has no overlay")
+
 // Restorer restores the caches of one job as views. After any error, the caller unpacks the archive. A nil Restorer returns
 // ErrNotOffered. It is safe for concurrent use.
 type Restorer struct {
@@ -47,7 +50,7 @@ func NewRestorer(ctx context.Context, node *channel.Client, offer *Offer) (*Rest
 
 	r := &Restorer{node: node, placed: make(map[string]bool)}
 	r.overlay, r.failure = mountRoot(ctx, node, offer.Checkout)
-	if r.failure != nil && offer.Checkout {
+	if r.failure != nil && offer.Checkout && !errors.Is(r.failure, errRefused) {
 		return nil, fmt.Errorf("mount the checkout: %w", r.failure)
 	}
 	return r, nil
@@ -202,7 +205,10 @@ func mountRoot(ctx context.Context, node *channel.Client, required bool) (*os.Fi
 	defer func() { _ = conn.Close() }() // nothing is written
 
 	// A node that has exited may have mounted it. Without the socket, it can no longer do so.
-	errNode := node.Mount(ctx, required)
+	response, errNode := node.Mount(ctx, required)
+	if response.Refusal != "" {
+		errNode = fmt.Errorf("%w: %s", errRefused, response.Refusal)
+	}
 	errRemove := os.Remove(socketPath)
 	overlay, err := receiveDescriptor(conn)
 	if err != nil {

@@ -80,8 +80,6 @@ type Store struct {
 	mounter  *mounter
 	closed   bool
 	failure  atomic.Pointer[failedStart]
-
-	failedMount atomic.Pointer[time.Time] // of the last job whose checkout could not be mounted
 }
 
 // NewStore returns the store in a data directory. The caller must close it.

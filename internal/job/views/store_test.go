@@ -200,8 +200,8 @@ func TestDataDirectoryWithoutOverlays(t *testing.T) {
 	if err := n.Check(t.Context()); err == nil || n.Failure() == nil {
 		t.Fatalf("Check returned %v and Failure %v, want errors", err, n.Failure())
 	}
-	if err := n.Mount(t.Context(), n.newJob()); err == nil || n.starts != 1 {
-		t.Errorf("Mount returned %v after %d starts of the mounter, want an error without a second start", err, n.starts)
+	if refusal, err := n.Mount(t.Context(), n.newJob()); refusal == "" || n.starts != 1 {
+		t.Errorf("Mount returned %v after %d starts of the mounter, want a refusal without a second start", err, n.starts)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestRemountSkipsFailedMounts(t *testing.T) {
 	n := newNode(t)
 	job := n.newJob()
 	n.pids.Store(job.Ref, -1)
-	if err := n.Mount(t.Context(), job); err == nil {
+	if refusal, err := n.Mount(t.Context(), job); refusal == "" && err == nil {
 		t.Fatal("the overlay was mounted without a container")
 	}
 

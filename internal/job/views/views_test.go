@@ -123,7 +123,10 @@ func (n *node) serve(ctx context.Context, job Job) {
 
 		var response channel.Response
 		if request.Op == channel.MountView {
-			err = asUser(n.uid, func() error { return n.Mount(ctx, job) })
+			err = asUser(n.uid, func() (err error) {
+				response.Refusal, err = n.Mount(ctx, job)
+				return err
+			})
 		} else {
 			response.Tree, err = n.Open(ctx, job, filepath.Join(in, request.View.File), request.View.Recipe)
 		}

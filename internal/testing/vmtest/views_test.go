@@ -16,7 +16,8 @@ func testViews(t *testing.T, n *node) {
 		check = "grep -x saved $d/sub/file; echo more >>$d/hard; cmp $d/large $d/hard"
 		// mv would copy a directory that it cannot rename, and the file would get another inode.
 		ruin   = "i=$(stat -c %i $d/large); mv $d /tmp/old; test $i = $(stat -c %i /tmp/old/large); rm -r /tmp/old"
-		mounts = "echo mounts $(awk '$1 == \"narwhal-view\" {print $2}' /proc/mounts | sort); "
+		mounts = "touch /tmp/new; test $(stat -c %d . /tmp /tmp/new /bin/sh | uniq | wc -l) = 1 && " +
+			"echo mounts $(awk '$1 == \"narwhal-view\" {print $2}' /proc/mounts | sort); "
 	)
 	start := func(script string) build {
 		return n.start(t, cache+fmt.Sprintf("steps: [{command: %q}]", script))

@@ -53,11 +53,22 @@ func (c *stepCheckout) fetchFromPacks(ctx context.Context) error {
 	return c.withCommitRef(ctx, []string{"fetch", "--quiet", "--no-tags", "--no-recurse-submodules", ".", c.refspecs()[0]})
 }
 
-// hasCurrentIndex reports whether the staged index will be right for all files below the top level, after they have been moved.
-func (c *stepCheckout) hasCurrentIndex() bool {
+// mayAdoptFiles reports whether the staged index will be right for all files below the top level after they have been moved,
+// and whether git checkout has nothing else to do.
+func (c *stepCheckout) mayAdoptFiles(ctx context.Context) bool {
 	var from, to unix.Stat_t
 	isRenamed := unix.Stat(c.stagedDir, &from) == nil && unix.Stat(c.dir, &to) == nil && from.Dev == to.Dev
-	return c.mounted && isRenamed && !c.reused && !c.lfs && !c.submodules && len(c.sparse) == 0
+	isPlain := !c.reused && !c.lfs && !c.submodules && len(c.sparse) == 0
+	if !c.mounted || !isRenamed || !isPlain {
+		return false
+	}
+
+	hook, err := c.git(ctx, "rev-parse", "--git-path", "hooks/post-checkout")
+	if !filepath.IsAbs(hook) {
+		hook = filepath.Join(c.dir, hook)
+	}
+	// A relative core.hooksPath can name a directory of the commit.
+	return err == nil && !isFile(hook) && !isFile(strings.Replace(hook, c.dir, c.stagedDir, 1))
 }
 
 // adoptFiles has the result of checkOutFiles, but does not examine each file. It returns keptcheckout.ErrUnsuitable, and

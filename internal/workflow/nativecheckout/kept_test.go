@@ -16,8 +16,12 @@ func TestLargeCheckout(t *testing.T) {
 	large := fmt.Sprintf(`mkdir many; cd many; seq %d | xargs touch; seq 100 | xargs -I{} sh -c 'echo {} >{}'; cd ..
 		git add many; commit large; git tag -fam v3 v3`, keptcheckout.MinFiles)
 
-	for _, c := range []struct{ event, inputs string }{
-		{"push", ""}, {"tag", "path=sub"}, {"push", "ref=main"}, {"push", "fetch-depth=0"}, {"push", "sparse-checkout=b"},
+	const hook = `mkdir ~/hooks; printf '#!/bin/sh\ntouch .git/hooked' >~/hooks/post-checkout; chmod +x ~/hooks/*
+		git config --global core.hooksPath ~/hooks`
+
+	for _, c := range []struct{ event, before, inputs string }{
+		{"push", "", ""}, {"tag", "", "path=sub"}, {"push", "", "ref=main"}, {"push", "", "fetch-depth=0"},
+		{"push", "", "sparse-checkout=b"}, {"push", hook, ""},
 	} {
 		result := func(isKept bool) []string {
 			j := newJob(t)
@@ -32,7 +36,7 @@ func TestLargeCheckout(t *testing.T) {
 			if isKept && j.kept.IsEmpty() {
 				t.Fatal("the checkout cannot be kept")
 			}
-			j.sh(j.Job.Checkout, "sleep 1") // git compares times in seconds, and the move changes some
+			j.sh(j.Job.Checkout, "sleep 1; "+c.before) // git compares times in seconds, and the move changes some
 
 			step := j.run(c.inputs)
 			dir := filepath.Join(j.workspace, j.with(c.inputs).Get("path").String())

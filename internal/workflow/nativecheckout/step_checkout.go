@@ -165,7 +165,7 @@ const noGC = "[gc]\n\tauto = 0\n"
 
 // checkOutFiles updates HEAD, the index and the files.
 func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
-	if c.staged != nil && c.hasCurrentIndex() {
+	if c.staged != nil && c.mayAdoptFiles(ctx) {
 		if err := c.adoptFiles(ctx, t); !errors.Is(err, keptcheckout.ErrUnsuitable) {
 			return err
 		}

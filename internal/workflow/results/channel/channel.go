@@ -110,6 +110,8 @@ type Response struct {
 	Indexes []Index     `json:"indexes,omitempty"` // the most specific one first
 	API     APIResponse `json:"api,omitzero"`
 	Tree    Tree        `json:"tree,omitzero"`
+	// Refusal is the reason why MountView has mounted nothing. The workspace then has all of its files.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // Index is a staged index of the build cache.

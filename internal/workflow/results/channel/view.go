@@ -5,13 +5,11 @@ package channel
 import "context"
 
 // Mount asks for the job's overlay. With wait, it waits for a node that is down.
-func (c *Client) Mount(ctx context.Context, wait bool) (err error) {
+func (c *Client) Mount(ctx context.Context, wait bool) (Response, error) {
 	if wait {
-		_, err = c.call(ctx, Request{Op: MountView}, 0)
-	} else {
-		_, err = c.Lookup(ctx, Request{Op: MountView})
+		return c.call(ctx, Request{Op: MountView}, 0)
 	}
-	return err
+	return c.Lookup(ctx, Request{Op: MountView})
 }
 
 // ViewRequest is the argument of OpenTree.

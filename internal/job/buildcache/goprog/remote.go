@@ -58,17 +58,21 @@ func (r *remote) do(ctx context.Context, method string, action []byte, body io.R
 		r.failed.Store(true)
 		return nil
 	}
+
+	response.Body = reusingBody{response.Body}
 	if response.StatusCode/100 != 2 {
-		finish(response.Body)
+		response.Body.Close()
 		return nil
 	}
 	return response
 }
 
-// finish closes a body. It reads a short rest first, so that the connection can be reused.
-func finish(body io.ReadCloser) {
-	_, _ = io.CopyN(io.Discard, body, chunkSize) // after an error, the connection is closed
-	body.Close()
+// reusingBody reads a short rest before it is closed, so that the connection can be reused.
+type reusingBody struct{ io.ReadCloser }
+
+func (b reusingBody) Close() error {
+	_, _ = io.CopyN(io.Discard, b.ReadCloser, chunkSize) // after an error, the connection is closed
+	return b.ReadCloser.Close()
 }
 
 // download adds an entry to dir, and reports whether that has worked.
@@ -77,7 +81,7 @@ func (r *remote) download(ctx context.Context, action []byte, dir directory) boo
 	if response == nil {
 		return false
 	}
-	defer finish(response.Body)
+	defer response.Body.Close()
 
 	header := make([]byte, buildcache.GoHeaderSize)
 	if _, err := io.ReadFull(response.Body, header); err != nil {
@@ -104,6 +108,6 @@ func (r *remote) upload(ctx context.Context, put request, f *os.File) {
 	}
 	entry := io.MultiReader(bytes.NewReader(put.OutputID), bytes.NewReader(o[:]), f)
 	if response := r.do(ctx, http.MethodPut, put.ActionID, entry, buildcache.GoHeaderSize+put.BodySize); response != nil {
-		finish(response.Body)
+		response.Body.Close()
 	}
 }

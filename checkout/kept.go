@@ -59,6 +59,7 @@ func (w *workspace) createWithKept(ctx context.Context, kept keptcheckout.Dir) e
 
 // updateKept moves the kept files into the workspace, and changes them to those of a new checkout.
 func (w *workspace) updateKept(ctx context.Context, kept keptcheckout.Dir) (*keptcheckout.Index, error) {
+	began := time.Now()
 	old, err := kept.Restore(w.dir)
 	if err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func (w *workspace) updateKept(ctx context.Context, kept keptcheckout.Dir) (*kep
 	if err != nil {
 		return nil, err
 	}
-	return index, index.Renew()
+	return index, index.Renew(began)
 }
 
 // switchFrom changes the files and the index of the commit old to those of the workspace's commit.

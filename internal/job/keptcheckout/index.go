@@ -16,6 +16,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -107,14 +108,16 @@ func (x *Index) diskBytes() (total int64) {
 	return total + int64(len(x.data))
 }
 
-// Renew gives all files and directories the current time, and writes the index.
-func (x *Index) Renew() error {
+// Renew gives all files and directories the time at which the checkout began, and writes the index. A later time would
+// often be in the same second as the index, and git would then read every file to look for changes.
+func (x *Index) Renew(began time.Time) error {
 	const batch = 2000
+	times := slices.Repeat([]unix.Timespec{unix.NsecToTimespec(began.UnixNano())}, 2)
 
 	var renewing errgroup.Group
 	renewing.SetLimit(min(runtime.GOMAXPROCS(0), 8))
 	for entries := range slices.Chunk(x.entries, batch) {
-		renewing.Go(func() error { return x.update(entries, true) })
+		renewing.Go(func() error { return x.update(entries, times) })
 	}
 	if err := renewing.Wait(); err != nil {
 		return err
@@ -124,7 +127,7 @@ func (x *Index) Renew() error {
 	for _, e := range x.entries {
 		for dir := path.Dir(e.name); !renewed[dir]; dir = path.Dir(dir) {
 			renewed[dir] = true
-			if err := touch(unix.AT_FDCWD, filepath.Join(x.checkout, dir)); err != nil {
+			if err := touch(unix.AT_FDCWD, filepath.Join(x.checkout, dir), times); err != nil {
 				return err
 			}
 		}
@@ -136,14 +139,14 @@ func (x *Index) Renew() error {
 func (x *Index) MovedTo(checkout string) error {
 	x.checkout = checkout
 	files := slices.DeleteFunc(slices.Clone(x.entries), func(e entry) bool { return strings.Contains(e.name, "/") })
-	if err := x.update(files, false); err != nil {
+	if err := x.update(files, nil); err != nil {
 		return err
 	}
 	return x.write()
 }
 
-// update copies the attributes of files into their entries.
-func (x *Index) update(entries []entry, renew bool) error {
+// update copies the attributes of files into their entries. It first sets their times, unless times is nil.
+func (x *Index) update(entries []entry, times []unix.Timespec) error {
 	root, err := os.Open(x.checkout)
 	if err != nil {
 		return err
@@ -152,8 +155,8 @@ func (x *Index) update(entries []entry, renew bool) error {
 	fd := int(root.Fd())
 
 	for _, e := range entries {
-		if renew {
-			if err := touch(fd, e.name); err != nil {
+		if times != nil {
+			if err := touch(fd, e.name, times); err != nil {
 				return err
 			}
 		}
@@ -175,8 +178,8 @@ func (x *Index) update(entries []entry, renew bool) error {
 	return nil
 }
 
-func touch(dir int, name string) error {
-	if err := unix.UtimesNanoAt(dir, name, nil, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+func touch(dir int, name string, times []unix.Timespec) error {
+	if err := unix.UtimesNanoAt(dir, name, times, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return fmt.Errorf("set the time of %s: %w", name, err)
 	}
 	return nil

@@ -21,7 +21,7 @@ func Write(w io.Writer, limits Limits, fill func(add func(Entry, io.Reader) erro
 
 // writeEntries is like Write, but omits endFrame.
 func writeEntries(w io.Writer, limits Limits, fill func(add func(Entry, io.Reader) error) error) error {
-	z, err := newFrameWriter(w, zstd.WithEncoderConcurrency(1))
+	z, err := newFrameWriter(w, zstd.WithEncoderConcurrency(2)) // compresses while the caller reads
 	if err != nil {
 		return err
 	}
@@ -41,6 +41,7 @@ func writeEntries(w io.Writer, limits Limits, fill func(add func(Entry, io.Reade
 		return err
 	})
 	if err != nil {
+		_ = z.Close() // waits until the encoder no longer writes to w
 		return err
 	}
 	return errors.Join(tw.Flush(), z.Close())

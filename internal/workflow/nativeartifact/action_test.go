@@ -211,6 +211,21 @@ func TestTooLargeUploadLeavesNothing(t *testing.T) {
 	}
 }
 
+func TestUploadOfManyFilesIsWholeOrAbsent(t *testing.T) {
+	j := newJob(t, results.Config{})
+	j.shell(j.root, "mkdir work/many; cd work/many; for i in $(seq 200); do seq $((i % 50 * 1000)) >$i; done")
+
+	uploaded := j.runNative(j.step(version(8).upload, "name=many; path=many"))
+	if !uploaded || !j.runNative(j.step(version(8).download, "name=many; path=out")) {
+		t.Fatal("a step needs the action")
+	}
+	j.shell(j.root, "diff -r work/many work/out; rm work/many/150; mkfifo work/many/150")
+
+	if j.runNative(j.step(version(8).upload, "name=partial; path=many")) || j.server.HasArtifact("partial") {
+		t.Error("an upload with a file that cannot be read was stored")
+	}
+}
+
 func TestParallelUploadDoesNotReplaceArtifact(t *testing.T) {
 	var j *job
 	var started, otherHandled bool

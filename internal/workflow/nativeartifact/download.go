@@ -115,9 +115,6 @@ func selectByID(all []channel.Artifact, list string) ([]channel.Artifact, error)
 	return all, nil
 }
 
-// smallFileSize is the size up to which files are written in parallel.
-const smallFileSize = 256 << 10
-
 // extract writes the files of an artifact below dir, and returns their number. As with the action, they get neither
 // their modes nor their times, and an existing file keeps its mode and its links.
 func (c *call) extract(ctx context.Context, a channel.Artifact, dir string) (files int, err error) {

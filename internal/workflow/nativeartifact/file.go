@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// smallFileSize is the size up to which files are read or written in parallel.
+const smallFileSize = 256 << 10
+
 // isPlainName reports whether the actions accept a path in an artifact, and do not change it.
 func isPlainName(path string) bool {
 	return utf8.ValidString(path) && !strings.ContainsAny(path, "\":<>|*?\r\n\\") && !strings.Contains(path+"/", "../")

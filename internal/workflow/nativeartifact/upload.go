@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow/glob"
 	"github.com/codepr/narwhal/internal/workflow/results"
@@ -47,7 +44,7 @@ func (c *call) upload(ctx context.Context) error {
 			return err
 		}
 	}
-	id, digest, err := c.server.SaveArtifact(a, func(add func(archive.Entry, io.Reader) error) error {
+	id, digest, err := c.server.SaveArtifact(a, func(add addEntry) error {
 		return addFiles(ctx, root, files, add)
 	})
 	if err != nil {
@@ -124,30 +121,4 @@ func commonAncestor(paths []string) string {
 		}
 	}
 	return ancestor
-}
-
-func addFiles(ctx context.Context, root string, files []string, add func(archive.Entry, io.Reader) error) error {
-	for _, path := range files {
-		name, _ := glob.Within(root, path)
-		if !isPlainName(name) || ctx.Err() != nil {
-			return errNeedsAction
-		}
-		if err := addFile(ctx, path, name, add); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// addFile fails if the file's size changes while it is read.
-func addFile(ctx context.Context, path, name string, add func(archive.Entry, io.Reader) error) error {
-	f, info, err := openRegular(path, os.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // ends the reading of a large file
-
-	e := archive.Entry{Path: name, Size: info.Size(), Mode: results.FileMode(info.Mode()), ModTime: info.ModTime()}
-	return add(e, f)
 }

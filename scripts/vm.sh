@@ -55,7 +55,7 @@ start() {
     -drive "file=$dir/disk.qcow2,if=virtio,cache=unsafe" -device virtio-rng-pci \
     -nic "user,model=virtio-net-pci,restrict=on,hostfwd=tcp:127.0.0.1:$port-10.0.2.15:22"
   until guest systemctl is-active --quiet docker 2>/dev/null; do
-    if ! runs || [ "$SECONDS" -ge 900 ]; then
+    if ! runs || grep -qs 'Kernel panic' "$dir/console.log" || [ "$SECONDS" -ge 900 ]; then
       tail -n 15 "$dir/console.log" >&2
       die "the guest did not boot"
     fi

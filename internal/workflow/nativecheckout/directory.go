@@ -82,7 +82,7 @@ func (c *stepCheckout) resetRepository(ctx context.Context) error {
 	return c.gitAll(ctx, commands...)
 }
 
-// removeTrackedFiles deletes the files of an earlier checkout, and those of its submodules if this one has any.
+// removeTrackedFiles deletes the files that the index lists, and those of the submodules if the step has any.
 func (c *stepCheckout) removeTrackedFiles(ctx context.Context) error {
 	emptyTree, err := c.git(ctx, "hash-object", "-t", "tree", os.DevNull)
 	var dirs string
@@ -96,7 +96,7 @@ func (c *stepCheckout) removeTrackedFiles(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("remove the files of the earlier checkout: %w", err)
+		return fmt.Errorf("remove the tracked files: %w", err)
 	}
 	return nil
 }

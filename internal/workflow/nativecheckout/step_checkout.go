@@ -165,7 +165,8 @@ const noGC = "[gc]\n\tauto = 0\n"
 
 // checkOutFiles updates HEAD, the index and the files.
 func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
-	if c.staged != nil && c.mayAdoptFiles(ctx) {
+	converts := c.staged != nil && c.convertsFiles(ctx)
+	if c.staged != nil && !converts && c.mayAdoptFiles(ctx) {
 		if err := c.adoptFiles(ctx, t); !errors.Is(err, keptcheckout.ErrUnsuitable) {
 			return err
 		}
@@ -183,11 +184,17 @@ func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
 		}
 		if err != nil { // git would replace the node's LFS files with their pointers
 			args = args[:2]
+			converts = false
 		}
 	}
 
 	if moves {
 		if err := c.moveFiles(ctx); err != nil {
+			return err
+		}
+	}
+	if moves && converts { // the job's git writes them again
+		if err := c.removeTrackedFiles(ctx); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,40 @@
+package nativecheckout
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/internal/testing/needs"
+)
+
+func TestFilesFollowTheConfigurationOfTheJob(t *testing.T) {
+	needs.Packages(t, "git-lfs")
+	const (
+		crlf       = "git config --global core.autocrlf true"
+		attributes = "mkdir -p ~/.config/git; echo 'one eol=crlf' >~/.config/git/attributes"
+		filter     = "git config --global filter.upper.smudge 'tr a-z A-Z'; git config --global filter.upper.clean 'tr A-Z a-z'"
+		oneAsHex   = "od -An -tx1 a/one"
+	)
+
+	for name, c := range map[string]struct{ setup, inputs, script, want string }{
+		"neutral":    {"git config --global core.autocrlf input", "", oneAsHex, "6f 6e 65 0a"},
+		"crlf":       {crlf, "", oneAsHex, "6f 6e 65 0d 0a"},
+		"attributes": {attributes, "", oneAsHex, "6f 6e 65 0d 0a"},
+		"filter":     {filter, "", "cat three", "THREE"},
+		"links":      {"git config --global core.symlinks false", "", "find link -type f", "link"},
+		"submodules": {crlf, "submodules=recursive", "cat a/one lib/lib-one lib/inner/inner | tr '\r' ^", "one^ lib-one^ inner^"},
+		"lfs":        {crlf, "lfs=true", "cat a/one x.bin | tr '\r' ^", "one^ " + lfsContent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := newJob(t)
+			j.onRemote(submoduleHistory + "ln -s three link; echo 'three filter=upper' >>.gitattributes; git add link .gitattributes; commit more")
+			j.setEvent("push")
+			j.stage(c.inputs)
+			j.sh(j.workspace, c.setup)
+
+			j.run(c.inputs)
+			j.want(c.script, c.want)
+			j.want("git status --porcelain", "")
+		})
+	}
+}

@@ -55,6 +55,10 @@ func (t Task) ViewJob() views.Job {
 	job.Trust = namespaceScope(t)
 	job.Objects = t.ObjectsDir
 	job.DiskBytes = t.Work.Spec.Resources.Disk
+
+	asRunner := t.Work.Spec.Workflow != nil && t.Work.Spec.Workflow.AsRunner
+	job.HasUser = asRunner || !rootOnly(t, nil)
+
 	if isShared := hasStepContainers(t) || t.Work.Spec.HasHostAccess() || hasPrivateEngine(t); !isShared {
 		job.Workspace = t.Workspace
 	}
@@ -107,7 +111,7 @@ func (d *Docker) offerViews(ctx context.Context, s *attemptSetup, chown bool) (_
 	}
 
 	var offer views.Offer
-	if asRunner := job.Workflow != nil && job.Workflow.AsRunner; !chown && !asRunner { // changing owners is slow in a view
+	if !chown && !t.ViewJob().HasUser { // changing owners is slow in a view
 		if offer.Checkout, err = d.views.LendCheckout(ctx, t.ViewJob()); err != nil {
 			return nil, err
 		}

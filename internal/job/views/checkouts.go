@@ -43,7 +43,8 @@ func (s *Store) TakeCheckout(job Job) (keptcheckout.Dir, error) {
 	}
 
 	// A restart of narwhal during the mount ends an attempt with a lent checkout. That must not happen to a job twice.
-	if job.Workspace == "" || job.Ref.N > 1 || s.Failure() != nil {
+	isRetry := job.Ref.N > 1
+	if isRetry || job.Workspace == "" || job.HasUser || s.Failure() != nil {
 		return "", nil
 	}
 

@@ -99,6 +99,23 @@ func TestCheckoutWithoutOverlay(t *testing.T) {
 	}
 }
 
+func TestJobWithUserLeavesTheKeptCheckout(t *testing.T) {
+	n := newNode(t)
+	first := n.firstAttempt("protected")
+	n.checkOut(first)
+	must(t, n.Release(t.Context(), first.Dir))
+
+	withUser := n.firstAttempt("protected")
+	withUser.HasUser = true
+	if kept, err := n.TakeCheckout(withUser); kept != "" || err != nil {
+		t.Errorf("a job that can have no view got the directory %q; error %v", kept, err)
+	}
+
+	if !n.checkOut(n.firstAttempt("protected")) {
+		t.Error("the next job of root has no kept checkout")
+	}
+}
+
 func TestRetryGetsNoKeptCheckout(t *testing.T) {
 	n := newNode(t)
 	job := n.firstAttempt("protected")

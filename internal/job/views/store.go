@@ -65,6 +65,7 @@ type Job struct {
 	Objects   string   // the directory of its repository's objects; kept checkouts are deleted with it
 	Scopes    []string // of the caches that it may read
 	DiskBytes int64    // its limit, or 0
+	HasUser   bool     // its pipeline names a user other than root, who must own its checkout
 }
 
 // Store has the trees of a node. It starts the mounter when a job first needs it. It is safe for concurrent use.

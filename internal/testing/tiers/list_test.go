@@ -144,6 +144,7 @@ func TestBatchesShareOneProcessAndStartLongestFirst(t *testing.T) {
 
 func TestClustersOfTheFullTierRunAlone(t *testing.T) {
 	node, other := test{testID: testID{nodePackage, "A"}}, test{testID: testID{"./fsm", "B"}}
+	model := test{testID: testID{modelPackage, "C"}}
 	for _, c := range []struct {
 		mode  string
 		tests []test
@@ -151,6 +152,7 @@ func TestClustersOfTheFullTierRunAlone(t *testing.T) {
 	}{
 		{"gate", []test{node, other}, [][]test{{node, other}}},
 		{"full", []test{node, other}, [][]test{{other}, {node}}},
+		{"full", []test{model, node, other}, [][]test{{other}, {model}, {node}}},
 		{"one", []test{node}, [][]test{{node}}},
 	} {
 		if got := inTurns(request{mode: c.mode}, c.tests); !slices.EqualFunc(got, c.want, slices.Equal) {

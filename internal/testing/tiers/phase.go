@@ -23,6 +23,7 @@ import (
 const (
 	layoutPackage = "./" // its tests only read the source
 	e2ePackage    = "./e2e"
+	modelPackage  = "./internal/testing/sim/outcomes"
 	nodePackage   = "./internal/node"
 	simPackage    = "./internal/testing/sim"
 	compatPackage = "./internal/testing/compat"
@@ -124,18 +125,26 @@ func (p phase) run(ctx context.Context, req request, tests []test) error {
 	return nil
 }
 
-// inTurns splits tests into groups that run one after the other. Outside the gate, nodePackage runs several clusters
-// at once for minutes. Beside other packages, they get so little CPU time that they lose their leaders.
+// inTurns splits tests into groups that run one after the other. Outside the gate, two packages have their own turn.
+// modelPackage uses all cores for minutes with the race detector, so it and other packages would reach their time limit.
+// nodePackage runs several clusters at once, which lose their leaders if they get too little CPU time.
 func inTurns(req request, tests []test) [][]test {
-	var others, clusters []test
+	if req.mode == "gate" {
+		return [][]test{tests}
+	}
+
+	var others, models, clusters []test
 	for _, t := range tests {
-		if t.pkg == nodePackage && req.mode != "gate" {
+		switch t.pkg {
+		case modelPackage:
+			models = append(models, t)
+		case nodePackage:
 			clusters = append(clusters, t)
-		} else {
+		default:
 			others = append(others, t)
 		}
 	}
-	return slices.DeleteFunc([][]test{others, clusters}, func(group []test) bool { return len(group) == 0 })
+	return slices.DeleteFunc([][]test{others, models, clusters}, func(group []test) bool { return len(group) == 0 })
 }
 
 // goTest returns the command that runs the selected tests of all packages.

@@ -164,7 +164,11 @@ func (s *workflowSuite) testToolCache(_ *testing.T, r workflowRepo) {
 func (s *workflowSuite) restartDuring(t *testing.T, j api.Job, text string) (release func()) {
 	t.Helper()
 	n := nodeByID(t, s.tc, j.Node)
-	touch := func(name string) { must(t, os.WriteFile(filepath.Join(workspace(n, j), "_temp", name), nil, 0o644)) }
+
+	// The host does not see the workspace of a job with views.
+	container := dockerCLI(t, "ps", "--quiet", "--filter", fmt.Sprintf("name=^narwhal-%s-%s-1-[0-9a-f]+-[0-9a-f]+$", n.ID, j.ID))
+	touch := func(name string) { dockerCLI(t, "exec", container, "touch", "/narwhal/src/_temp/"+name) }
+
 	must(t, n.Kill())
 	defer s.restart(t, n) // also after a failure, because the next subtest needs the node
 	touch("first")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -15,7 +16,7 @@ import (
 // TestWorkersInDocker runs the jobs of workers in containers. The workers must leave nothing in the engine.
 func TestWorkersInDocker(t *testing.T) {
 	t.Parallel()
-	needs.Docker(t, "node", "toolchain")
+	needs.Docker(t, "debian", "node", "toolchain")
 	tc, e := dockerCluster(t, planOnly(3))
 	for _, image := range []string{nodeJSImage, goImage} {
 		if _, err := e.api.ImageInspect(t.Context(), image); err != nil {
@@ -31,6 +32,7 @@ func TestWorkersInDocker(t *testing.T) {
 		},
 		"requeue":    func(t *testing.T, r workflowRepo) { s.testRequeue(t, r, e) },
 		"revocation": func(t *testing.T, r workflowRepo) { s.testRevocation(t, r, e) },
+		"views":      s.testViews,
 	})
 }
 
@@ -67,6 +69,33 @@ func (s workerSuite) testBuildCache(_ *testing.T, r workflowRepo) {
 			"steps: [{command: '"+compileLibrary+"'}]\n", fsm.Passed)
 		r.wantLines(b, "build", "compiled: ["+run.compiled+"]")
 	}
+}
+
+// testViews lets a fork change a mounted cache and save it under the same key. Main must not see the change.
+func (s workerSuite) testViews(t *testing.T, r workflowRepo) {
+	const dirs = "~/.cache/tool node_modules"
+	for _, trust := range []fsm.TrustLevel{fsm.TrustProtected, fsm.TrustFork} {
+		token := workerToken(t, s.tc, api.NewWorkerToken{Repos: []string{r.path}, Trust: []fsm.TrustLevel{trust}})
+		startWorker(t, s.tc, token.Secret)
+	}
+	r.set("runs-on", "ubuntu-* image="+debianImage+" cpu=1 memory=512Mi")
+	r.set("build-forks", "true")
+
+	saved := r.saveWithTar(dirs)
+	restore := tarCache(dirs, "") + viewStep("run", "show "+dirs+"; mounts")
+
+	outsider := s.CreateUser(t, "outsider")
+	s.Grant(t, r.path, outsider, "read")
+	fork := s.Fork(t, r.path, outsider)
+	r.git("checkout", "--quiet", "-b", "change")
+	replace := viewStep("run", "ruin "+dirs+"; fill "+dirs+"; touch node_modules/fork") + tarCache(dirs, "save: true")
+	sha := r.commitWorkflow("ci.yml", strings.Replace(oneJob("ubuntu-latest", restore+replace), "on: push", "on: pull_request", 1))
+	s.Push(t, fork, outsider, r.local.Dir, "HEAD:refs/heads/change")
+	s.CreatePullRequest(t, r.path, outsider, fork, "change")
+	r.wantLines(r.finish(r.awaitCreated(fsm.EventPullRequest, sha), fsm.Passed), "ci/test", saved, "mounts /")
+
+	r.git("checkout", "--quiet", "-")
+	r.wantLines(r.run(oneJob("ubuntu-latest", restore), fsm.Passed), "ci/test", "downloaded an empty archive", saved, "mounts /")
 }
 
 // startGatedSteps starts twoGatedSteps on main, and waits until its first step has begun.

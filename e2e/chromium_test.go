@@ -166,7 +166,7 @@ func (b *browserTab) do(actions ...chromedp.Action) {
 	b.t.Helper()
 	// The first Run starts the browser, which lives as long as the context passed to it.
 	if chromedp.FromContext(b.ctx).Browser == nil {
-		if err := chromedp.Run(b.ctx); err != nil {
+		if err := startBrowser(b.ctx); err != nil {
 			b.t.Fatalf("start the browser: %v", err)
 		}
 	}

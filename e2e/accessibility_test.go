@@ -19,7 +19,8 @@ var accessibilityScript string
 // accessibilityViolations audits the current page as it is rendered now.
 func (b *browserTab) accessibilityViolations() []string {
 	b.t.Helper()
-	b.do(emulation.SetFocusEmulationEnabled(true)) // a headless window has no focus otherwise
+	// A headless window has no focus otherwise.
+	b.do(cdpCommand(emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true}))
 	return eval[[]string](b, accessibilityScript)
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"runtime"
 	"sync"
@@ -20,22 +21,21 @@ import (
 	"github.com/codepr/narwhal/internal/testing/needs"
 )
 
-// startBrowser starts the browser of ctx, and hides the host's network interfaces from it. Chromium aborts pending
-// connections if an address changes, which each container of a parallel test causes. It has no flag for that.
-func startBrowser(ctx context.Context) error {
-	started := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread() // the thread keeps its filter, so it must end with the goroutine
+// browserLauncher is the name under which the test binary calls execBrowser.
+const browserLauncher = "browser-launcher"
 
-		err := denyNetlink()
-		if err == nil {
-			err = chromedp.Run(ctx)
-		}
-		started <- err
+// execBrowser replaces this process with the browser, and hides the host's network interfaces from it. Chromium aborts
+// pending connections if an address changes, which each container of a parallel test causes. It has no flag for that.
+func execBrowser(args []string) error {
+	runtime.LockOSThread() // the filter and the signal belong to a thread
 
-		<-ctx.Done() // the end of the thread kills the browser, by Pdeathsig
-	}()
-	return <-started
+	if err := denyNetlink(); err != nil {
+		return err
+	}
+	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
+		return fmt.Errorf("set the parent-death signal: %w", err)
+	}
+	return unix.Exec(args[0], args, os.Environ())
 }
 
 // denyNetlink makes the creation of netlink sockets fail for this thread and the processes that it starts.

@@ -16,11 +16,13 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto"
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -52,9 +54,10 @@ func newBrowserTab(t *testing.T, extra ...chromedp.ExecAllocatorOption) *browser
 		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP narwhal.test 127.0.0.1"),
 		chromedp.Flag("allow-pre-commit-input", true), // or input is dropped before the first frame
-		chromedp.WSURLReadTimeout(waitTimeout),
+		chromedp.StartTimeout(waitTimeout),
 		chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
-			browser, cmd.SysProcAttr = cmd, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+			browser, cmd.SysProcAttr = cmd, &syscall.SysProcAttr{Setpgid: true}
+			cmd.Path, cmd.Args = "/proc/self/exe", append([]string{browserLauncher}, cmd.Args...)
 		}),
 	)
 	allocator, stop := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
@@ -83,17 +86,22 @@ func newBrowserTab(t *testing.T, extra ...chromedp.ExecAllocatorOption) *browser
 			t.Error(err)
 		}
 	})
-	chromedp.ListenTarget(ctx, func(event any) {
+	// The first call starts the browser, which lives as long as the context passed to it.
+	if err := chromedp.Do(ctx); err != nil {
+		t.Fatalf("start the browser: %v", err)
+	}
+	err = chromedp.Listen(ctx, func(event any) {
 		switch e := event.(type) {
 		case *runtime.EventExceptionThrown:
-			b.addProblem("uncaught exception: " + e.ExceptionDetails.Error())
+			b.addProblem("uncaught exception: " + (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
 		case *log.EventEntryAdded:
 			// Ignore network errors, because tests cut connections on purpose.
-			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript {
+			if e.Entry.Source == log.EntrySourceSecurity || e.Entry.Source == log.EntrySourceJavascript {
 				b.addProblem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
 			}
 		}
 	})
+	must(t, err)
 	b.do(chromedp.EmulateViewport(1280, 800))
 	return b
 }
@@ -153,28 +161,50 @@ func (b *browserTab) subtest(run func(*testing.T)) func(*testing.T) {
 
 // logPage logs the URL and the text of the current page, to help diagnose a failure.
 func (b *browserTab) logPage() {
-	var location, text string
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
-	if err := chromedp.Run(ctx, chromedp.Location(&location), chromedp.Evaluate(`document.body.innerText`, &text)); err != nil {
+	location, locationErr := chromedp.Run(ctx, chromedp.Location())
+	text, textErr := chromedp.Run(ctx, chromedp.Evaluate[string](`document.body.innerText`))
+	if err := errors.Join(locationErr, textErr); err != nil {
 		b.t.Logf("read the page: %v", err)
 	}
 	b.t.Logf("the browser is at %s:\n%s", location, text[:min(len(text), 4000)])
 }
 
-func (b *browserTab) do(actions ...chromedp.Action) {
+// browserStep is an action without a result.
+type browserStep = chromedp.Action[chromedp.Void]
+
+func (b *browserTab) do(steps ...browserStep) {
 	b.t.Helper()
-	// The first Run starts the browser, which lives as long as the context passed to it.
-	if chromedp.FromContext(b.ctx).Browser == nil {
-		if err := startBrowser(b.ctx); err != nil {
-			b.t.Fatalf("start the browser: %v", err)
-		}
-	}
+	b.get(chromedp.Steps(steps...))
+}
+
+// get runs an action and returns its result.
+func (b *browserTab) get[T any](action chromedp.Action[T]) T {
+	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
-	if err := chromedp.Run(ctx, actions...); err != nil {
+	result, err := chromedp.Run(ctx, action)
+	if err != nil {
 		b.t.Fatal(err)
 	}
+	return result
+}
+
+// runScript evaluates JavaScript and ignores its value.
+func runScript(script string) browserStep { return chromedp.Evaluate[chromedp.Void](script) }
+
+// cdpCommand sends a command of the DevTools protocol.
+func cdpCommand[P any](command cdp.Command[P, cdp.Empty], params P) browserStep {
+	return chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
+		_, err := cdp.Call(ctx, t, command, params)
+		return err
+	})
+}
+
+// insertText enters text into the focused field without key events.
+func insertText(text string) browserStep {
+	return cdpCommand(input.InsertText, input.InsertTextParams{Text: text})
 }
 
 // click clicks an element. It retries if a live update replaces the element after it was found.
@@ -183,7 +213,7 @@ func (b *browserTab) click(selector string) {
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	for {
-		err := chromedp.Run(ctx, chromedp.Click(selector, chromedp.ByQuery))
+		err := chromedp.Do(ctx, chromedp.Click(chromedp.CSS(selector)))
 		var protocolErr *cdproto.Error
 		switch {
 		case err == nil:
@@ -201,7 +231,7 @@ func (b *browserTab) await(description, expression string) {
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	for {
-		err := chromedp.Run(ctx, chromedp.Poll(expression, nil, chromedp.WithPollingTimeout(waitTimeout)))
+		err := chromedp.Do(ctx, chromedp.Poll[chromedp.Void](expression, chromedp.WithPollingTimeout(waitTimeout)))
 		var protocolErr *cdproto.Error // the tab navigated to another page
 		switch {
 		case err == nil:
@@ -213,10 +243,9 @@ func (b *browserTab) await(description, expression string) {
 }
 
 // eval returns the value of a JavaScript expression.
-func eval[T any](b *browserTab, expression string) (v T) {
+func eval[T any](b *browserTab, expression string) T {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(expression, &v))
-	return v
+	return b.get(chromedp.Evaluate[T](expression))
 }
 
 // signIn opens the web UI at the given URL and signs in with the node's token.
@@ -234,7 +263,7 @@ func (b *browserTab) signInWithToken(baseURL, token string) {
 // navigates to the sign-in form, which would race with the next navigation.
 func (b *browserTab) forgetSession() {
 	b.t.Helper()
-	b.do(chromedp.Navigate("about:blank"), network.ClearBrowserCookies())
+	b.do(chromedp.Navigate("about:blank"), cdpCommand(network.ClearBrowserCookies, cdp.Empty{}))
 }
 
 // tcpProxy forwards connections to a node. A test can cut them.
@@ -320,7 +349,8 @@ func (p *tcpProxy) cut(permanent bool) int {
 // press sends a key press as a user would, so the page's handler can prevent the character from being typed.
 func (b *browserTab) press(key string) {
 	b.t.Helper()
-	b.do(input.DispatchKeyEvent(input.KeyDown).WithKey(key).WithText(key), input.DispatchKeyEvent(input.KeyUp).WithKey(key))
+	b.do(cdpCommand(input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: kb.KeyDown, Key: key, Text: key}),
+		cdpCommand(input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: kb.KeyUp, Key: key}))
 }
 
 // text returns the trimmed text of each element that matches selector.

@@ -21,6 +21,10 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if os.Args[0] == browserLauncher {
+		fmt.Fprintln(os.Stderr, "start the browser:", execBrowser(os.Args[1:]))
+		os.Exit(1)
+	}
 	needs.ExitIfShort("these tests build narwhal and start clusters of processes")
 
 	code, err := run(m)

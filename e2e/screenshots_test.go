@@ -82,12 +82,11 @@ func (b *browserTab) screenshot(dir, name string, dark, phone bool) {
 		name, width, height = name+"-phone", 390, 800
 	}
 	name += "-" + scheme
-	var shot []byte
 	b.do(chromedp.EmulateViewport(width, height),
-		emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
+		cdpCommand(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
 			{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
-		}),
-		chromedp.CaptureScreenshot(&shot))
+		}}))
+	shot := b.get(chromedp.CaptureScreenshot())
 	b.wantAccessible(name)
 	if dir != "" {
 		must(b.t, os.WriteFile(filepath.Join(dir, name+".png"), reducePalette(b.t, shot), 0o644))

@@ -39,7 +39,7 @@ func startOIDCProvider(t *testing.T, callback string) string {
 func (b *browserTab) signInAtProvider(user string) {
 	b.t.Helper()
 	b.click("#provider-sso")
-	b.do(chromedp.SendKeys("#username", user, chromedp.ByID), chromedp.SendKeys("#password", "password\r", chromedp.ByID))
+	b.do(chromedp.SendKeys(chromedp.ID("#username"), user), chromedp.SendKeys(chromedp.ID("#password"), "password\r"))
 	b.await("narwhal's page", `document.querySelector("header.top") !== null`)
 }
 
@@ -77,8 +77,7 @@ func (s signInTest) capture(t *testing.T, name string) {
 	t.Helper()
 	s.tab.wantAccessible(name)
 	if dir := os.Getenv("NARWHAL_SCREENSHOTS"); dir != "" {
-		var shot []byte
-		s.tab.do(chromedp.CaptureScreenshot(&shot))
+		shot := s.tab.get(chromedp.CaptureScreenshot())
 		must(t, os.WriteFile(filepath.Join(dir, name+".png"), shot, 0o644))
 	}
 }
@@ -187,5 +186,5 @@ func (s signInTest) revoke(t *testing.T) {
 	}
 	t.Logf("narwhal sign-in list:\n%s\nnarwhal session list:\n%s", s.admin(t, "sign-in", "list"), s.admin(t, "session", "list"))
 	s.admin(t, "session", "revoke", "sso:alice@example.com")
-	s.tab.do(chromedp.Reload(), chromedp.WaitVisible("#provider-sso", chromedp.ByID))
+	s.tab.do(chromedp.Reload(), chromedp.WaitVisible(chromedp.ID("#provider-sso")))
 }

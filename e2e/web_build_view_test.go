@@ -71,7 +71,7 @@ func (v buildViewTest) wantInSight(selectors ...string) {
 }
 
 func (v buildViewTest) scrollToEnd() {
-	v.b.do(chromedp.Evaluate(`document.getElementById("L2000").scrollIntoView()`, nil))
+	v.b.do(runScript(`document.getElementById("L2000").scrollIntoView()`))
 	v.b.await("the page to scroll", `scrollY > 5000`)
 }
 
@@ -85,10 +85,10 @@ func (v buildViewTest) keys(t *testing.T) {
 		v.b.press(step[0])
 		v.awaitSelected(step[1])
 	}
-	v.b.do(chromedp.SendKeys(".decide [name=comment]", "jk", chromedp.ByQuery))
+	v.b.do(chromedp.SendKeys(chromedp.CSS(".decide [name=comment]"), "jk"))
 	v.b.press("k") // still in the field
 	v.b.await("the keys to be typed", `document.querySelector("[name=comment]")?.value === "jkk"`)
-	v.b.do(chromedp.Evaluate(`document.activeElement.blur()`, nil))
+	v.b.do(runScript(`document.activeElement.blur()`))
 	v.b.press("j")
 	v.awaitSelected("slow")
 }
@@ -99,11 +99,11 @@ func (v buildViewTest) streams(t *testing.T) {
 	v.open("?job=" + job(t, v.build, "slow").ID.String())
 	v.b.await("both streams to open", `document.querySelector("#link").textContent === "live" &&
 		performance.getEntriesByType("resource").some((r) => r.name.includes("refresh"))`)
-	v.b.do(chromedp.Evaluate(`{
+	v.b.do(runScript(`{
   const close = EventSource.prototype.close;
   sessionStorage.closedStreams = 0;
   EventSource.prototype.close = function () { sessionStorage.closedStreams++; close.call(this); };
-}`, nil))
+}`))
 	v.b.press("k")
 	v.awaitSelected("deploy")
 	v.b.await("both streams to close", `sessionStorage.closedStreams === "2"`)
@@ -117,7 +117,7 @@ func (v buildViewTest) filter(t *testing.T) {
 	v.b.do(chromedp.SendKeys("#job-filter", "\r"))
 	v.awaitSelected("shard (7)")
 	v.b.await("the filter to stay", visible+` === "Overview,shard (7)"`)
-	v.b.do(chromedp.Evaluate(`{ const f = document.getElementById("job-filter"); f.value = ""; f.dispatchEvent(new Event("input")) }`, nil))
+	v.b.do(runScript(`{ const f = document.getElementById("job-filter"); f.value = ""; f.dispatchEvent(new Event("input")) }`))
 	v.b.await("all jobs", visible+`.includes("broken,deploy,slow,shard (1)")`)
 }
 
@@ -159,7 +159,7 @@ func (v buildViewTest) phone(t *testing.T) {
 func (v buildViewTest) updates(t *testing.T) {
 	v.b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%s/log#L1000", v.base, job(t, v.build, "slow").ID)))
 	v.b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
-	v.b.do(chromedp.Evaluate(`document.querySelector("#job-list details").open = true`, nil))
+	v.b.do(runScript(`document.querySelector("#job-list details").open = true`))
 	v.b.do(chromedp.SendKeys("#find", "broke"))
 	v.b.await("the search", `document.querySelector("#found").textContent === "1 lines"`)
 	const state = `[Math.round(document.getElementById("L1000").getBoundingClientRect().top), document.activeElement.id,

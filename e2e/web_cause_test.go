@@ -61,11 +61,11 @@ func TestWebCause(t *testing.T) {
 
 	b.do(chromedp.Reload(), chromedp.WaitVisible("#lines"))
 	wantGroups(t, b)
-	b.do(chromedp.Evaluate(`scrollTo(0, 0)`, nil)) // elsewhere, the audit counts the targets beneath the sticky toolbar
+	b.do(runScript(`scrollTo(0, 0)`)) // elsewhere, the audit counts the targets beneath the sticky toolbar
 	b.wantAccessible("a log with groups")
 	const targetInView = `((p) => p?.checkVisibility() && p.getBoundingClientRect().top > 0 &&
   p.getBoundingClientRect().bottom < innerHeight && p.lastChild.textContent)(document.querySelector("p:target"))`
-	b.do(chromedp.Evaluate(`document.querySelector("#lines").scrollIntoView()`, nil)) // the toolbar is below the cause
+	b.do(runScript(`document.querySelector("#lines").scrollIntoView()`)) // the toolbar is below the cause
 	b.click("#failure")
 	b.await("the first error", targetInView+` === "a.c:3:1: error: no type"`)
 	b.do(chromedp.SendKeys("#find", "generated 350\r"))
@@ -93,8 +93,8 @@ func wantGroups(t *testing.T, b *browserTab) {
 	if want := []string{"Fetch <b> 6001 false", "Generate 702 false", "Lint 5 false", "Compile 3002 true"}; !slices.Equal(got, want) {
 		t.Errorf("title, lines and state of the groups = %q, want %q", got, want)
 	}
-	b.do(chromedp.Evaluate(`[...document.querySelectorAll(".fold")][2].open = true`, nil))
-	b.do(chromedp.Evaluate(`[...document.querySelectorAll(".fold")][2].scrollIntoView()`, nil))
+	b.do(runScript(`[...document.querySelectorAll(".fold")][2].open = true`))
+	b.do(runScript(`[...document.querySelectorAll(".fold")][2].scrollIntoView()`))
 	b.await("only the warning to be an annotation",
 		`[...document.querySelectorAll("#lines .annotation")].map((a) => a.textContent).join() === "Warning: a.c:2: <img src=x> is unused"`)
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/browser"
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
 	"github.com/codepr/narwhal/api"
@@ -143,13 +142,13 @@ func tryAPI(t *testing.T, c *client.Client, b *browserTab, base string) {
 
 // copyButtons tests a copy button both with the Clipboard API and without it, as on an address without TLS.
 func copyButtons(t *testing.T, b *browserTab, n *testcluster.Node) {
-	b.do(browser.GrantPermissions([]browser.PermissionType{
-		browser.PermissionTypeClipboardReadWrite, browser.PermissionTypeClipboardSanitizedWrite,
-	}))
-	read := func() (text string) {
-		b.do(chromedp.Evaluate(`navigator.clipboard.readText()`, &text,
-			func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
-		return text
+	for _, name := range []string{"clipboard-read", "clipboard-write"} {
+		b.do(cdpCommand(browser.SetPermission, browser.SetPermissionParams{
+			Permission: &browser.PermissionDescriptor{Name: name}, Setting: browser.PermissionSettingGranted,
+		}))
+	}
+	read := func() string {
+		return b.get(chromedp.Evaluate[string](`navigator.clipboard.readText()`, chromedp.EvalAwaitPromise))
 	}
 	_, other := newProxy(t, n)
 	for _, base := range []string{n.API, other} {
@@ -162,10 +161,10 @@ func copyButtons(t *testing.T, b *browserTab, n *testcluster.Node) {
 		}
 		want := eval[string](b, `document.getElementById("hook-GitLab").value`)
 		// The confirmation is shown only briefly, so polling could miss it.
-		b.do(chromedp.Evaluate(`{
+		b.do(runScript(`{
 			const button = document.querySelector("button[data-copy=hook-GitLab]");
 			new MutationObserver(() => { window.confirmation ??= button.textContent; }).observe(button, {characterData: true, subtree: true});
-		}`, nil))
+		}`))
 		b.click("button[data-copy=hook-GitLab]")
 		b.await("the button to confirm", `(window.confirmation ?? "").startsWith("Copied")`)
 		b.do(chromedp.Navigate(n.API + "/repos"))

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/emulation"
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
 	"github.com/codepr/narwhal/fsm"
@@ -52,15 +51,16 @@ func (s *foreignSite) seenReferers() []string {
 }
 
 // enableScripts turns the page's scripts on or off. The test's own scripts run either way.
-func (b *browserTab) enableScripts(on bool) { b.do(emulation.SetScriptExecutionDisabled(!on)) }
+func (b *browserTab) enableScripts(on bool) {
+	b.do(cdpCommand(emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: !on}))
+}
 
 // awaitText waits until the page shows text. It keeps waiting across navigations, and works with the page's scripts
 // turned off.
 func (b *browserTab) awaitText(text string) {
 	b.t.Helper()
 	await(b.t, fmt.Sprintf("a page that shows %q", text), func(ctx context.Context) (bool, error) {
-		var shown string
-		err := chromedp.Run(b.ctx, chromedp.Evaluate(`document.body?.innerText ?? ""`, &shown))
+		shown, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](`document.body?.innerText ?? ""`))
 		return err == nil && strings.Contains(shown, text), err
 	})
 }
@@ -91,21 +91,18 @@ func crossSite(t *testing.T, b *browserTab, n *testcluster.Node, tainted tainted
 	s := newForeignSite(t)
 	for _, origin := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
 		b.do(chromedp.Navigate(origin))
-		var read []string
-		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, tainted.runningBuild, n.ID), &read,
-			func(p *runtime.EvaluateParams) *runtime.EvaluateParams {
-				return p.WithAwaitPromise(true)
-			}))
+		script := fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, tainted.runningBuild, n.ID)
+		read := b.get(chromedp.Evaluate[[]string](script, chromedp.EvalAwaitPromise))
 		if len(read) > 0 {
 			t.Errorf("a page at %s was able to read %q", origin, read)
 		}
-		b.do(chromedp.Evaluate(fmt.Sprintf(`(() => {
+		b.do(runScript(fmt.Sprintf(`(() => {
   const form = document.createElement("form");
   form.method = "post";
   form.action = "%s/builds/%d/cancel";
   document.body.append(form);
   form.submit();
-})()`, n.API, tainted.runningBuild), nil))
+})()`, n.API, tainted.runningBuild)))
 		if origin == s.url {
 			b.awaitText("session cookies are valid only on narwhal's own pages") // the cookie was sent but rejected
 		} else {
@@ -124,7 +121,7 @@ func crossSite(t *testing.T, b *browserTab, n *testcluster.Node, tainted tainted
 	}
 	// A link from another site, such as a forge's link to a build, keeps the user signed in.
 	b.do(chromedp.Navigate(strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)))
-	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, tainted.runningBuild), nil))
+	b.do(runScript(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, tainted.runningBuild)))
 	b.awaitText("Overview")
 	b.click("#cancel-build")
 	b.awaitText("canceled by admin") // allowed from narwhal's own page

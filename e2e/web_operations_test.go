@@ -42,14 +42,16 @@ func downloadBackup(t *testing.T, b *browserTab, base string, n *testcluster.Nod
 	must(t, os.WriteFile(phraseFile, []byte(phrase), 0o600))
 	for _, withFiles := range []bool{false, true} {
 		dir := t.TempDir()
-		b.do(browser.SetDownloadBehavior(browser.SetDownloadBehaviorBehaviorAllow).WithDownloadPath(dir),
-			chromedp.Navigate(n.API+"/settings/backup"))
+		b.do(cdpCommand(browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{
+			Behavior: browser.SetDownloadBehaviorBehaviorAllow, DownloadPath: dir,
+		}))
+		b.do(chromedp.Navigate(n.API + "/settings/backup"))
 		b.submit("download-backup", "join_token", n.Token, "passphrase", phrase, "repeat", phrase)
 		b.awaitTextIn("#download-backup .error", "join token")
 		b.wantAccessible("the backup form")
-		b.do(chromedp.Evaluate(fmt.Sprintf(`{ const f = document.getElementById("download-backup").elements;
+		b.do(runScript(fmt.Sprintf(`{ const f = document.getElementById("download-backup").elements;
 			f.join_token.value = %q; f.passphrase.value = f.repeat.value = %q; f.files.checked = %t }`,
-			token, phrase, withFiles), nil))
+			token, phrase, withFiles)))
 		b.click("#download-backup button")
 		var found []string
 		must(t, testcluster.Await(deadline(t, waitTimeout), "the download", func(context.Context) (bool, error) {

@@ -60,7 +60,7 @@ func openFinishedBuild(t *testing.T, b *browserTab, c *client.Client, base strin
 	t.Helper()
 	created := awaitEnd(t, c, triggerCommand(t, c, "true").ID)
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", base, created.ID)))
-	b.do(chromedp.Evaluate(`void import(new URL("live.js", document.querySelector("script[src]").src)).then((module) => { window.live = module; })`, nil))
+	b.do(runScript(`void import(new URL("live.js", document.querySelector("script[src]").src)).then((module) => { window.live = module; })`))
 	b.await("the script", `window.live !== undefined`)
 	return created
 }
@@ -68,7 +68,7 @@ func openFinishedBuild(t *testing.T, b *browserTab, c *client.Client, base strin
 func refreshWhileTyping(t *testing.T, b *browserTab, c *client.Client, base string) {
 	openFinishedBuild(t, b, c, base)
 	b.click("#actions summary")
-	b.do(chromedp.SendKeys("#actions textarea", "target=staging", chromedp.ByQuery), chromedp.Evaluate(refreshNow, nil))
+	b.do(chromedp.SendKeys(chromedp.CSS("#actions textarea"), "target=staging"), runScript(refreshNow))
 	b.await("the refresh", `window.refreshed`)
 	if got := eval[string](b, `document.querySelector("#actions textarea").value`); got != "target=staging" {
 		t.Errorf("after the refresh, the field contains %q", got)
@@ -87,11 +87,11 @@ jobs:
 	const field = `input[name="comment"]`
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", base, created.ID)))
 	b.await("the comment field", fmt.Sprintf(`document.querySelector(%q) !== null`, field))
-	b.do(chromedp.Evaluate(fmt.Sprintf(`document.querySelector(%q).focus()`, field), nil), input.InsertText("looks good"))
-	b.do(chromedp.Evaluate(`window.field = document.activeElement; field.setSelectionRange(6, 6)`, nil))
+	b.do(runScript(fmt.Sprintf(`document.querySelector(%q).focus()`, field)), insertText("looks good"))
+	b.do(runScript(`window.field = document.activeElement; field.setSelectionRange(6, 6)`))
 	must(t, os.WriteFile(gate, nil, 0o600)) // the failure adds a button
 	b.await("the field to be replaced", `!field.isConnected && document.querySelector("#retry-failed") !== null`)
-	b.do(input.InsertText("very "))
+	b.do(insertText("very "))
 	b.click(".decide button.main")
 	if got := job(t, awaitEnd(t, c, created.ID), "deploy").Comment; got != "looks very good" {
 		t.Errorf("the approval has the comment %q", got)
@@ -101,16 +101,16 @@ jobs:
 func refreshWhileClicking(t *testing.T, b *browserTab, c *client.Client, base string) {
 	created := openFinishedBuild(t, b, c, base)
 	xy := eval[[2]float64](b, `{ const r = document.querySelector("#retry-all").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
-	mouse := func(kind input.MouseType) chromedp.Action {
-		return input.DispatchMouseEvent(kind, xy[0], xy[1]).WithButton(input.Left).WithClickCount(1)
+	mouse := func(kind input.DispatchMouseEventType) browserStep {
+		return chromedp.MouseEvent(kind, xy[0], xy[1], chromedp.ButtonLeft, chromedp.ClickCount(1))
 	}
 	const otherButton = `{
   const text = Response.prototype.text;
   Response.prototype.text = async function () { return (window.came = (await text.call(this)).replace("Retry all", "Retry them all")); };
 }`
-	b.do(mouse(input.MousePressed), chromedp.Evaluate(otherButton, nil), chromedp.Evaluate(refreshNow, nil))
+	b.do(mouse(chromedp.MousePressed), runScript(otherButton), runScript(refreshNow))
 	b.await("a response with a changed button", `window.came?.includes("Retry them all")`)
-	b.do(mouse(input.MouseReleased))
+	b.do(mouse(chromedp.MouseReleased))
 	b.await("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, created.ID+1))
 }
 
@@ -136,12 +136,12 @@ var canceledOnPage = map[string]string{
 func lastRefreshFails(t *testing.T, b *browserTab, c *client.Client, base string) {
 	for page, canceled := range canceledOnPage {
 		created := startSleepingBuild(t, c)
-		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), chromedp.Evaluate(truncateResponses, nil))
+		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), runScript(truncateResponses))
 		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
 		awaitEnd(t, c, created.ID)
 		b.await("more requests than the cancellation has events", `window.cut > 5`)
-		b.do(chromedp.Evaluate(`window.cutting = false`, nil))
+		b.do(runScript(`window.cutting = false`))
 		b.await("the canceled status", fmt.Sprintf(`document.querySelector(%q) !== null`, canceled))
 	}
 }
@@ -152,14 +152,14 @@ func lastRefreshFails(t *testing.T, b *browserTab, c *client.Client, base string
 func nodeLags(t *testing.T, b *browserTab, c *client.Client, base string) {
 	for page, canceled := range canceledOnPage {
 		created := startSleepingBuild(t, c)
-		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), chromedp.Evaluate(`{
+		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), runScript(`{
   const now = fetch;
   let asked = 0;
   void now(document.querySelector("#lines")?.dataset.heads ?? location.href).then((answer) => answer.text()).then((before) => {
     window.fetch = async (url, how) => (url.searchParams.has("index") || ++asked > 5 ? now(url, how) : new Response(before));
     window.behind = true;
   });
-}`, nil))
+}`))
 		b.await("the simulated lag to be installed", `window.behind`)
 		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
@@ -169,12 +169,12 @@ func nodeLags(t *testing.T, b *browserTab, c *client.Client, base string) {
 
 func lineFetchFails(t *testing.T, b *browserTab, c *client.Client, base string) {
 	created := awaitEnd(t, c, triggerCommand(t, c, "seq 9000").ID)
-	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", base, created.ID)), chromedp.Evaluate(truncateResponses, nil))
+	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", base, created.ID)), runScript(truncateResponses))
 	b.do(chromedp.SendKeys("#find", "7"))
 	b.await("the search to report the failure", `document.querySelector("#found").textContent === "search failed; try again"`)
-	b.do(chromedp.Evaluate(`window.cut = 0; window.room = document.querySelectorAll(".later")[4]; room.scrollIntoView({ block: "center" })`, nil))
+	b.do(runScript(`window.cut = 0; window.room = document.querySelectorAll(".later")[4]; room.scrollIntoView({ block: "center" })`))
 	b.await("the page to request lines", `window.cut > 0`)
-	b.do(chromedp.Evaluate(`window.cutting = false`, nil))
+	b.do(runScript(`window.cutting = false`))
 	b.await("the lines to load", `room.firstElementChild?.id === "L" + room.dataset.from`)
 }
 
@@ -184,18 +184,18 @@ func searchIsAhead(t *testing.T, b *browserTab, c *client.Client, base string) {
 	created := triggerCommand(t, c, "cd "+dir+"; until [ -s line ]; do sleep 0.02; done; cat line; sleep 600")
 	id := awaitRunning(t, c, created.ID, "build").ID
 	b.do(chromedp.Navigate(base + "/jobs/" + id.String() + "/log"))
-	b.do(chromedp.Evaluate(`{
+	b.do(runScript(`{
   const frame = requestAnimationFrame, parse = JSON.parse;
   window.requestAnimationFrame = (f) => (f.name === "flush" ? (window.draw = f) : frame(f));
   JSON.parse = (text) => { window.came ||= text.includes("needle"); return parse(text); };
   frame(() => { window.drawn = true; });
-}`, nil))
+}`))
 	b.await("the pending animation frame", `window.drawn`)
 	must(t, os.WriteFile(filepath.Join(dir, "line"), []byte("needle\n"), 0o600))
 	b.await("the line to be queued for rendering", `window.came && window.draw !== undefined`)
-	b.do(chromedp.Focus("#find"), input.InsertText("needle"))
+	b.do(chromedp.Focus("#find"), insertText("needle"))
 	b.await("the search result", `document.querySelector("#found").textContent === "1 lines"`)
-	b.do(chromedp.Evaluate(`void draw().then(() => { window.flushed = true; })`, nil))
+	b.do(runScript(`void draw().then(() => { window.flushed = true; })`))
 	b.await("the line to be rendered", `window.flushed`)
 	if got := eval[string](b, `document.querySelector("#found").textContent + ", marked " + document.querySelectorAll(".hit").length`); got != "1 lines, marked 1" {
 		t.Errorf("search result = %s", got)

@@ -47,7 +47,7 @@ func TestWebRuns(t *testing.T) {
 	if got := b.text(".builds .outcome, .builds a.to"); !slices.Equal(got, []string{"passed", "Publish <b>main", "canceled", "Publish <b>main"}) {
 		t.Errorf("the list of the workflow shows %q", got)
 	}
-	b.do(chromedp.Evaluate(`document.querySelector(".workflow-badge summary").click()`, nil)) // a pointer would hide the focus
+	b.do(runScript(`document.querySelector(".workflow-badge summary").click()`)) // a pointer would hide the focus
 	b.wantAccessible("runs of a workflow")
 
 	b.do(chromedp.Navigate(eval[string](b, `document.querySelector("#badge-url").value`)))

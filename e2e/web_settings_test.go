@@ -64,7 +64,7 @@ func (b *browserTab) submit(form string, fields ...string) {
 	b.t.Helper()
 	b.await("the form "+form, fmt.Sprintf(`document.getElementById(%q) !== null`, form))
 	for pair := range slices.Chunk(fields, 2) {
-		b.do(chromedp.Evaluate(fmt.Sprintf(`document.getElementById(%q).elements[%q].value = %q`, form, pair[0], pair[1]), nil))
+		b.do(runScript(fmt.Sprintf(`document.getElementById(%q).elements[%q].value = %q`, form, pair[0], pair[1])))
 	}
 	b.follow(fmt.Sprintf(`form[id=%q] button`, form))
 }
@@ -72,7 +72,7 @@ func (b *browserTab) submit(form string, fields ...string) {
 // follow clicks an element and waits for the next page.
 func (b *browserTab) follow(selector string) {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(`window.previousPage = true`, nil))
+	b.do(runScript(`window.previousPage = true`))
 	b.click(selector)
 	b.await("the page after "+selector, `!window.previousPage`)
 }

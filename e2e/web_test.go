@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
@@ -60,7 +59,7 @@ func staleClusterPage(t *testing.T, b *browserTab, n *testcluster.Node) {
 func liveBuilds(t *testing.T, c *client.Client, b *browserTab, base string) {
 	r := repository(t)
 	const loaded = `window.loaded`
-	b.do(chromedp.Evaluate(loaded+" = true", nil))
+	b.do(runScript(loaded + " = true"))
 	sha := commit(t, r, smallJob+`
 jobs:
   first: {steps: [{command: sleep 600}]}
@@ -79,7 +78,7 @@ jobs:
 	b.do(chromedp.KeyEvent("\r"), chromedp.WaitVisible("#job-list"))
 	b.follow(`#job-list a[href$="overview"]`)
 
-	b.do(chromedp.Evaluate(loaded+" = true", nil))
+	b.do(runScript(loaded + " = true"))
 	b.await("the running job", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
 	b.await("the reason why a job is waiting",
 		`[...document.querySelectorAll(".notable .note")].some((n) => n.textContent.includes("planet=mars"))`)
@@ -95,7 +94,7 @@ jobs:
 	b.follow("#actions .next-approval")
 	b.follow("#actions .decide button.main")
 	b.awaitTextIn("#state", "approved by admin")
-	b.do(chromedp.Evaluate(loaded+" = true", nil))
+	b.do(runScript(loaded + " = true"))
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	b.await("the cancellation without a reload",
@@ -229,7 +228,7 @@ func longLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	b.click("#step-0 summary")
 	awaitLoaded("the top of the expanded step")
 	for _, fraction := range []string{"0.5", "0.2", "0.9"} {
-		b.do(chromedp.Evaluate(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * `+fraction+`) })()`, nil))
+		b.do(runScript(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * ` + fraction + `) })()`))
 		b.await("the lines at the scroll position", inView+` !== null`)
 		before := eval[[]any](b, inView)
 		n := int(before[0].(float64))
@@ -250,7 +249,7 @@ func longLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	b.await("the number of matches", `document.querySelector("#found").textContent === "11 lines"`)
 	b.do(chromedp.SendKeys("#find", "\r"))
 	b.await("the first match", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
-	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(input.ModifierShift)))
+	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(kb.ModifierShift)))
 	b.await("the search to wrap around to the last match",
 		`document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
 	if got := b.text(".now"); len(got) != 1 {
@@ -260,7 +259,7 @@ func longLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	const target = `(() => { const p = document.querySelector("p:target"); return p !== null && p.id === location.hash.slice(1) && (` + isVisible + `)(p) })()`
 	b.click("#failure")
 	b.await("the first failure", target+` && document.querySelector("p:target").lastChild.textContent === "the end"`)
-	b.do(chromedp.Evaluate(`location.hash = "#L33333"`, nil))
+	b.do(runScript(`location.hash = "#L33333"`))
 	b.await("the linked line", target)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path+"#L66666"))
 	b.await("the linked line after a page load", target)
@@ -270,7 +269,7 @@ func longLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	b.enableScripts(false)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path))
 	b.awaitText("the end")
-	b.do(chromedp.Evaluate(`document.querySelector("#step-0").open = true`, nil))
+	b.do(runScript(`document.querySelector("#step-0").open = true`))
 	b.awaitText("are not shown. View the full log as text")
 	b.enableScripts(true)
 }
@@ -315,7 +314,7 @@ func TestWebEndlessLog(t *testing.T) {
 	if missing != len(all)+1 {
 		t.Errorf("the page has neither line %d of %d nor a placeholder for it", missing, len(all))
 	}
-	b.do(chromedp.Evaluate(`location.hash = "#L150000"`, nil))
+	b.do(runScript(`location.hash = "#L150000"`))
 	b.await("a dropped line to be reloaded", `document.querySelector("p:target")?.id === "L150000"`)
 	if got := eval[string](b, `document.querySelector("p:target").lastChild.textContent`); got != all[149_999] {
 		t.Errorf("line = %q, want %q", got, all[149_999])

@@ -133,10 +133,10 @@ const pageText = `document.querySelector("main").textContent + [...document.quer
 // htmlIsEscaped checks every page that shows untrusted text. It turns off the Content-Security-Policy, so that it
 // tests the escaping itself.
 func htmlIsEscaped(t *testing.T, b *browserTab, n *testcluster.Node, tainted taintedBuilds) {
-	b.do(page.SetBypassCSP(true))
-	defer func() { b.do(page.SetBypassCSP(false)) }()
+	b.do(cdpCommand(page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}))
+	defer func() { b.do(cdpCommand(page.SetBypassCSP, page.SetBypassCSPParams{Enabled: false})) }()
 	b.do(chromedp.Navigate(n.API+"/login"), chromedp.WaitReady("#main"))
-	b.do(chromedp.Evaluate(fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, payload("here")), nil))
+	b.do(runScript(fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, payload("here"))))
 	b.await("the payload to run when it is not escaped", `window.pwned === 1`)
 	if len(eval[[]string](b, findInjected)) == 0 {
 		t.Fatal("findInjected did not find the unescaped payload")
@@ -205,15 +205,13 @@ func signInCodeIsPrivate(t *testing.T, b *browserTab, n *testcluster.Node) {
 	}
 	site := newForeignSite(t)
 	b.do(chromedp.Navigate(link), chromedp.WaitVisible(`.top form button`))
-	var entries []*page.NavigationEntry
-	b.do(chromedp.NavigationEntries(new(int64), &entries))
-	for _, e := range entries {
+	for _, e := range b.get(chromedp.NavigationEntries()).Entries {
 		if strings.Contains(e.URL, code) {
 			t.Errorf("the browser's history contains the code: %s", e.URL)
 		}
 	}
 	leave := func() {
-		b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = %q`, site.url), nil))
+		b.do(runScript(fmt.Sprintf(`location.href = %q`, site.url)))
 		b.await("the other site", `document.title === "another site"`)
 	}
 	leave()

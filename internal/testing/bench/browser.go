@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
 	"github.com/codepr/narwhal/fsm"
@@ -49,7 +49,7 @@ func openBrowser(ctx context.Context, n *testcluster.Node) (tab context.Context,
 		defer closeTab()
 		return chromedp.Cancel(tab)
 	}
-	err = chromedp.Run(tab, chromedp.EmulateViewport(1280, 800),
+	err = chromedp.Do(tab, chromedp.EmulateViewport(1280, 800),
 		chromedp.Navigate(n.API), chromedp.SendKeys("#token", n.Token+"\r"), chromedp.WaitVisible(`.top nav`))
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("sign in: %w", err), closeBrowser())
@@ -57,8 +57,22 @@ func openBrowser(ctx context.Context, n *testcluster.Node) (tab context.Context,
 	return tab, closeBrowser, nil
 }
 
-// awaitPromise makes an evaluation wait for the script's promise.
-func awaitPromise(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }
+// pageLoad is the result of pageLoadScript.
+type pageLoad struct {
+	Paint float64 `json:"paint"`
+	Bytes float64 `json:"bytes"`
+}
+
+// loadPage loads a page with an empty browser cache.
+func loadPage(tab context.Context, url string) (pageLoad, error) {
+	if _, err := chromedp.Call(tab, network.ClearBrowserCache, cdp.Empty{}); err != nil {
+		return pageLoad{}, err
+	}
+	if err := chromedp.Do(tab, chromedp.Navigate(url)); err != nil {
+		return pageLoad{}, err
+	}
+	return chromedp.Run(tab, chromedp.Evaluate[pageLoad](pageLoadScript, chromedp.EvalAwaitPromise))
+}
 
 // measurePaint loads each page ROUNDS times, interleaved, with an empty browser cache.
 func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
@@ -66,9 +80,8 @@ func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
 	logf("loading each page %d times in a browser", rounds)
 	for range rounds {
 		for _, p := range all {
-			var result struct{ Paint, Bytes float64 }
-			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path),
-				chromedp.Evaluate(pageLoadScript, &result, awaitPromise)); err != nil {
+			result, err := loadPage(tab, n.API+p.path)
+			if err != nil {
 				return fmt.Errorf("load %s: %w", p.path, err)
 			}
 			p.paintTimes, p.wireKB = append(p.paintTimes, result.Paint), append(p.wireKB, result.Bytes/1e3)
@@ -110,16 +123,16 @@ func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latenc
 		return nil, err
 	}
 	logf("following a log of %d lines in a browser", lines)
-	err = chromedp.Run(tab, chromedp.Navigate(fmt.Sprintf("%s/jobs/%s/log", n.API, fsm.JobID{Build: build.ID, Seq: 1})),
-		chromedp.WaitVisible("#lines p"), chromedp.Evaluate(fmt.Sprintf(lineArrivalScript, lines), nil))
+	err = chromedp.Do(tab, chromedp.Navigate(fmt.Sprintf("%s/jobs/%s/log", n.API, fsm.JobID{Build: build.ID, Seq: 1})),
+		chromedp.WaitVisible("#lines p"), chromedp.Evaluate[chromedp.Void](fmt.Sprintf(lineArrivalScript, lines)))
 	if err != nil {
 		return nil, err
 	}
 	if err := os.WriteFile(startFile, nil, 0o600); err != nil {
 		return nil, err
 	}
-	var arrivals [][2]float64
-	if err := chromedp.Run(tab, chromedp.Evaluate("written", &arrivals, awaitPromise)); err != nil {
+	arrivals, err := chromedp.Run(tab, chromedp.Evaluate[[][2]float64]("written", chromedp.EvalAwaitPromise))
+	if err != nil {
 		return nil, err
 	}
 	bootTime := float64(time.Now().UnixMicro())/1e3 - testcluster.UptimeMillis()

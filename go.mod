@@ -25,7 +25,7 @@ require (
 	github.com/go-jose/go-jose/v4 v4.1.9
 	github.com/godbus/dbus/v5 v5.2.4
 	github.com/google/go-containerregistry v0.22.1
-	github.com/google/go-github/v88 v88.0.0
+	github.com/google/go-github/v94 v94.0.0
 	github.com/google/nftables v0.3.0
 	github.com/google/pprof v0.0.0-20261213200306-ca7c90aa472b
 	github.com/hanwen/go-fuse/v2 v2.12.1
@@ -156,6 +156,7 @@ require (
 	github.com/google/btree v1.1.3 // indirect
 	github.com/google/flatbuffers v25.12.19+incompatible // indirect
 	github.com/google/go-cmp v0.7.0 // indirect
+	github.com/google/go-github/v88 v88.0.0 // indirect
 	github.com/google/go-querystring v1.2.0 // indirect
 	github.com/google/s2a-go v0.1.11 // indirect
 	github.com/google/uuid v1.6.0 // indirect

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"code.gitea.io/sdk/gitea"
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 	gitlab "gitlab.com/gitlab-org/api/client-go/v3"
 
 	"github.com/codepr/narwhal/internal/forge/activity"

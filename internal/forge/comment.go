@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"code.gitea.io/sdk/gitea"
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 	gitlab "gitlab.com/gitlab-org/api/client-go/v3"
 )
 
@@ -69,9 +69,9 @@ func (g gitHubRepos) Comments(ctx context.Context, repo string, pull int) ([]Com
 func (g gitHubRepos) SaveComment(ctx context.Context, repo string, pull int, c Comment) error {
 	return g.call(ctx, repo, func(api *github.Client, owner, name string) (err error) {
 		if c.ID == 0 {
-			_, _, err = api.Issues.CreateComment(ctx, owner, name, pull, &github.IssueComment{Body: &c.Body})
+			_, _, err = api.Issues.CreateComment(ctx, owner, name, pull, github.IssueCommentRequest{Body: c.Body})
 		} else {
-			_, _, err = api.Issues.EditComment(ctx, owner, name, c.ID, &github.IssueComment{Body: &c.Body})
+			_, _, err = api.Issues.UpdateComment(ctx, owner, name, c.ID, github.IssueCommentRequest{Body: c.Body})
 		}
 		return err
 	})

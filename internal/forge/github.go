@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 
 	"github.com/codepr/narwhal/fsm"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 )
 
 // The repository permissions of fine-grained tokens and Apps, as GitHub's settings page names them.

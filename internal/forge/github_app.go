@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/bradleyfalzon/ghinstallation/v2"
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 )
 
 // minCloneValidity is how long the token that CloneLogin returns remains valid at least. Git sends it with each of

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -103,7 +103,7 @@ func (g *gitHubApp) SetCheck(ctx context.Context, repo string, known *CommitChec
 		if id, ok := known.open[c.Name]; ok {
 			run, resp, err = api.Checks.UpdateCheckRun(ctx, owner, name, id, update)
 		} else {
-			run, resp, err = api.Checks.CreateCheckRun(ctx, owner, name, github.CreateCheckRunOptions{
+			run, resp, err = api.Checks.CreateCheckRun(ctx, owner, name, github.CreateCheckRunRequest{
 				Name: c.Name, HeadSHA: c.SHA, DetailsURL: update.DetailsURL, ExternalID: update.ExternalID,
 				Status: update.Status, Conclusion: update.Conclusion, Output: update.Output,
 			})
@@ -120,9 +120,9 @@ func (g *gitHubApp) SetCheck(ctx context.Context, repo string, known *CommitChec
 	return code, err
 }
 
-func (c *Check) request() github.UpdateCheckRunOptions {
-	r := github.UpdateCheckRunOptions{
-		Name: c.Name, DetailsURL: &c.URL, ExternalID: &c.ExternalID, Status: new("in_progress"),
+func (c *Check) request() github.UpdateCheckRunRequest {
+	r := github.UpdateCheckRunRequest{
+		Name: &c.Name, DetailsURL: &c.URL, ExternalID: &c.ExternalID, Status: new("in_progress"),
 		Output: &github.CheckRunOutput{Title: &c.Description, Summary: &c.Summary},
 	}
 	switch {
@@ -154,6 +154,6 @@ func (g *gitHubApp) WebhookURL(ctx context.Context) (url string, needed bool, er
 }
 
 func (g *gitHubApp) SetWebhookSecret(ctx context.Context, secret string) error {
-	_, _, err := g.api.Apps.UpdateHookConfig(ctx, &github.HookConfig{Secret: &secret, ContentType: new("json")})
+	_, _, err := g.api.Apps.UpdateHookConfig(ctx, github.HookConfig{Secret: &secret, ContentType: new("json")})
 	return err
 }

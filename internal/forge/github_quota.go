@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"

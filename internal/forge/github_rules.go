@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 )
 
 // BranchRules is a Client that can read the rules for merges. Only GitHub's clients implement it.

@@ -13,7 +13,7 @@ import (
 	"net/url"
 
 	"code.gitea.io/sdk/gitea"
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v94/github"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
 )

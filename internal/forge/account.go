@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"code.gitea.io/sdk/gitea"
+	gitea "gitea.dev/sdk"
 	"github.com/google/go-github/v94/github"
 	gitlab "gitlab.com/gitlab-org/api/client-go/v3"
 	"golang.org/x/sync/errgroup"
@@ -187,7 +187,7 @@ func (g *gitHub) newLookup(ctx context.Context, a *Account) (lookup, error) {
 
 func (g *giteaClient) teams(ctx context.Context) (names []string, err error) {
 	teams, err := giteaPages(func(page gitea.ListOptions) ([]*gitea.Team, *gitea.Response, error) {
-		return g.api(ctx).ListMyTeams(&gitea.ListTeamsOptions{ListOptions: page})
+		return g.api.Organizations.ListMyTeams(ctx, &gitea.ListTeamsOptions{ListOptions: page})
 	})
 	for _, team := range teams {
 		if team.Organization != nil {
@@ -199,7 +199,7 @@ func (g *giteaClient) teams(ctx context.Context) (names []string, err error) {
 
 // newLookup reads the user again, because Gitea reports an admin of the whole forge as an admin of every repository.
 func (g *giteaClient) newLookup(ctx context.Context, a *Account) (lookup, error) {
-	user, _, err := g.api(ctx).GetMyUserInfo()
+	user, _, err := g.api.Users.GetMyUserInfo(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (g *giteaClient) newLookup(ctx context.Context, a *Account) (lookup, error)
 		if err != nil {
 			return Repository{}, err
 		}
-		r, _, err := g.api(ctx).GetRepo(owner, name)
+		r, _, err := g.api.Repositories.GetRepo(ctx, owner, name)
 		if err != nil || r.Permissions == nil {
 			return Repository{}, err
 		}
@@ -231,7 +231,7 @@ func (g *giteaClient) isMember(ctx context.Context, a *Account, r *gitea.Reposit
 		return true, nil
 	}
 	if inOrganization {
-		teams, _, err := g.api(ctx).GetRepoTeams(owner, name)
+		teams, _, err := g.api.Repositories.GetRepoTeams(ctx, owner, name)
 		if err != nil && !isHidden(err) {
 			return false, err
 		}
@@ -239,7 +239,7 @@ func (g *giteaClient) isMember(ctx context.Context, a *Account, r *gitea.Reposit
 			return true, nil
 		}
 	}
-	ok, _, err := g.api(ctx).IsCollaborator(owner, name, a.Login)
+	ok, _, err := g.api.Repositories.IsCollaborator(ctx, owner, name, a.Login)
 	return ok, err
 }
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"code.gitea.io/sdk/gitea"
+	gitea "gitea.dev/sdk"
 	"github.com/google/go-github/v94/github"
 	gitlab "gitlab.com/gitlab-org/api/client-go/v3"
 
@@ -62,7 +62,7 @@ func (g *giteaClient) Permission(ctx context.Context, repo, login string) (Permi
 	if err != nil {
 		return NoAccess, err
 	}
-	result, _, err := g.api(ctx).CollaboratorPermission(owner, name, login)
+	result, _, err := g.api.Repositories.CollaboratorPermission(ctx, owner, name, login)
 	if result == nil {
 		return permissionNamed("", err)
 	}
@@ -75,11 +75,12 @@ func (g *giteaClient) AddWebhookEvents(ctx context.Context, repo, url string) er
 		return err
 	}
 	hooks, err := giteaPages(func(page gitea.ListOptions) ([]*gitea.Hook, *gitea.Response, error) {
-		return g.api(ctx).ListRepoHooks(owner, name, gitea.ListHooksOptions{ListOptions: page})
+		return g.api.Hooks.ListRepoHooks(ctx, owner, name, gitea.ListHooksOptions{ListOptions: page})
 	})
 	for _, h := range hooks {
 		if events, ok := withActivities(h.Events); ok && err == nil && h.Config["url"] == url {
-			_, err = g.api(ctx).EditRepoHook(owner, name, h.ID, gitea.EditHookOption{ // Gitea clears the last two if absent
+			// Gitea clears the last two fields if they are absent.
+			_, err = g.api.Hooks.EditRepoHook(ctx, owner, name, h.ID, gitea.EditHookOption{
 				Events: events, BranchFilter: h.BranchFilter, AuthorizationHeader: h.AuthorizationHeader,
 			})
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"code.gitea.io/sdk/gitea"
+	gitea "gitea.dev/sdk"
 	"github.com/google/go-github/v94/github"
 	gitlab "gitlab.com/gitlab-org/api/client-go/v3"
 )
@@ -83,7 +83,7 @@ func (g *giteaClient) Comments(ctx context.Context, repo string, pull int) ([]Co
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := g.api(ctx).ListIssueComments(owner, name, int64(pull), gitea.ListIssueCommentOptions{})
+	all, _, err := g.api.Issues.ListIssueComments(ctx, owner, name, int64(pull), gitea.ListIssueCommentOptions{})
 	return convert(all, func(c *gitea.Comment) Comment {
 		comment := Comment{ID: c.ID, Body: c.Body}
 		if c.Poster != nil {
@@ -98,9 +98,11 @@ func (g *giteaClient) SaveComment(ctx context.Context, repo string, pull int, c 
 	switch {
 	case err != nil:
 	case c.ID == 0:
-		_, _, err = g.api(ctx).CreateIssueComment(owner, name, int64(pull), gitea.CreateIssueCommentOption{Body: c.Body})
+		_, _, err = g.api.Issues.CreateIssueComment(ctx, owner, name, int64(pull),
+			gitea.CreateIssueCommentOption{Body: c.Body})
 	default:
-		_, _, err = g.api(ctx).EditIssueComment(owner, name, c.ID, gitea.EditIssueCommentOption{Body: c.Body})
+		_, _, err = g.api.Issues.EditIssueComment(ctx, owner, name, c.ID,
+			gitea.EditIssueCommentOption{Body: c.Body})
 	}
 	return err
 }

@@ -7,25 +7,24 @@ import (
 	"strings"
 	"time"
 
-	"code.gitea.io/sdk/gitea"
+	gitea "gitea.dev/sdk"
 
 	"github.com/codepr/narwhal/fsm"
 )
 
 // giteaClient is the Client for Gitea and Forgejo.
 type giteaClient struct {
+	api       *gitea.Client
 	transport *transport
 	token     string
 }
 
-func newGitea(cfg Config, t *transport) Client { return &giteaClient{transport: t, token: cfg.Secret} }
-
-// api returns a library client for one call, because the library stores the context in the client.
-func (g *giteaClient) api(ctx context.Context) *gitea.Client {
-	// The error is always nil: these options cannot fail, and the empty version turns off the version request.
-	api, _ := gitea.NewClient(g.transport.origin(), gitea.SetHTTPClient(g.transport.client()),
-		gitea.SetToken(g.token), gitea.SetContext(ctx), gitea.SetGiteaVersion(""))
-	return api
+func newGitea(cfg Config, t *transport) Client {
+	// The error is always nil, because these options cannot fail. The empty version turns off the library's version
+	// request and its version checks, which do not apply to Forgejo's version numbers.
+	api, _ := gitea.NewClient(t.origin(), gitea.SetHTTPClient(t.client()), gitea.SetToken(cfg.Secret),
+		gitea.SetGiteaVersion(""))
+	return &giteaClient{api: api, transport: t, token: cfg.Secret}
 }
 
 // giteaPages reads all pages of a list. Some lists have no Link header, only the total count.
@@ -45,7 +44,7 @@ func giteaPages[T any](list func(page gitea.ListOptions) ([]T, *gitea.Response, 
 }
 
 func (g *giteaClient) User(ctx context.Context) (User, error) {
-	u, _, err := g.api(ctx).GetMyUserInfo()
+	u, _, err := g.api.Users.GetMyUserInfo(ctx)
 	if err != nil {
 		return User{}, err
 	}
@@ -54,14 +53,14 @@ func (g *giteaClient) User(ctx context.Context) (User, error) {
 
 func (g *giteaClient) Organizations(ctx context.Context) ([]string, error) {
 	orgs, err := giteaPages(func(page gitea.ListOptions) ([]*gitea.Organization, *gitea.Response, error) {
-		return g.api(ctx).ListMyOrgs(gitea.ListOrgsOptions{ListOptions: page})
+		return g.api.Organizations.ListMyOrgs(ctx, gitea.ListOrgsOptions{ListOptions: page})
 	})
 	return convert(orgs, func(o *gitea.Organization) string { return o.Name }), err
 }
 
 func (g *giteaClient) Repositories(ctx context.Context) ([]Repository, error) {
 	repos, err := giteaPages(func(page gitea.ListOptions) ([]*gitea.Repository, *gitea.Response, error) {
-		return g.api(ctx).ListMyRepos(gitea.ListReposOptions{ListOptions: page})
+		return g.api.Repositories.ListMyRepos(ctx, gitea.ListReposOptions{ListOptions: page})
 	})
 	return convert(repos, func(r *gitea.Repository) Repository {
 		repo := fromGitea(r)
@@ -84,7 +83,7 @@ func (g *giteaClient) Repository(ctx context.Context, repo string) (Repository, 
 	if err != nil {
 		return Repository{}, err
 	}
-	r, _, err := g.api(ctx).GetRepo(owner, name)
+	r, _, err := g.api.Repositories.GetRepo(ctx, owner, name)
 	if err != nil {
 		return Repository{}, err
 	}
@@ -124,13 +123,13 @@ func (g *giteaClient) SetStatus(ctx context.Context, repo string, s Status) (int
 	if err != nil {
 		return 0, err
 	}
-	api := g.api(ctx)
-	_, resp, err := api.CreateStatus(owner, name, s.SHA, gitea.CreateStatusOption{
+	_, resp, err := g.api.Repositories.CreateStatus(ctx, owner, name, s.SHA, gitea.CreateStatusOption{
 		State: gitea.StatusState(states[fsm.KindGitea][s.State]), Context: s.Name,
 		Description: s.Description, TargetURL: s.URL,
 	})
 	if StatusCode(err) == http.StatusInternalServerError { // also the response for a missing commit, without the cause
-		if _, _, lookup := api.GetSingleCommit(owner, name, s.SHA); StatusCode(lookup) == http.StatusNotFound {
+		_, _, lookup := g.api.Repositories.GetSingleCommit(ctx, owner, name, s.SHA)
+		if StatusCode(lookup) == http.StatusNotFound {
 			return 0, &Error{Code: http.StatusNotFound, Message: "the repository has no commit " + s.SHA}
 		}
 	}
@@ -146,7 +145,7 @@ func (g *giteaClient) Webhooks(ctx context.Context, repo string) ([]Webhook, err
 		return nil, err
 	}
 	hooks, err := giteaPages(func(page gitea.ListOptions) ([]*gitea.Hook, *gitea.Response, error) {
-		return g.api(ctx).ListRepoHooks(owner, name, gitea.ListHooksOptions{ListOptions: page})
+		return g.api.Hooks.ListRepoHooks(ctx, owner, name, gitea.ListHooksOptions{ListOptions: page})
 	})
 	return convert(hooks, func(h *gitea.Hook) Webhook { return Webhook{h.ID, h.Config["url"]} }), err
 }
@@ -156,7 +155,7 @@ func (g *giteaClient) CreateWebhook(ctx context.Context, repo, url, secret strin
 	if err != nil {
 		return 0, err
 	}
-	hook, _, err := g.api(ctx).CreateRepoHook(owner, name, gitea.CreateHookOption{
+	hook, _, err := g.api.Hooks.CreateRepoHook(ctx, owner, name, gitea.CreateHookOption{
 		Type: gitea.HookTypeGitea, Active: true,
 		Config: map[string]string{"url": url, "content_type": "json", "secret": secret},
 		// "pull_request" selects all pull request events, including pushes. Narrower names vary between versions.
@@ -173,7 +172,7 @@ func (g *giteaClient) DeleteWebhook(ctx context.Context, repo string, id int64) 
 	if err != nil {
 		return err
 	}
-	_, err = g.api(ctx).DeleteRepoHook(owner, name, id)
+	_, err = g.api.Hooks.DeleteRepoHook(ctx, owner, name, id)
 	return err
 }
 

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"code.gitea.io/sdk/gitea"
+	gitea "gitea.dev/sdk"
 	"github.com/google/go-github/v94/github"
 	gitlab "gitlab.com/gitlab-org/api/client-go/v3"
 )
@@ -105,7 +105,7 @@ func (g *giteaClient) Branch(ctx context.Context, repo, branch string) (Branch, 
 	if err != nil {
 		return Branch{}, err
 	}
-	b, _, err := g.api(ctx).GetRepoBranch(owner, name, branch)
+	b, _, err := g.api.Repositories.GetRepoBranch(ctx, owner, name, branch)
 	if err != nil || b == nil || b.Commit == nil {
 		return Branch{}, err
 	}
@@ -117,7 +117,7 @@ func (g *giteaClient) ReadDir(ctx context.Context, repo string, dir Directory) (
 	if err != nil {
 		return nil, err
 	}
-	tree, _, err := g.api(ctx).GetTrees(owner, name, gitea.ListTreeOptions{Ref: cmp.Or(dir.ID, dir.Commit)})
+	tree, _, err := g.api.Git.GetTrees(ctx, owner, name, gitea.ListTreeOptions{Ref: cmp.Or(dir.ID, dir.Commit)})
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (g *giteaClient) ReadBlob(ctx context.Context, repo, id string) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	blob, _, err := g.api(ctx).GetBlob(owner, name, id)
+	blob, _, err := g.api.Git.GetBlob(ctx, owner, name, id)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"code.gitea.io/sdk/gitea"
+	gitea "gitea.dev/sdk"
 	"github.com/google/go-github/v94/github"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -92,7 +92,7 @@ func (g *giteaClient) OpenPullRequests(ctx context.Context, repo string) ([]Pull
 	}
 
 	return newestPullRequests(func(page int) ([]PullRequest, int, error) {
-		pulls, resp, err := g.api(ctx).ListRepoPullRequests(owner, name, gitea.ListPullRequestsOptions{
+		pulls, resp, err := g.api.PullRequests.ListRepoPullRequests(ctx, owner, name, gitea.ListPullRequestsOptions{
 			State: gitea.StateOpen, ListOptions: gitea.ListOptions{Page: page, PageSize: pageSize},
 		})
 		if err != nil {

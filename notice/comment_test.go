@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/v2/parser"
+	markdownhtml "github.com/yuin/goldmark/v2/renderer/html"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/settings"
@@ -95,7 +96,8 @@ func TestReportKeepsUsersTextInCode(t *testing.T) {
 		r.line("name %s", code(text))
 		r.block(text)
 		var html bytes.Buffer
-		if err := goldmark.Convert([]byte(r.text(maxComment)), &html); err != nil {
+		source := []byte(r.text(maxComment))
+		if err := markdownhtml.New().Render(&html, source, parser.New().Parse(source)); err != nil {
 			t.Fatal(err)
 		}
 		if rest := outsideCode.ReplaceAllString(html.String(), ""); rest != "name" {

@@ -6,31 +6,50 @@ import (
 	"bytes"
 	"html/template"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/parser"
-	"github.com/yuin/goldmark/text"
-	"github.com/yuin/goldmark/util"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/renderer/html"
+	"github.com/yuin/goldmark/v2/text"
+	"github.com/yuin/goldmark/v2/util"
 )
 
-// summaryMarkdown has no parsers for HTML, so HTML in a summary is shown as text. Tables are aligned by an attribute,
-// because the Content-Security-Policy forbids inline styles.
-var summaryMarkdown = sync.OnceValue(func() goldmark.Markdown {
-	p := parser.NewParser(
-		parser.WithBlockParsers(inOrder(
+// summaryParser has no parsers for HTML, so HTML in a summary is shown as text.
+var summaryParser = sync.OnceValue(func() parser.Parser {
+	return parser.New(
+		parser.WithDefaultParsers(false),
+		parser.WithBlockParsers(inOrder[parser.BlockParser](
 			parser.NewSetextHeadingParser(), parser.NewThematicBreakParser(), depthLimited{parser.NewListParser()},
 			parser.NewListItemParser(), parser.NewCodeBlockParser(), parser.NewATXHeadingParser(),
 			parser.NewFencedCodeBlockParser(), depthLimited{parser.NewBlockquoteParser()},
 			parser.NewParagraphParser())...),
 		parser.WithInlineParsers(inOrder(
 			parser.NewCodeSpanParser(), parser.NewLinkParser(), parser.NewAutoLinkParser(), parser.NewEmphasisParser())...),
+		parser.WithExtensions(extension.TableParser, extension.StrikethroughParser, newLinkifyParser()),
 	)
-	table := extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))
-	return goldmark.New(goldmark.WithParser(p), goldmark.WithExtensions(table, extension.Strikethrough, extension.Linkify))
+})
+
+// newLinkifyParser returns a parser that turns bare addresses into links. By default, the library continues an address
+// up to a space or a "<", which includes a closing bracket after the host, and text in scripts without spaces.
+func newLinkifyParser() parser.Extension {
+	const (
+		host     = `[\w#%+.:=@~-]{1,256}\.[a-z]+`
+		excluded = `[:^graph:]*<\\|` // the characters that end a path
+	)
+	return extension.NewLinkifyParser(
+		extension.WithURLRegexp(regexp.MustCompile(`^(?:https?|ftp)://`+host+`(?::\d+)?(?:[/?#][^`+excluded+`]*)?`)),
+		extension.WithWWWRegexp(regexp.MustCompile(`^www\.`+host+`(?:[/?#][^$`+excluded+`]*)?`)),
+	)
+}
+
+// summaryRenderer aligns tables by an attribute, because the Content-Security-Policy forbids inline styles.
+var summaryRenderer = sync.OnceValue(func() html.Renderer {
+	table := extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))
+	return html.New(html.WithExtensions(table, extension.StrikethroughHTMLRenderer))
 })
 
 // maxSummaryDepth limits the nesting of blocks. A list and its item are two blocks.
@@ -53,7 +72,7 @@ func (p depthLimited) Open(parent ast.Node, reader text.Reader, pc parser.Contex
 }
 
 // inOrder gives parsers descending precedence.
-func inOrder(parsers ...any) (all []util.PrioritizedValue) {
+func inOrder[P any](parsers ...P) (all []util.PrioritizedValue[P]) {
 	for i, p := range parsers {
 		all = append(all, util.Prioritized(p, 100*(i+1)))
 	}
@@ -62,13 +81,14 @@ func inOrder(parsers ...any) (all []util.PrioritizedValue) {
 
 // renderSummary converts a summary to HTML. The result loads nothing, and links only to web and mail addresses.
 func renderSummary(markdown string) template.HTML {
-	var html bytes.Buffer
 	if !tooComplex(markdown) {
-		md, source := summaryMarkdown(), []byte(markdown)
-		doc := md.Parser().Parse(text.NewReader(source))
+		source := []byte(markdown)
+		doc := summaryParser().Parse(source)
 		sanitize(doc, source)
-		if md.Renderer().Render(&html, source, doc) == nil {
-			return template.HTML(html.String()) //nolint:gosec // the renderer escapes all text
+
+		var out bytes.Buffer
+		if summaryRenderer().Render(&out, source, doc) == nil {
+			return template.HTML(out.String()) //nolint:gosec // the renderer escapes all text
 		}
 	}
 	return template.HTML("<pre>" + template.HTMLEscapeString(markdown) + "</pre>") //nolint:gosec // escaped
@@ -106,12 +126,13 @@ func sanitize(n ast.Node, source []byte) {
 		case *ast.Heading:
 			c.Level = min(c.Level+3, 6)
 		case *ast.Link:
-			replaceWithLink(c, c.Destination)
+			replaceWithLink(c, c.Destination, source)
 		case *ast.Image:
-			replaceWithLink(c, c.Destination)
+			replaceWithLink(c, c.Destination, source)
 		case *ast.AutoLink:
-			if c.AutoLinkType == ast.AutoLinkURL && !safeLink(c.URL(source)) {
-				n.ReplaceChild(n, c, ast.NewString(c.Label(source)))
+			if !safeLink(c.Destination.Str(source)) {
+				label := text.NewSingleLineValueFromString(c.Label.Str(source), text.NewDecoder())
+				n.ReplaceChild(c, ast.NewText(label))
 			}
 		}
 		child = next
@@ -120,33 +141,44 @@ func sanitize(n ast.Node, source []byte) {
 
 // replaceWithLink replaces a link or an image by a link with the same text, or by only the text if that is not safe or
 // would nest links.
-func replaceWithLink(n ast.Node, destination []byte) {
-	var replacement ast.Node = ast.NewTextBlock()
-	if parent := n.Parent().Kind(); safeLink(destination) && parent != ast.KindLink && parent != ast.KindImage {
-		link := ast.NewLink()
-		link.Destination = destination
-		link.SetAttributeString("rel", "nofollow noreferrer")
-		replacement = link
+func replaceWithLink(n ast.Node, destination text.SingleLineValue, source []byte) {
+	if hasNoText(n) {
+		n.AppendChild(ast.NewText(destination))
 	}
-	if !n.HasChildren() {
-		replacement.AppendChild(replacement, ast.NewString(destination))
-	}
-	for n.HasChildren() {
-		replacement.AppendChild(replacement, n.FirstChild())
-	}
+
 	parent := n.Parent()
-	if replacement.Kind() == ast.KindLink {
-		parent.ReplaceChild(parent, n, replacement)
+	isNested := parent.Kind() == ast.KindLink || parent.Kind() == ast.KindImage
+	if isNested || !safeLink(destination.Str(source)) {
+		for n.HasChildren() {
+			parent.InsertBefore(n, n.FirstChild())
+		}
+		parent.RemoveChild(n)
 		return
 	}
-	for replacement.HasChildren() {
-		parent.InsertBefore(parent, n, replacement.FirstChild())
+
+	link := ast.NewLink(destination)
+	link.SetAttribute("rel", text.NewMultiLineValueFromString("nofollow noreferrer", text.IdentityDecoder))
+	for n.HasChildren() {
+		link.AppendChild(n.FirstChild())
 	}
-	parent.RemoveChild(parent, n)
+	parent.ReplaceChild(n, link)
 }
 
-func safeLink(destination []byte) bool {
-	u, err := url.Parse(string(destination))
+// hasNoText reports whether a link or an image has nothing between its brackets. The parser can give it an empty child.
+func hasNoText(n ast.Node) bool {
+	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
+		t, isText := child.(*ast.Text)
+		if !isText || !t.Value.IsEmpty() || t.SoftLineBreak() || t.HardLineBreak() {
+			return false
+		}
+	}
+	return true
+}
+
+// safeLink reports whether a destination is a web or mail address. It takes the text as written, so it rejects a scheme
+// with escapes or character references.
+func safeLink(destination string) bool {
+	u, err := url.Parse(destination)
 	return err == nil && (u.Scheme == "https" || u.Scheme == "http" || u.Scheme == "mailto")
 }
 

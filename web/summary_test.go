@@ -20,6 +20,9 @@ func TestRenderSummary(t *testing.T) {
 		"[a](java&#115;cript:alert(1))":            "<p>a</p>",
 		"![](/logout?<b>)":                         "<p>/logout?&lt;b&gt;</p>",
 		"<javascript:alert(1)>":                    "<p>javascript:alert(1)</p>",
+		"[](https://x.example)":                    `>https://x.example</a>`,
+		"https://x.example]":                       `>https://x.example</a>]`,
+		"https://x.example/a。b":                    `>https://x.example/a</a>。b`,
 		"see https://x.example":                    `<a href="https://x.example">`,
 		strings.Repeat("> ", 1000) + "<b>":         "&gt; &lt;b&gt;</pre>",
 

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/internal/testing/testcluster"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	docker "github.com/distribution/reference"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // maxChangesSize limits the paths of one Changes, in bytes. It keeps the plans of 256 jobs small.

@@ -3,7 +3,7 @@ package pipeline
 import (
 	"slices"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // maxCheckpoints limits the checkpoints of a job. Each is a copy of the workspace on two nodes.

@@ -1,6 +1,6 @@
 package pipeline
 
-import "gopkg.in/yaml.v3"
+import "go.yaml.in/yaml/v3"
 
 // flatten replaces each list in a step's commands with its entries, if the list has an anchor or is an alias of one.
 // Any other nested list stays an error, because it is probably an unquoted shell test such as `[ -f x ]`.

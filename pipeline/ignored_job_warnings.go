@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // warnIgnoredJobs reports the entries of a file's "jobs" that would run if their name did not start with "x-", unless

@@ -3,7 +3,7 @@ package pipeline
 import (
 	"slices"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // merger merges rewritten trees, for "include" and for "extends". Maps are merged key by key, and any other value

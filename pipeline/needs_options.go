@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // readNeeds reads the jobs in a "needs" list, and which of them are optional. The names of artifacts may contain

@@ -3,7 +3,7 @@ package pipeline
 import (
 	"slices"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // retry reads a retry count or a retry policy. forJob is false for a step. A step is retried within its attempt, so

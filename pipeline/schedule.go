@@ -10,7 +10,7 @@ import (
 	_ "time/tzdata" // for nodes that have no time zone database
 
 	"github.com/robfig/cron/v3"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // readSchedules reads the "schedule" list.

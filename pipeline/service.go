@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/codepr/narwhal/internal/workflow/dockerflags"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"

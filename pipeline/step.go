@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step {

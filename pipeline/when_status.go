@@ -1,6 +1,6 @@
 package pipeline
 
-import "gopkg.in/yaml.v3"
+import "go.yaml.in/yaml/v3"
 
 // statusNames are the values of when.status.
 var statusNames = []string{"success", "failure", "canceled", "timeout"}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/duration"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // otherKeys lists the keys that the generator does not write, by the reason. SECTION.KEY names a key of one section of

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"

@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/lib/textfile"

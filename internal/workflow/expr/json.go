@@ -19,8 +19,8 @@ func ParseJSON(data []byte) (Value, error) {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.UseNumber()
 	v, err := decode(d, 0)
-	if errors.Is(err, io.EOF) {
-		return Value{}, errors.New("unexpected end of the text")
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return Value{}, errors.New("unexpected end of JSON input") // as the decoder says inside a list or an object
 	}
 	if err != nil {
 		return Value{}, err

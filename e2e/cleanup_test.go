@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/api/types/volume"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/fsm"
@@ -46,12 +45,15 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 	before := idsOf(e.containers(t, liveJob.ID))
 	must(t, n.Kill())
 	dead := e.labelFilter("narwhal.job="+deadJob.ID.String(), "narwhal.role=job")
-	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{Filters: dead})
+	found, err := e.api.ContainerList(deadline(t, waitTimeout), client.ContainerListOptions{Filters: dead})
 	must(t, err)
-	if len(found) != 1 {
-		t.Fatalf("job %s has %d job containers, want 1", deadJob.ID, len(found))
+	if len(found.Items) != 1 {
+		t.Fatalf("job %s has %d job containers, want 1", deadJob.ID, len(found.Items))
 	}
-	must(t, e.api.ContainerKill(deadline(t, waitTimeout), found[0].ID, "KILL"))
+	_, err = e.api.ContainerKill(deadline(t, waitTimeout), found.Items[0].ID, client.ContainerKillOptions{
+		Signal: "KILL",
+	})
+	must(t, err)
 	labels := map[string]string{
 		"narwhal.cluster": e.cluster, "narwhal.node": string(n.ID), "narwhal.build": "99", "narwhal.job": "99.1",
 		"narwhal.attempt": "1", "narwhal.token": "00000001-00000000000000000001",
@@ -117,33 +119,34 @@ type resourceSet struct{ container, network, volume string }
 func (e engine) createResources(t *testing.T, labels map[string]string) resourceSet {
 	t.Helper()
 	ctx := deadline(t, waitTimeout)
-	created, err := e.api.ContainerCreate(ctx,
-		&container.Config{Image: busyboxImage, Cmd: []string{"true"}, Labels: labels}, nil, nil, nil, "")
+	created, err := e.api.ContainerCreate(ctx, client.ContainerCreateOptions{
+		Config: &container.Config{Image: busyboxImage, Cmd: []string{"true"}, Labels: labels},
+	})
 	must(t, err)
 	name := fmt.Sprintf("e2e-%d", time.Now().UnixNano())
 	t.Cleanup(func() {
 		ctx := context.Background()
-		for _, err := range []error{
-			e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true}), e.api.NetworkRemove(ctx, name),
-			e.api.VolumeRemove(ctx, name, true),
-		} {
+		_, containerErr := e.api.ContainerRemove(ctx, created.ID, client.ContainerRemoveOptions{Force: true})
+		_, networkErr := e.api.NetworkRemove(ctx, name, client.NetworkRemoveOptions{})
+		_, volumeErr := e.api.VolumeRemove(ctx, name, client.VolumeRemoveOptions{Force: true})
+		for _, err := range []error{containerErr, networkErr, volumeErr} {
 			if err != nil && !errdefs.IsNotFound(err) {
 				t.Error(err)
 			}
 		}
 	})
-	_, err = e.api.NetworkCreate(ctx, name, network.CreateOptions{Labels: labels})
+	_, err = e.api.NetworkCreate(ctx, name, client.NetworkCreateOptions{Labels: labels})
 	must(t, err)
-	_, err = e.api.VolumeCreate(ctx, volume.CreateOptions{Name: name, Labels: labels})
+	_, err = e.api.VolumeCreate(ctx, client.VolumeCreateOptions{Name: name, Labels: labels})
 	must(t, err)
 	return resourceSet{created.ID, name, name}
 }
 
 // inspect returns the error from inspecting each resource, in field order.
 func (s resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
-	_, results[0] = e.api.ContainerInspect(ctx, s.container)
-	_, results[1] = e.api.NetworkInspect(ctx, s.network, network.InspectOptions{})
-	_, results[2] = e.api.VolumeInspect(ctx, s.volume)
+	_, results[0] = e.api.ContainerInspect(ctx, s.container, client.ContainerInspectOptions{})
+	_, results[1] = e.api.NetworkInspect(ctx, s.network, client.NetworkInspectOptions{})
+	_, results[2] = e.api.VolumeInspect(ctx, s.volume, client.VolumeInspectOptions{})
 	return results
 }
 
@@ -232,20 +235,20 @@ func (e engine) checkAttemptCleaned(ctx context.Context, n *testcluster.Node, re
 // checkNoResources returns an error if the engine has any resource of the attempt.
 func (e engine) checkNoResources(ctx context.Context, ref fsm.AttemptRef) error {
 	args := e.labelFilter("narwhal.job="+ref.Job.String(), fmt.Sprintf("narwhal.attempt=%d", ref.N))
-	containers, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
+	containers, err := e.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: args})
 	if err != nil {
 		return err
 	}
-	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: args})
+	networks, err := e.api.NetworkList(ctx, client.NetworkListOptions{Filters: args})
 	if err != nil {
 		return err
 	}
-	volumes, err := e.api.VolumeList(ctx, volume.ListOptions{Filters: args})
+	volumes, err := e.api.VolumeList(ctx, client.VolumeListOptions{Filters: args})
 	if err != nil {
 		return err
 	}
-	if len(containers)+len(networks)+len(volumes.Volumes) > 0 {
-		return fmt.Errorf("%d containers, %d networks, %d volumes", len(containers), len(networks), len(volumes.Volumes))
+	if len(containers.Items)+len(networks.Items)+len(volumes.Items) > 0 {
+		return fmt.Errorf("%d containers, %d networks, %d volumes", len(containers.Items), len(networks.Items), len(volumes.Items))
 	}
 	return nil
 }

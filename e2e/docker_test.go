@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	docker "github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
@@ -165,9 +166,9 @@ steps: [{command: while test ! -e go; do sleep 0.1; done}]
 		t.Errorf("limits %+v", host.Resources)
 	}
 	if host.NetworkMode.IsContainer() { // the job reuses a namespace
-		owner, err := e.api.ContainerInspect(deadline(t, waitTimeout), host.NetworkMode.ConnectedContainer())
+		owner, err := e.api.ContainerInspect(deadline(t, waitTimeout), host.NetworkMode.ConnectedContainer(), docker.ContainerInspectOptions{})
 		must(t, err)
-		host = owner.HostConfig
+		host = owner.Container.HostConfig
 	}
 	if !strings.HasPrefix(string(host.NetworkMode), "narwhal-"+string(j.Node)+"-") || len(host.PortBindings) != 0 {
 		t.Errorf("network = %s, port bindings = %v", host.NetworkMode, host.PortBindings)
@@ -268,7 +269,7 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 	touchInWorkspace(t, info, "go")
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	await(t, "the volume to be removed", func(ctx context.Context) (bool, error) { // the result is reported first
-		_, err := e.api.VolumeInspect(ctx, info.Mounts[at].Name)
+		_, err := e.api.VolumeInspect(ctx, info.Mounts[at].Name, docker.VolumeInspectOptions{})
 		return errdefs.IsNotFound(err), err
 	})
 }

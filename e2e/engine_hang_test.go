@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -98,8 +99,8 @@ func TestStopNodesWithSlowEngine(t *testing.T) {
 		e.awaitNoContainers(t, job(t, b, "build").ID)
 		await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
 			warm := e.labelFilter("narwhal.role=warm", "narwhal.node="+string(host))
-			found, err := e.api.ContainerList(ctx, container.ListOptions{Filters: warm})
-			return len(found) > 0, err
+			found, err := e.api.ContainerList(ctx, client.ContainerListOptions{Filters: warm})
+			return len(found.Items) > 0, err
 		})
 	}
 
@@ -129,7 +130,10 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	created := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
 	jobContainer := e.container(t, awaitRunning(t, c, created.ID, "build").ID)
 	listWarm := func(ctx context.Context) ([]container.Summary, error) {
-		return e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter("narwhal.role=warm")})
+		found, err := e.api.ContainerList(ctx, client.ContainerListOptions{
+			All: true, Filters: e.labelFilter("narwhal.role=warm"),
+		})
+		return found.Items, err
 	}
 	var warmID string // a pre-warmed container
 	await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/internal/localcluster"
@@ -81,14 +81,14 @@ func (e engine) stopNodes(ctx context.Context, tc *testcluster.Cluster) error {
 		}); err != nil || !again.Load() {
 			return err
 		}
-		left, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
+		left, err := e.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: e.labelFilter()})
 		if err != nil {
 			return err
 		}
 		if err := forEachUser(nodes, func(n engineUser) error { return n.restart(ctx) }); err != nil {
 			return err
 		}
-		if err := e.awaitRemoved(ctx, left); err != nil {
+		if err := e.awaitRemoved(ctx, left.Items); err != nil {
 			return err
 		}
 		if err := forEachUser(nodes, func(n engineUser) error { return e.awaitHolderImageRemoved(ctx, n) }); err != nil {
@@ -102,7 +102,7 @@ func (e engine) stopNodes(ctx context.Context, tc *testcluster.Cluster) error {
 func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary) error {
 	return testcluster.Await(ctx, "the restarted nodes to remove leftover containers", func(ctx context.Context) (bool, error) {
 		for _, c := range containers {
-			if _, err := e.api.ContainerInspect(ctx, c.ID); !errdefs.IsNotFound(err) {
+			if _, err := e.api.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{}); !errdefs.IsNotFound(err) {
 				return false, errors.Join(err, fmt.Errorf("container %.12s %s still exists", c.ID, c.Names))
 			}
 		}
@@ -112,11 +112,11 @@ func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary
 
 // awaitHolderImageRemoved waits for the last step of a node's cleanup, which a busy engine can delay beyond a shutdown.
 func (e engine) awaitHolderImageRemoved(ctx context.Context, n engineUser) error {
-	options := image.ListOptions{Filters: e.labelFilter("narwhal.node="+string(n.ID), "narwhal.role=netns")}
+	options := client.ImageListOptions{Filters: e.labelFilter("narwhal.node="+string(n.ID), "narwhal.role=netns")}
 
 	return testcluster.Await(ctx, n.Name+" to remove the image of its namespace holders", func(ctx context.Context) (bool, error) {
 		found, err := e.api.ImageList(ctx, options)
-		return err == nil && len(found) == 0, err
+		return err == nil && len(found.Items) == 0, err
 	})
 }
 

@@ -16,12 +16,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/events"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/network"
-	docker "github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	docker "github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/needs"
@@ -54,19 +51,19 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 	t.Helper()
 	counter := &createCounter{counts: make(map[[2]string]int)}
 	ctx, cancel := context.WithCancel(context.Background())
-	messages, errc := api.Events(ctx, events.ListOptions{Since: eventTime(time.Now()), Filters: filters.NewArgs(
-		filters.Arg("type", string(events.ContainerEventType)), filters.Arg("event", string(events.ActionCreate)),
-		filters.Arg("event", string(events.ActionRename)))})
+	stream := api.Events(ctx, docker.EventsListOptions{
+		Since: eventTime(time.Now()), Filters: make(docker.Filters).Add("type", string(events.ContainerEventType)).Add("event", string(events.ActionCreate), string(events.ActionRename)),
+	})
 	var counting sync.WaitGroup
 	counting.Go(func() {
 		for {
 			select {
-			case e := <-messages:
+			case e := <-stream.Messages:
 				counter.mu.Lock()
 				labels := e.Actor.Attributes
 				counter.counts[[2]string{labels["narwhal.cluster"], testcluster.ContainerJob(labels["name"], labels)}]++
 				counter.mu.Unlock()
-			case err := <-errc:
+			case err := <-stream.Err:
 				counter.mu.Lock()
 				counter.err = err
 				counter.mu.Unlock()
@@ -86,7 +83,7 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Cluster, engine) {
 	t.Helper()
 	needs.Docker(t)
-	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
+	api, err := docker.New()
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
 	e := engine{api: api, creations: countCreations(t, api)}
@@ -120,11 +117,11 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Cluster
 
 // removePackageImages removes the cluster's images with cached packages, which outlive its nodes.
 func (e engine) removePackageImages(ctx context.Context) error {
-	found, err := e.api.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(
-		filters.Arg("label", "narwhal.cluster="+e.cluster), filters.Arg("label", "narwhal.role=packages"),
-	)})
-	for _, summary := range found {
-		_, removeErr := e.api.ImageRemove(ctx, summary.ID, image.RemoveOptions{PruneChildren: true})
+	found, err := e.api.ImageList(ctx, docker.ImageListOptions{
+		Filters: make(docker.Filters).Add("label", "narwhal.cluster="+e.cluster, "narwhal.role=packages"),
+	})
+	for _, summary := range found.Items {
+		_, removeErr := e.api.ImageRemove(ctx, summary.ID, docker.ImageRemoveOptions{PruneChildren: true})
 		err = errors.Join(err, removeErr)
 	}
 	return err
@@ -134,17 +131,17 @@ func (e engine) removePackageImages(ctx context.Context) error {
 // them, so that they do not make other tests fail.
 func (e engine) removeLeftovers(ctx context.Context, tc *testcluster.Cluster) error {
 	var problems []error
-	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
+	found, err := e.api.ContainerList(ctx, docker.ContainerListOptions{All: true, Filters: e.labelFilter()})
 	problems = append(problems, err)
-	for _, c := range found {
+	for _, c := range found.Items {
+		_, err := e.api.ContainerRemove(ctx, c.ID, docker.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 		problems = append(problems, fmt.Errorf("container %.12s of job %s was left behind (%s)", c.ID,
-			c.Labels["narwhal.job"], c.Status),
-			e.api.ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}))
+			c.Labels["narwhal.job"], c.Status), err)
 	}
-	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: e.labelFilter()})
+	networks, err := e.api.NetworkList(ctx, docker.NetworkListOptions{Filters: e.labelFilter()})
 	problems = append(problems, err)
-	for _, n := range networks {
-		err := e.api.NetworkRemove(ctx, n.ID)
+	for _, n := range networks.Items {
+		_, err := e.api.NetworkRemove(ctx, n.ID, docker.NetworkRemoveOptions{})
 		if err != nil && slices.ContainsFunc(tc.Nodes, func(node *testcluster.Node) bool {
 			return strings.Contains(node.Log(), n.ID+" has active endpoints, but no container is on it")
 		}) {
@@ -156,8 +153,8 @@ func (e engine) removeLeftovers(ctx context.Context, tc *testcluster.Cluster) er
 }
 
 // labelFilter matches the cluster's resources that also have the given labels.
-func (e engine) labelFilter(labels ...string) filters.Args {
-	args := filters.NewArgs(filters.Arg("label", "narwhal.cluster="+e.cluster))
+func (e engine) labelFilter(labels ...string) docker.Filters {
+	args := make(docker.Filters).Add("label", "narwhal.cluster="+e.cluster)
 	for _, label := range labels {
 		args.Add("label", label)
 	}
@@ -167,19 +164,21 @@ func (e engine) labelFilter(labels ...string) filters.Args {
 // containers returns a job's existing containers, in any state.
 func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectResponse {
 	t.Helper()
-	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{All: true, Filters: e.labelFilter()})
+	found, err := e.api.ContainerList(deadline(t, waitTimeout), docker.ContainerListOptions{
+		All: true, Filters: e.labelFilter(),
+	})
 	must(t, err)
 	var all []container.InspectResponse
-	for _, c := range found {
+	for _, c := range found.Items {
 		if testcluster.ContainerJob(strings.Join(c.Names, ""), c.Labels) != id.String() {
 			continue
 		}
-		info, err := e.api.ContainerInspect(deadline(t, waitTimeout), c.ID)
+		info, err := e.api.ContainerInspect(deadline(t, waitTimeout), c.ID, docker.ContainerInspectOptions{})
 		if errdefs.IsNotFound(err) { // removed since it was listed
 			continue
 		}
 		must(t, err)
-		all = append(all, info)
+		all = append(all, info.Container)
 	}
 	return all
 }
@@ -245,7 +244,7 @@ func (e engine) deriveImage(t *testing.T, from string, programs map[string]strin
 	t.Helper()
 	ctx := deadline(t, waitTimeout)
 	name := "narwhal/e2e:" + strings.ToLower(filepath.Base(t.TempDir())) + fmt.Sprint(time.Now().UnixNano())
-	created, err := e.api.ContainerCreate(ctx, &container.Config{Image: from}, nil, nil, nil, "")
+	created, err := e.api.ContainerCreate(ctx, docker.ContainerCreateOptions{Config: &container.Config{Image: from}})
 	must(t, err)
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -255,15 +254,22 @@ func (e engine) deriveImage(t *testing.T, from string, programs map[string]strin
 		must(t, err)
 	}
 	must(t, w.Close())
-	must(t, e.api.CopyToContainer(ctx, created.ID, "/", &archive, container.CopyToContainerOptions{}))
+	_, err = e.api.CopyToContainer(ctx, created.ID, docker.CopyToContainerOptions{
+		DestinationPath: "/",
+		Content:         &archive,
+	})
+	must(t, err)
 	var changes []string
 	if change != "" {
 		changes = append(changes, change)
 	}
-	_, err = e.api.ContainerCommit(ctx, created.ID, container.CommitOptions{Reference: name, Changes: changes})
-	must(t, errors.Join(err, e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true})))
+	_, err = e.api.ContainerCommit(ctx, created.ID, docker.ContainerCommitOptions{
+		Reference: name, NoPause: true, Changes: changes,
+	})
+	_, removeErr := e.api.ContainerRemove(ctx, created.ID, docker.ContainerRemoveOptions{Force: true})
+	must(t, errors.Join(err, removeErr))
 	t.Cleanup(func() {
-		if _, err := e.api.ImageRemove(context.Background(), name, image.RemoveOptions{Force: true}); err != nil {
+		if _, err := e.api.ImageRemove(context.Background(), name, docker.ImageRemoveOptions{Force: true}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/image"
+	docker "github.com/moby/moby/client"
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"github.com/codepr/narwhal/api"
@@ -151,9 +151,10 @@ func (e engine) tagStubImages(t *testing.T, stubImage string, all []*example) {
 	// The name of an image that refers to an output or an input is not known yet. Another example must use that image.
 	maps.DeleteFunc(names, func(name string, _ bool) bool { return name == "" || strings.Contains(name, "${") })
 	for name := range names {
-		must(t, e.api.ImageTag(deadline(t, waitTimeout), stubImage, name))
+		_, err := e.api.ImageTag(deadline(t, waitTimeout), docker.ImageTagOptions{Source: stubImage, Target: name})
+		must(t, err)
 		t.Cleanup(func() {
-			if _, err := e.api.ImageRemove(context.Background(), name, image.RemoveOptions{}); err != nil {
+			if _, err := e.api.ImageRemove(context.Background(), name, docker.ImageRemoveOptions{}); err != nil {
 				t.Error(err)
 			}
 		})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -244,14 +243,12 @@ jobs:
 // bridgeAddress returns the host's address on the engine's default bridge network.
 func bridgeAddress(t *testing.T, e engine) string {
 	t.Helper()
-	found, err := e.api.NetworkInspect(deadline(t, waitTimeout), "bridge", network.InspectOptions{})
+	found, err := e.api.NetworkInspect(deadline(t, waitTimeout), "bridge", client.NetworkInspectOptions{})
 	must(t, err)
-	if len(found.IPAM.Config) == 0 {
+	if len(found.Network.IPAM.Config) == 0 {
 		t.Fatal("the engine's bridge has no addresses")
 	}
-	subnet, err := netip.ParsePrefix(found.IPAM.Config[0].Subnet)
-	must(t, err)
-	return subnet.Masked().Addr().Next().String()
+	return found.Network.IPAM.Config[0].Subnet.Masked().Addr().Next().String()
 }
 
 // exchange sends payload to addr and returns the start of the response.

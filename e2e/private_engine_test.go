@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	docker "github.com/docker/docker/client"
+	docker "github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -120,7 +120,10 @@ func TestFrozenJobs(t *testing.T) {
 	const hangs = "{timeout: 30s, steps: [{command: 'echo up; sleep 600'}]}\n"
 	created := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n  paused: "+hangs+"  stopped: "+hangs))
 	for name, freeze := range map[string]func(id string, pid int) error{
-		"paused":  func(id string, _ int) error { return e.api.ContainerPause(deadline(t, waitTimeout), id) },
+		"paused": func(id string, _ int) error {
+			_, err := e.api.ContainerPause(deadline(t, waitTimeout), id, docker.ContainerPauseOptions{})
+			return err
+		},
 		"stopped": func(_ string, pid int) error { return syscall.Kill(pid, syscall.SIGSTOP) },
 	} {
 		found := e.container(t, awaitRunning(t, c, created.ID, name).ID)

@@ -13,10 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/network"
-	docker "github.com/docker/docker/client"
+	docker "github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/testing/needs"
 )
@@ -35,7 +32,7 @@ type localCheckout struct {
 func newLocalCheckout(t *testing.T, file string) localCheckout {
 	t.Helper()
 	needs.Docker(t)
-	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
+	api, err := docker.New()
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
 	dir, err := os.MkdirTemp(t.TempDir(), "checkout-")
@@ -59,17 +56,17 @@ func (co localCheckout) resources(t *testing.T) (all []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test may have ended
 	defer cancel()
-	localRuns := filters.NewArgs(filters.Arg("label", "narwhal.cluster=laptop"))
-	containers, err := co.api.ContainerList(ctx, container.ListOptions{All: true, Filters: localRuns})
+	localRuns := make(docker.Filters).Add("label", "narwhal.cluster=laptop")
+	containers, err := co.api.ContainerList(ctx, docker.ContainerListOptions{All: true, Filters: localRuns})
 	must(t, err)
-	for _, c := range containers {
+	for _, c := range containers.Items {
 		if strings.HasPrefix(c.Labels["narwhal.node"], co.nodeIDPrefix()) {
 			all = append(all, "container "+strings.Join(c.Names, " "))
 		}
 	}
-	networks, err := co.api.NetworkList(ctx, network.ListOptions{Filters: localRuns})
+	networks, err := co.api.NetworkList(ctx, docker.NetworkListOptions{Filters: localRuns})
 	must(t, err)
-	for _, n := range networks {
+	for _, n := range networks.Items {
 		if strings.HasPrefix(n.Labels["narwhal.node"], co.nodeIDPrefix()) {
 			all = append(all, "network "+n.Name)
 		}

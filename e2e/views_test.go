@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -203,7 +203,8 @@ func (s *workflowSuite) testViewsAcrossRestart(t *testing.T, e engine) {
 	if err != nil || strings.Contains(string(mounts), "narwhal-view") {
 		t.Errorf("want no view among the host's mounts; error %v:\n%s", err, mounts)
 	}
-	must(t, e.api.ContainerRemove(t.Context(), e.container(t, running).ID, container.RemoveOptions{Force: true}))
+	_, err = e.api.ContainerRemove(t.Context(), e.container(t, running).ID, client.ContainerRemoveOptions{Force: true})
+	must(t, err)
 
 	r.wantLines(r.finish(start("show "+dirs+"; mounts"), fsm.Passed), "build", saved, "mounts /")
 

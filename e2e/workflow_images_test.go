@@ -6,8 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -186,8 +185,10 @@ func (s *imageSuite) testEngine(t *testing.T, r workflowRepo) {
 	b := r.run(oneJob("ubuntu-latest", steps+"\n"), fsm.Passed)
 	r.wantLines(b, "ci/test", "the real action", "80: served", "127.0.0.1::80: served", "Connection refused")
 	await(t, "the job's containers to be removed", func(ctx context.Context) (bool, error) {
-		left, err := s.engine.api.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", name))})
-		return len(left) == 0, err
+		left, err := s.engine.api.ContainerList(ctx, client.ContainerListOptions{
+			All: true, Filters: make(client.Filters).Add("label", name),
+		})
+		return len(left.Items) == 0, err
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/mount"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"

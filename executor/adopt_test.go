@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/volume"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -85,7 +85,7 @@ func TestAdoptWithoutJobContainer(t *testing.T) {
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
 	h.startInKilledProcess(t, task)
 	id := "narwhal-" + string(h.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
-	if err := c.ContainerRemove(t.Context(), id, container.RemoveOptions{Force: true}); err != nil {
+	if _, err := c.ContainerRemove(t.Context(), id, client.ContainerRemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
@@ -113,11 +113,11 @@ func TestSweepRemovesAllAttemptResources(t *testing.T) {
 		waitForLine(t, task, "up")
 	}
 	count := func(node fsm.NodeID) (n int) {
-		volumes, err := c.VolumeList(t.Context(), volume.ListOptions{})
+		volumes, err := c.VolumeList(t.Context(), client.VolumeListOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, v := range volumes.Volumes {
+		for _, v := range volumes.Items {
 			if v.Labels["narwhal.node"] == string(node) {
 				n++
 			}

@@ -8,8 +8,9 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
@@ -55,9 +56,9 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 		if err != nil || supervise.Has(records, supervise.RecordBegun) {
 			return err
 		}
-		found, err := d.api.ContainerInspect(ctx, id)
+		found, err := d.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 		switch {
-		case errdefs.IsNotFound(err), err == nil && !found.State.Running:
+		case errdefs.IsNotFound(err), err == nil && !found.Container.State.Running:
 			d.log.Warn("job container exited before the job began", "attempt", t.Ref.String(), "error", beginErr)
 			return nil
 		case ctx.Err() != nil:
@@ -103,16 +104,16 @@ func (d *Docker) notBegun(ctx context.Context, found container.Summary, records 
 	if supervise.Has(records, supervise.RecordBegun) {
 		return false, false, nil
 	}
-	inspected, err := d.api.ContainerInspect(ctx, found.ID)
+	inspected, err := d.api.ContainerInspect(ctx, found.ID, client.ContainerInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return false, false, nil
 	}
 	if err != nil {
 		return false, false, fmt.Errorf("inspect container: %w", err)
 	}
-	if slices.Contains(inspected.Config.Entrypoint, waitFlag) {
+	if slices.Contains(inspected.Container.Config.Entrypoint, waitFlag) {
 		return true, true, nil
 	}
 	isSecretsFile := func(m mount.Mount) bool { return m.Target == filepath.Join(containerJobDir, supervise.SecretsFile) }
-	return found.State == container.StateCreated && slices.ContainsFunc(inspected.HostConfig.Mounts, isSecretsFile), false, nil
+	return found.State == container.StateCreated && slices.ContainsFunc(inspected.Container.HostConfig.Mounts, isSecretsFile), false, nil
 }

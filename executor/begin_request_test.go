@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -27,7 +27,7 @@ func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*exe
 	task.Work.Spec.Steps[1].Command[0] = `[ "${#OTHER}" = 14 ] && echo up; while [ ! -e go ]; do sleep 0.02; done`
 	h.startInKilledProcess(t, task)
 	id := containerName(h, task)
-	found, err := c.ContainerInspect(t.Context(), id)
+	found, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,12 +46,16 @@ func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*exe
 			t.Fatal(err)
 		}
 	}
-	found.Config.Hostname = ""
-	clearDerivedSettings(found.HostConfig)
+	found.Container.Config.Hostname = ""
+	clearDerivedSettings(found.Container.HostConfig)
 	if change != nil {
-		change(&task, found.Config, found.HostConfig)
+		change(&task, found.Container.Config, found.Container.HostConfig)
 	}
-	if _, err := c.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, id); err != nil {
+	if _, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config:     found.Container.Config,
+		HostConfig: found.Container.HostConfig,
+		Name:       id,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	return task, id
@@ -60,7 +64,7 @@ func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*exe
 // startAndAwaitSocket starts the container and returns when its supervisor is waiting for the begin request.
 func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id string) (socket string) {
 	t.Helper()
-	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
+	if _, err := c.ContainerStart(t.Context(), id, client.ContainerStartOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	socket = filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket)
@@ -124,7 +128,7 @@ func TestAdoptNotBegunFails(t *testing.T) {
 		"supervisor exited": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
 			startAndAwaitSocket(t, c, *task, id)
 			grace := 0
-			if err := c.ContainerStop(t.Context(), id, container.StopOptions{Timeout: &grace}); err != nil {
+			if _, err := c.ContainerStop(t.Context(), id, client.ContainerStopOptions{Timeout: &grace}); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -143,7 +147,7 @@ func expectGone(t *testing.T, h *harness, c *client.Client, task executor.Task, 
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Errorf("Adopt error = %v, want ErrGone", err)
 	}
-	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
+	if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil {
 		t.Error("the container was not removed")
 	}
 	if began, err := task.Began(); err != nil || began {
@@ -165,7 +169,7 @@ func TestAdoptNotBegunAfterStop(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "canceled before the job started")
-	if _, err := c.ContainerInspect(t.Context(), id); err == nil || stepOutput(t, task) != "" {
+	if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil || stepOutput(t, task) != "" {
 		t.Errorf("want no container and no output; inspect error = %v, output = %q", err, stepOutput(t, task))
 	}
 }
@@ -189,7 +193,7 @@ func TestAdoptWithLegacySecretFile(t *testing.T) {
 		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: path, Target: "/narwhal/job/secrets"})
 	}
 	task, id := createNotBegun(t, h, c, asOldRelease)
-	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
+	if _, err := c.ContainerStart(t.Context(), id, client.ContainerStartOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	waitForLine(t, task, "up")

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -60,7 +60,7 @@ func BenchmarkProcess(b *testing.B) {
 func BenchmarkDocker(b *testing.B) {
 	needs.Docker(b)
 	b.Run("bare", func(b *testing.B) {
-		c, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
+		c, err := client.New()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -87,20 +87,23 @@ func BenchmarkDocker(b *testing.B) {
 
 // runBareContainer runs a container on the engine's default bridge, with none of narwhal's settings.
 func runBareContainer(ctx context.Context, c *client.Client) error {
-	created, err := c.ContainerCreate(ctx, &container.Config{Image: busybox, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
+	created, err := c.ContainerCreate(ctx, client.ContainerCreateOptions{
+		Config: &container.Config{Image: busybox, Cmd: []string{"sh", "-c", "true"}},
+	})
 	if err != nil {
 		return err
 	}
-	if err := c.ContainerStart(ctx, created.ID, container.StartOptions{}); err != nil {
+	if _, err := c.ContainerStart(ctx, created.ID, client.ContainerStartOptions{}); err != nil {
 		return err
 	}
-	ends, errs := c.ContainerWait(ctx, created.ID, container.WaitConditionNotRunning)
+	wait := c.ContainerWait(ctx, created.ID, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
 	select {
-	case <-ends:
-	case err := <-errs:
+	case <-wait.Result:
+	case err := <-wait.Error:
 		return err
 	}
-	return c.ContainerRemove(ctx, created.ID, container.RemoveOptions{})
+	_, err = c.ContainerRemove(ctx, created.ID, client.ContainerRemoveOptions{})
+	return err
 }
 
 // BenchmarkDockerStart alternates between warm and cold containers. It measures the time from Start to the first

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/client"
-	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -64,7 +64,7 @@ func withProbeGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // buildahVersion returns the output of `buildah --version` in an image.
-func buildahVersion(ctx context.Context, api *client.Client, image string, scope label.Scope) (string, error) {
+func buildahVersion(ctx context.Context, api *engineConn, image string, scope label.Scope) (string, error) {
 	config := &container.Config{
 		Image: image, Entrypoint: []string{"buildah", "--version"}, User: "0:0", NetworkDisabled: true,
 		Labels: scope.Labels(label.RoleProbe),
@@ -74,20 +74,27 @@ func buildahVersion(ctx context.Context, api *client.Client, image string, scope
 	}
 	uncanceled, cancel := withProbeGrace(ctx)
 	defer cancel()
-	created, err := api.ContainerCreate(uncanceled, config, host, nil, nil, "")
+	created, err := api.ContainerCreate(uncanceled, client.ContainerCreateOptions{
+		Config:     config,
+		HostConfig: host,
+	})
 	if err != nil {
 		return "", fmt.Errorf("create a container: %w", err)
 	}
 	defer func() {
-		_ = api.ContainerRemove(uncanceled, created.ID, container.RemoveOptions{Force: true, RemoveVolumes: true})
+		_, _ = api.ContainerRemove(uncanceled, created.ID, client.ContainerRemoveOptions{
+			Force: true, RemoveVolumes: true,
+		})
 	}()
-	stream, err := api.ContainerAttach(ctx, created.ID, container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
+	stream, err := api.ContainerAttach(ctx, created.ID, client.ContainerAttachOptions{
+		Stream: true, Stdout: true, Stderr: true,
+	})
 	if err != nil {
 		return "", fmt.Errorf("attach to a container: %w", err)
 	}
 	defer stream.Close()
 	defer context.AfterFunc(ctx, stream.Close)()
-	if err := api.ContainerStart(ctx, created.ID, container.StartOptions{}); err != nil {
+	if _, err := api.ContainerStart(ctx, created.ID, client.ContainerStartOptions{}); err != nil {
 		if strings.Contains(err.Error(), "not found in $PATH") {
 			return "no buildah in its PATH", nil
 		}

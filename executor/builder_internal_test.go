@@ -6,8 +6,7 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
 )
@@ -18,11 +17,11 @@ type engineWithImages struct {
 	names []string
 }
 
-func (e engineWithImages) ImageInspect(_ context.Context, name string, _ ...client.ImageInspectOption) (image.InspectResponse, error) {
+func (e engineWithImages) ImageInspect(_ context.Context, name string, _ ...client.ImageInspectOption) (client.ImageInspectResult, error) {
 	if !slices.Contains(e.names, name) {
-		return image.InspectResponse{}, errdefs.ErrNotFound
+		return client.ImageInspectResult{}, errdefs.ErrNotFound
 	}
-	return image.InspectResponse{}, nil
+	return client.ImageInspectResult{}, nil
 }
 
 func TestNodeKeepsTheBuilderOfTheLastRelease(t *testing.T) {

@@ -18,10 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -249,22 +248,22 @@ func TestImageBuildKeepsCredentials(t *testing.T) {
 	proceed := pauseBuild(t, task)
 	run := e.start(t, task)
 	waitForLine(t, task, "up")
-	list, err := c.ContainerList(t.Context(), container.ListOptions{
-		Filters: filters.NewArgs(filters.Arg("label", "narwhal.node="+string(e.node)))})
-	if err != nil || len(list) != 2 {
-		t.Fatalf("found the containers %v, %v", list, err)
+	list, err := c.ContainerList(t.Context(), client.ContainerListOptions{
+		Filters: make(client.Filters).Add("label", "narwhal.node="+string(e.node))})
+	if err != nil || len(list.Items) != 2 {
+		t.Fatalf("found the containers %v, %v", list.Items, err)
 	}
 	dirs, seen := []string{task.Dir}, ""
-	for _, found := range list {
-		inspected, err := c.ContainerInspect(t.Context(), found.ID)
+	for _, found := range list.Items {
+		inspected, err := c.ContainerInspect(t.Context(), found.ID, client.ContainerInspectOptions{})
 		must(t, err)
-		config, err := json.Marshal(inspected)
+		config, err := json.Marshal(inspected.Container)
 		must(t, err)
 		seen += string(config)
-		root := fmt.Sprintf("/proc/%d/root", inspected.State.Pid)
+		root := fmt.Sprintf("/proc/%d/root", inspected.Container.State.Pid)
 		dirs = append(dirs, root+"/var/lib/containers", root+"/dev/shm", root+"/run", root+"/root", root+"/tmp")
-		if host := inspected.HostConfig; host.Privileged || slices.Contains(host.CapAdd, "SYS_ADMIN") || len(host.Devices) > 0 {
-			t.Errorf("container %s has privileges: %+v", inspected.Name, host)
+		if host := inspected.Container.HostConfig; host.Privileged || slices.Contains(host.CapAdd, "SYS_ADMIN") || len(host.Devices) > 0 {
+			t.Errorf("container %s has privileges: %+v", inspected.Container.Name, host)
 		}
 	}
 	for _, dir := range dirs {

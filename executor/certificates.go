@@ -18,8 +18,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/pipeline"
@@ -92,7 +91,8 @@ func (d *Docker) installCABundle(
 	if err != nil {
 		return err
 	}
-	return d.api.CopyToContainer(ctx, id, "/", archive, container.CopyToContainerOptions{})
+	_, err = d.api.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: "/", Content: archive})
+	return err
 }
 
 // omitFilesInVolumes deletes the entries of files that would be written to the host. access may be nil.
@@ -113,7 +113,7 @@ func (d *Docker) omitFilesInVolumes(ctx context.Context, id string, access *pipe
 
 // containerLinks resolves the symbolic links in the paths of a container.
 type containerLinks struct {
-	api      *client.Client
+	api      *engineConn
 	id       string
 	resolved map[string]string
 	err      error // the first failure
@@ -126,11 +126,11 @@ func (l *containerLinks) resolve(ctx context.Context, file string) string {
 		return known
 	}
 	result := path.Join(l.resolve(ctx, path.Dir(file)), path.Base(file))
-	switch stat, err := l.api.ContainerStatPath(ctx, l.id, result); {
+	switch found, err := l.api.ContainerStatPath(ctx, l.id, client.ContainerStatPathOptions{Path: result}); {
 	case err != nil && !errdefs.IsNotFound(err):
 		l.err = cmp.Or(l.err, fmt.Errorf("resolve %s: %w", file, err))
-	case stat.Mode&fs.ModeSymlink != 0:
-		result = stat.LinkTarget
+	case found.Stat.Mode&fs.ModeSymlink != 0:
+		result = found.Stat.LinkTarget
 	}
 	l.resolved[file] = result
 	return result

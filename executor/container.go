@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/api/types/network"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/netns"
@@ -131,11 +132,21 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	}
 	// Do not cancel the request. The engine would create the container anyway, possibly after the cleanup has looked
 	// for it.
-	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
+	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
+		Config:           &config,
+		HostConfig:       host,
+		NetworkingConfig: nets,
+		Name:             name,
+	})
 	waitCtx, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
 	for isConflict(err) && d.reclaimName(waitCtx, name) {
-		created, err = d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
+		created, err = d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
+			Config:           &config,
+			HostConfig:       host,
+			NetworkingConfig: nets,
+			Name:             name,
+		})
 	}
 	if err == nil {
 		err = ctx.Err()
@@ -161,7 +172,7 @@ const nameTimeout = time.Minute
 // creating a container for a narwhal that was killed, or may still be removing one. A container that is running or
 // has run keeps its name.
 func (d *Docker) reclaimName(ctx context.Context, name string) bool {
-	found, err := d.api.ContainerInspect(ctx, name)
+	found, err := d.api.ContainerInspect(ctx, name, client.ContainerInspectOptions{})
 	switch {
 	case errdefs.IsNotFound(err): // it is still being created, or was just removed
 		backoff.Sleep(ctx, minRetryDelay)
@@ -169,7 +180,7 @@ func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 	case err != nil:
 		return false
 	}
-	switch found.State.Status {
+	switch found.Container.State.Status {
 	case container.StateCreated, container.StateRemoving, container.StateDead:
 		return d.removeAndWait(ctx, name) == nil
 	}

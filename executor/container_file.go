@@ -9,6 +9,7 @@ import (
 	"io/fs"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
 )
 
 // containerFile is an open regular file of a container.
@@ -22,12 +23,14 @@ type containerFile struct {
 // openContainerFile opens a file of a container, and follows a symbolic link. It returns fs.ErrNotExist if there is no
 // regular file. It sets the result's path also then.
 func (d *Docker) openContainerFile(ctx context.Context, id, file string) (containerFile, error) {
-	archive, stat, err := d.api.CopyFromContainer(ctx, id, file)
-	if err == nil && stat.Mode&fs.ModeSymlink != 0 {
-		_ = archive.Close()
-		file = stat.LinkTarget // the engine has resolved all links
-		archive, stat, err = d.api.CopyFromContainer(ctx, id, file)
+	copied, err := d.api.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: file})
+	if err == nil && copied.Stat.Mode&fs.ModeSymlink != 0 {
+		_ = copied.Content.Close()
+		file = copied.Stat.LinkTarget // the engine has resolved all links
+		copied, err = d.api.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: file})
 	}
+
+	archive, stat := copied.Content, copied.Stat
 	entries := tar.NewReader(archive)
 	switch {
 	case errdefs.IsNotFound(err):

@@ -10,7 +10,8 @@ import (
 	"sync"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
@@ -148,12 +149,15 @@ func (r *dockerRun) trackCPU(ctx context.Context) {
 func (r *dockerRun) limitContainers(ctx context.Context, limit int64) error {
 	found := []container.Summary{{ID: r.id}} // a warm container lacks the attempt's labels
 	if hasSidecars(r.t) {
-		var err error
-		if found, err = r.d.api.ContainerList(ctx, container.ListOptions{Filters: r.d.scope.AttemptFilter(r.t.Ref)}); err != nil {
+		listed, err := r.d.api.ContainerList(ctx, client.ContainerListOptions{
+			Filters: r.d.scope.AttemptFilter(r.t.Ref),
+		})
+		if err != nil {
 			return fmt.Errorf("list containers: %w", err)
 		}
+		found = listed.Items
 	}
-	update := container.UpdateConfig{Resources: container.Resources{NanoCPUs: limit * 1e6}}
+	update := client.ContainerUpdateOptions{Resources: &container.Resources{NanoCPUs: limit * 1e6}}
 	for _, c := range found {
 		// Status 404 means that the container is gone, or that the engine is a Podman that cannot change limits.
 		if _, err := r.d.api.ContainerUpdate(ctx, c.ID, update); err != nil && !errdefs.IsNotFound(err) {

@@ -12,8 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/mount"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
@@ -96,8 +95,8 @@ type Docker struct {
 	cfg    DockerConfig
 	log    *slog.Logger
 	scope  label.Scope
-	api    *client.Client
-	puller *client.Client     // has no response timeout: a pull's headers arrive only after the registry responds
+	api    *engineConn
+	puller *engineConn        // has no response timeout: a pull's headers arrive only after the registry responds
 	sharer *imageshare.Sharer // nil if cfg.Peers is nil
 	engine func(context.Context) (Engine, error)
 
@@ -182,7 +181,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 	d.engineImages.building = semaphore.NewWeighted(1)
 	d.sharer = d.newSharer()
 	d.store, err = imagestore.Open(imagestore.Config{
-		API: api, Puller: puller, Sharer: d.sharer, Dir: cfg.Dir, Policy: pipeline.PullPolicy(cfg.PullPolicy),
+		API: api.Client, Puller: puller.Client, Sharer: d.sharer, Dir: cfg.Dir, Policy: pipeline.PullPolicy(cfg.PullPolicy),
 		SignIn: cfg.SignIn, Standalone: cfg.Standalone, Log: log,
 	})
 	if err != nil {
@@ -194,9 +193,9 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 			return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))
 		}
 	}
-	d.nets = jobnet.New(jobnet.Config{API: api, Scope: d.scope, Pool: cfg.ServicePool, Detach: d.cleanupContext})
+	d.nets = jobnet.New(jobnet.Config{API: api.Client, Scope: d.scope, Pool: cfg.ServicePool, Detach: d.cleanupContext})
 	d.namespaces = d.newNamespacePool()
-	d.firewall = jobnet.NewFirewall(api, d.scope, func(ctx context.Context) (bool, error) {
+	d.firewall = jobnet.NewFirewall(api.Client, d.scope, func(ctx context.Context) (bool, error) {
 		engine, err := d.engine(ctx)
 		return engine.Rootless, err
 	}, log)

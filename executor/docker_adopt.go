@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/volume"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -34,12 +34,12 @@ func (d *Docker) Adopt(ctx context.Context, t Task) (Run, error) {
 func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 	args := d.scope.AttemptFilter(t.Ref)
 	args.Add("label", label.Role+"="+label.RoleJob)
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
+	found, err := d.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: args})
 	if err != nil {
 		return nil, err
 	}
-	if len(found) > 0 && found[0].State == container.StateCreated {
-		if found[0].State, err = d.currentState(ctx, found[0].ID); err != nil {
+	if len(found.Items) > 0 && found.Items[0].State == container.StateCreated {
+		if found.Items[0].State, err = d.currentState(ctx, found.Items[0].ID); err != nil {
 			return nil, err
 		}
 	}
@@ -47,14 +47,14 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(found) == 0 && warm != nil {
+	if len(found.Items) == 0 && warm != nil {
 		return warm, nil
 	}
 	records, err := supervise.ReadJournal(t.journal())
 	if err != nil {
 		return nil, err
 	}
-	if len(found) == 0 {
+	if len(found.Items) == 0 {
 		if err := d.discard(ctx, t); err != nil {
 			return nil, err
 		}
@@ -64,21 +64,21 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 		t.finishLog(d.cfg.LogLimit, d.log)
 		return nil, ErrGone
 	}
-	if d.neverRan(t, found[0], records) {
+	if d.neverRan(t, found.Items[0], records) {
 		if err := d.discard(ctx, t); err != nil {
 			return nil, err
 		}
 		return nil, ErrGone
 	}
-	id := found[0].ID
-	notBegun, waits, err := d.notBegun(ctx, found[0], records)
+	id := found.Items[0].ID
+	notBegun, waits, err := d.notBegun(ctx, found.Items[0], records)
 	if err != nil {
 		return nil, err
 	}
 	if notBegun {
-		return d.adoptNotBegun(ctx, t, found[0], waits, records)
+		return d.adoptNotBegun(ctx, t, found.Items[0], waits, records)
 	}
-	if found[0].State != container.StateCreated {
+	if found.Items[0].State != container.StateCreated {
 		return &dockerRun{d: d, t: t, id: id}, nil
 	}
 	return d.startJobContainer(ctx, &attemptSetup{t: t}, id) // narwhal exited between creating and starting it
@@ -86,14 +86,14 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 
 // currentState returns a container's state. Unlike a list, it reflects a start or removal that is still in progress.
 func (d *Docker) currentState(ctx context.Context, id string) (container.ContainerState, error) {
-	found, err := d.api.ContainerInspect(ctx, id)
+	found, err := d.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return container.StateRemoving, nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("inspect container: %w", err)
 	}
-	return found.State.Status, nil
+	return found.Container.State.Status, nil
 }
 
 // neverRan reports whether the job's container has not run and should not be started. Either it is being removed, or
@@ -121,15 +121,15 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		ref, err := label.Ref(labels)
 		return err == nil && keep(ref)
 	}
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.Filter()})
+	found, err := d.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: d.scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("sweep containers: %w", err)
 	}
 	var errBridges error
 	if d.nets.Shared() != "" { // otherwise the shared network has not been chosen yet
-		errBridges = d.nets.SweepShared(ctx, found)
+		errBridges = d.nets.SweepShared(ctx, found.Items)
 	}
-	orphans := slices.DeleteFunc(slices.Clone(found), func(c container.Summary) bool {
+	orphans := slices.DeleteFunc(slices.Clone(found.Items), func(c container.Summary) bool {
 		if c.Labels[label.Role] == label.RoleWarm {
 			return d.keepWarm(c, keep)
 		}
@@ -144,7 +144,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		err,
 		errBridges,
 		d.removeAll(ctx, orphans),
-		d.namespaces.Sweep(ctx, found),
+		d.namespaces.Sweep(ctx, found.Items),
 		d.sweepMounterImages(ctx),
 		d.sweepTrees(ctx),
 		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
@@ -159,12 +159,12 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 }
 
 func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) bool) error {
-	found, err := d.api.VolumeList(ctx, volume.ListOptions{Filters: d.scope.Filter()})
+	found, err := d.api.VolumeList(ctx, client.VolumeListOptions{Filters: d.scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("sweep volumes: %w", err)
 	}
 	var errs []error
-	for _, v := range found.Volumes {
+	for _, v := range found.Items {
 		if kept(v.Labels) {
 			continue
 		}
@@ -176,13 +176,13 @@ func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) 
 // discard removes all of the attempt's resources except its directory.
 func (d *Docker) discard(ctx context.Context, t Task) error {
 	args := d.scope.AttemptFilter(t.Ref)
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
+	found, err := d.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: args})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
 	return errors.Join(
 		d.stopProxy(ctx, t),
-		d.removeAll(ctx, found),
+		d.removeAll(ctx, found.Items),
 		d.removeJobObjects(ctx, t),
 		d.nets.Sweep(ctx, args, func(map[string]string) bool { return false }),
 		d.secrets.remove(t.Ref),
@@ -201,7 +201,7 @@ func (d *Docker) removeAll(ctx context.Context, list []container.Summary) error 
 // remove kills and removes a container and its anonymous volumes.
 func (d *Docker) remove(ctx context.Context, id string) error {
 	defer d.namespaces.Wake()
-	err := d.api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
+	_, err := d.api.ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 	if err == nil || errdefs.IsNotFound(err) || errdefs.IsConflict(err) && ctx.Err() == nil {
 		return nil // a conflict means that removal is already in progress
 	}
@@ -213,7 +213,7 @@ func (d *Docker) remove(ctx context.Context, id string) error {
 func (d *Docker) removeAndWait(ctx context.Context, name string) error {
 	defer d.namespaces.Wake()
 	for {
-		err := d.api.ContainerRemove(ctx, name, container.RemoveOptions{Force: true, RemoveVolumes: true})
+		_, err := d.api.ContainerRemove(ctx, name, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 		switch {
 		case err == nil || errdefs.IsNotFound(err):
 			return nil

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	dockernetwork "github.com/docker/docker/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -81,16 +81,16 @@ func TestEscapeGateway(t *testing.T) {
 // that had no firewall.
 func TestEscapeNodePorts(t *testing.T) {
 	c := engineClient(t)
-	found, err := c.NetworkInspect(t.Context(), "bridge", dockernetwork.InspectOptions{})
+	found, err := c.NetworkInspect(t.Context(), "bridge", client.NetworkInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	host := netip.MustParsePrefix(found.IPAM.Config[0].Subnet).Masked().Addr().Next()
+	host := found.Network.IPAM.Config[0].Subnet.Masked().Addr().Next()
 	for name, old := range map[string]bool{"new network": false, "network of an older release": true} {
 		t.Run(name, func(t *testing.T) {
 			h := newDocker(t)
 			if old {
-				if _, err := c.NetworkCreate(t.Context(), "narwhal-"+string(h.node), dockernetwork.CreateOptions{
+				if _, err := c.NetworkCreate(t.Context(), "narwhal-"+string(h.node), client.NetworkCreateOptions{
 					Labels: map[string]string{"narwhal.cluster": cluster, "narwhal.node": string(h.node), "narwhal.role": "node"},
 				}); err != nil {
 					t.Fatal(err)

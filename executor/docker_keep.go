@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
@@ -19,12 +20,14 @@ import (
 // keepContainer replaces cleanUp for a failed job that users may inspect. It keeps the job's exited container and
 // everything needed to restart it, and removes the sidecars.
 func (r *dockerRun) keepContainer(ctx context.Context) error {
-	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.scope.AttemptFilter(r.t.Ref)})
+	found, err := r.d.api.ContainerList(ctx, client.ContainerListOptions{
+		All: true, Filters: r.d.scope.AttemptFilter(r.t.Ref),
+	})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
-	found = slices.DeleteFunc(found, func(c container.Summary) bool { return c.ID == r.id })
-	err = errors.Join(r.d.removeAll(ctx, found), r.d.secrets.remove(r.t.Ref), warmpool.RemoveFiles(r.t.Dir))
+	found.Items = slices.DeleteFunc(found.Items, func(c container.Summary) bool { return c.ID == r.id })
+	err = errors.Join(r.d.removeAll(ctx, found.Items), r.d.secrets.remove(r.t.Ref), warmpool.RemoveFiles(r.t.Dir))
 	if err == nil {
 		r.d.warm.JobFinished(r.t.Ref)
 	}
@@ -35,21 +38,21 @@ func (r *dockerRun) keepContainer(ctx context.Context) error {
 // time or until Sweep removes the container.
 func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 	name := d.containerName(t)
-	found, err := d.api.ContainerInspect(ctx, name)
+	found, err := d.api.ContainerInspect(ctx, name, client.ContainerInspectOptions{})
 	if err == nil {
 		err = supervise.Keep(t.Dir, until)
 	}
 	if err != nil {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 	}
-	if slot := found.Config.Labels[label.Slot]; slot != "" {
+	if slot := found.Container.Config.Labels[label.Slot]; slot != "" {
 		unlink, err := d.warm.Link(slot, t.Dir)
 		if err != nil {
 			return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 		}
 		defer unlink()
 	}
-	err = d.api.ContainerStart(ctx, name, container.StartOptions{})
+	_, err = d.api.ContainerStart(ctx, name, client.ContainerStartOptions{})
 	if err == nil && d.views != nil {
 		err = d.views.Remount(ctx, t.ViewJob())
 	}

@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/warmpool"
@@ -126,12 +127,12 @@ func (t Task) sidecarsKilled() bool {
 // through the engine would also wait for the removal of each network endpoint. If narwhal may not signal a sidecar, it
 // has the engine remove it.
 func (r *dockerRun) killSidecars(ctx context.Context) error {
-	running, err := r.d.api.ContainerList(ctx, container.ListOptions{Filters: r.d.scope.AttemptFilter(r.t.Ref)})
+	running, err := r.d.api.ContainerList(ctx, client.ContainerListOptions{Filters: r.d.scope.AttemptFilter(r.t.Ref)})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
 	var group errgroup.Group
-	for _, c := range running {
+	for _, c := range running.Items {
 		if c.ID == r.id {
 			continue
 		}

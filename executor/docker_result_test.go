@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/moby/moby/client"
+
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
@@ -50,7 +52,7 @@ func TestResultNeedsNoEngineCall(t *testing.T) {
 			t.Fatalf("Result: error %v, %d engine calls, running processes %v", err, refused.Load(), left)
 		}
 		expect(t, o, fsm.Failed, fsm.CauseFailure, "")
-		if _, err := c.ContainerInspect(ctx, containerName(h, task)); err != nil {
+		if _, err := c.ContainerInspect(ctx, containerName(h, task), client.ContainerInspectOptions{}); err != nil {
 			t.Errorf("the container was removed before Release: %v", err)
 		}
 		if crash {
@@ -58,7 +60,7 @@ func TestResultNeedsNoEngineCall(t *testing.T) {
 		} else {
 			err = run.Release(ctx)
 		}
-		if _, inspectErr := c.ContainerInspect(ctx, containerName(h, task)); err != nil || inspectErr == nil {
+		if _, inspectErr := c.ContainerInspect(ctx, containerName(h, task), client.ContainerInspectOptions{}); err != nil || inspectErr == nil {
 			t.Errorf("crash = %v: the container was not removed: %v", crash, err)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
@@ -162,10 +163,10 @@ func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
 
 // waitNotRunning waits until the engine reports that the container is not running or does not exist.
 func (d *Docker) waitNotRunning(ctx context.Context, id string) error {
-	exits, errs := d.api.ContainerWait(ctx, id, container.WaitConditionNotRunning)
+	wait := d.api.ContainerWait(ctx, id, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
 	select {
-	case <-exits:
-	case err := <-errs:
+	case <-wait.Result:
+	case err := <-wait.Error:
 		if err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("wait for container: %w", err)
 		}
@@ -179,18 +180,18 @@ func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
 	if err := r.d.waitNotRunning(ctx, r.id); err != nil {
 		return nil, err
 	}
-	found, err := r.d.api.ContainerInspect(ctx, r.id)
+	found, err := r.d.api.ContainerInspect(ctx, r.id, client.ContainerInspectOptions{})
 	switch {
 	case errdefs.IsNotFound(err):
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("inspect container: %w", err)
-	case found.State == nil:
+	case found.Container.State == nil:
 		return nil, errors.New("inspect container: the engine reported no state")
-	case found.State.Running || found.State.Restarting:
+	case found.Container.State.Running || found.Container.State.Restarting:
 		return nil, errors.New("wait for container: it is running again")
 	}
-	return found.State, nil
+	return found.Container.State, nil
 }
 
 // Stop asks the supervisor to stop the job, and kills the container if it is still running after grace.
@@ -269,7 +270,7 @@ func (r *dockerRun) waitStopped(ctx context.Context) error {
 
 // signal sends a signal to the container. It reports whether the container had already exited.
 func (r *dockerRun) signal(ctx context.Context, name string) (exited bool, err error) {
-	err = r.d.api.ContainerKill(ctx, r.id, name)
+	_, err = r.d.api.ContainerKill(ctx, r.id, client.ContainerKillOptions{Signal: name})
 	if errdefs.IsNotFound(err) || isConflict(err) {
 		return true, nil
 	}
@@ -281,14 +282,14 @@ func (r *dockerRun) signal(ctx context.Context, name string) (exited bool, err e
 
 // signalStop is like signal, with the container's configured stop signal.
 func (r *dockerRun) signalStop(ctx context.Context) (exited bool, err error) {
-	found, err := r.d.api.ContainerInspect(ctx, r.id)
+	found, err := r.d.api.ContainerInspect(ctx, r.id, client.ContainerInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return true, nil
 	}
 	if err != nil {
 		return false, fmt.Errorf("inspect container: %w", err)
 	}
-	return r.signal(ctx, cmp.Or(found.Config.StopSignal, supervise.StopSignalName))
+	return r.signal(ctx, cmp.Or(found.Container.Config.StopSignal, supervise.StopSignalName))
 }
 
 // retry calls do with exponential back-off until it succeeds or ctx ends. A restart of the engine must not fail the

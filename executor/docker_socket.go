@@ -14,12 +14,10 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/api/types/volume"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -151,7 +149,7 @@ func (d *Docker) stopProxy(ctx context.Context, t Task) error {
 		return nil
 	}
 	name := d.containerName(t) + "-" + label.RoleProxy + "-docker"
-	err := d.api.ContainerStop(ctx, name, container.StopOptions{Timeout: new(proxyStopSeconds)})
+	_, err := d.api.ContainerStop(ctx, name, client.ContainerStopOptions{Timeout: new(proxyStopSeconds)})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("stop the Docker proxy: %w", err)
 	}
@@ -179,12 +177,14 @@ func (d *Docker) removeJobObjects(ctx context.Context, t Task) error {
 // stay: concurrent jobs may use the same names, and a label would change the images that the job pushes.
 func (d *Docker) removeComposeImages(ctx context.Context, t Task) error {
 	project := d.composeProject(t)
-	found, err := d.api.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", project+"*"))})
+	found, err := d.api.ImageList(ctx, client.ImageListOptions{
+		Filters: make(client.Filters).Add("reference", project+"*"),
+	})
 	errs := []error{err}
-	for _, summary := range found {
+	for _, summary := range found.Items {
 		for _, name := range summary.RepoTags {
 			if strings.HasPrefix(name, project) {
-				_, err := d.api.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
+				_, err := d.api.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})
 				errs = append(errs, err)
 			}
 		}
@@ -195,30 +195,30 @@ func (d *Docker) removeComposeImages(ctx context.Context, t Task) error {
 // sweepJobObjects removes the containers, networks and volumes that this node's jobs have created, except those of
 // attempts for which keep returns true.
 func (d *Docker) sweepJobObjects(ctx context.Context, keep func(fsm.AttemptRef) bool) error {
-	args := filters.NewArgs(filters.Arg("label", d.ownerLabel()))
+	args := make(client.Filters).Add("label", d.ownerLabel())
 	orphaned := func(labels map[string]string) bool {
 		ref, err := parseRefName(labels[d.ownerLabel()])
 		return err == nil && !keep(ref)
 	}
-	containers, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
+	containers, err := d.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: args})
 	if err != nil {
 		return fmt.Errorf("list the jobs' containers: %w", err)
 	}
 	var group errgroup.Group
-	for _, c := range containers {
+	for _, c := range containers.Items {
 		if orphaned(c.Labels) {
 			group.Go(func() error { return d.removeAndWait(ctx, c.ID) })
 		}
 	}
 	errs := []error{group.Wait()}
-	networks, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
-	for _, n := range networks {
+	networks, err := d.api.NetworkList(ctx, client.NetworkListOptions{Filters: args})
+	for _, n := range networks.Items {
 		if orphaned(n.Labels) {
 			errs = append(errs, d.nets.DisconnectAll(ctx, n.ID), d.nets.Remove(ctx, n))
 		}
 	}
-	volumes, errVolumes := d.api.VolumeList(ctx, volume.ListOptions{Filters: args})
-	for _, v := range volumes.Volumes {
+	volumes, errVolumes := d.api.VolumeList(ctx, client.VolumeListOptions{Filters: args})
+	for _, v := range volumes.Items {
 		if orphaned(v.Labels) {
 			errs = append(errs, d.removeUnusedVolume(ctx, v.Name))
 		}
@@ -228,7 +228,7 @@ func (d *Docker) sweepJobObjects(ctx context.Context, keep func(fsm.AttemptRef) 
 
 // removeUnusedVolume removes a volume, unless a container uses it.
 func (d *Docker) removeUnusedVolume(ctx context.Context, name string) error {
-	if err := d.api.VolumeRemove(ctx, name, false); err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+	if _, err := d.api.VolumeRemove(ctx, name, client.VolumeRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
 	return nil

@@ -12,10 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/api/types/volume"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -53,10 +51,10 @@ func (h *harness) dockerTask(t *testing.T, commands ...string) executor.Task {
 // objectsNamed returns the containers, networks and volumes whose names start with the node's ID and a dot.
 func objectsNamed(t *testing.T, h *harness) (names []string) {
 	t.Helper()
-	c, args := engineClient(t), filters.NewArgs(filters.Arg("name", string(h.node)))
-	containers, errContainers := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: args})
-	networks, errNetworks := c.NetworkList(t.Context(), network.ListOptions{Filters: args})
-	volumes, errVolumes := c.VolumeList(t.Context(), volume.ListOptions{Filters: args})
+	c, args := engineClient(t), make(client.Filters).Add("name", string(h.node))
+	containers, errContainers := c.ContainerList(t.Context(), client.ContainerListOptions{All: true, Filters: args})
+	networks, errNetworks := c.NetworkList(t.Context(), client.NetworkListOptions{Filters: args})
+	volumes, errVolumes := c.VolumeList(t.Context(), client.VolumeListOptions{Filters: args})
 	if errContainers != nil || errNetworks != nil || errVolumes != nil {
 		t.Fatal(errContainers, errNetworks, errVolumes)
 	}
@@ -65,13 +63,13 @@ func objectsNamed(t *testing.T, h *harness) (names []string) {
 			names = append(names, name)
 		}
 	}
-	for _, found := range containers {
+	for _, found := range containers.Items {
 		add(found.Names[0])
 	}
-	for _, found := range networks {
+	for _, found := range networks.Items {
 		add(found.Name)
 	}
-	for _, found := range volumes.Volumes {
+	for _, found := range volumes.Items {
 		add(found.Name)
 	}
 	slices.Sort(names)
@@ -130,15 +128,17 @@ const createObjects = `(docker network create $N.net; docker volume create $N.ex
 func createOthersObjects(t *testing.T, h *harness) {
 	t.Helper()
 	c, name := engineClient(t), string(h.node)+".theirs"
-	if _, err := c.VolumeCreate(t.Context(), volume.CreateOptions{Name: name}); err != nil {
+	if _, err := c.VolumeCreate(t.Context(), client.VolumeCreateOptions{Name: name}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.VolumeRemove(context.Background(), name, true) })
+	t.Cleanup(func() { _, _ = c.VolumeRemove(context.Background(), name, client.VolumeRemoveOptions{Force: true}) })
 	config := &container.Config{Image: busybox, Cmd: []string{"true"}}
-	if _, err := c.ContainerCreate(t.Context(), config, nil, nil, nil, name); err != nil {
+	if _, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{Config: config, Name: name}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.ContainerRemove(context.Background(), name, container.RemoveOptions{Force: true}) })
+	t.Cleanup(func() {
+		_, _ = c.ContainerRemove(context.Background(), name, client.ContainerRemoveOptions{Force: true})
+	})
 }
 
 func TestJobsDockerObjectsAreRemoved(t *testing.T) {
@@ -160,7 +160,7 @@ func TestJobsDockerObjectsAreRemoved(t *testing.T) {
 		if err != nil || len(name) < 64 {
 			t.Fatalf("name of the anonymous volume: %q, %v", name, err)
 		}
-		if _, err := engineClient(t).VolumeInspect(t.Context(), string(name[:64])); err == nil {
+		if _, err := engineClient(t).VolumeInspect(t.Context(), string(name[:64]), client.VolumeInspectOptions{}); err == nil {
 			t.Error("the anonymous volume still exists")
 		}
 	})
@@ -202,7 +202,10 @@ func TestCommittedImageHasNoOwner(t *testing.T) {
 	wantPassed(t, task, h.run(t, task), "")
 	c, name := engineClient(t), string(h.node)+".theirs"
 	removeImageOnCleanup(t, c, image)
-	if _, err := c.ContainerCreate(t.Context(), &container.Config{Image: image}, nil, nil, nil, name); err != nil {
+	if _, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config: &container.Config{Image: image},
+		Name:   name,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	defer removeContainer(t, name)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
@@ -89,7 +89,10 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 			}
 		}
 
-		start := func(ctx context.Context) error { return d.api.ContainerStart(ctx, id, container.StartOptions{}) }
+		start := func(ctx context.Context) error {
+			_, err := d.api.ContainerStart(ctx, id, client.ContainerStartOptions{})
+			return err
+		}
 		if err := d.awaitResponse(ctx, start); err != nil {
 			return err
 		}

@@ -17,10 +17,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/volume"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -32,7 +30,7 @@ import (
 func engineClient(t *testing.T) *client.Client {
 	t.Helper()
 	needs.Docker(t)
-	c, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
+	c, err := client.New()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +46,7 @@ func deriveImage(t *testing.T, change string) string {
 
 func removeImageOnCleanup(t *testing.T, c *client.Client, name string) {
 	t.Cleanup(func() {
-		if _, err := c.ImageRemove(context.Background(), name, image.RemoveOptions{Force: true}); err != nil {
+		if _, err := c.ImageRemove(context.Background(), name, client.ImageRemoveOptions{Force: true}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -154,7 +152,7 @@ func TestImageWithoutShell(t *testing.T) {
 	if err := errors.Join(w.WriteHeader(&tar.Header{Name: "etc/", Typeflag: tar.TypeDir, Mode: 0o755}), w.Close()); err != nil {
 		t.Fatal(err)
 	}
-	done, err := c.ImageImport(t.Context(), image.ImportSource{Source: &empty, SourceName: "-"}, name, image.ImportOptions{})
+	done, err := c.ImageImport(t.Context(), client.ImageImportSource{Source: &empty, SourceName: "-"}, name, client.ImageImportOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,12 +306,14 @@ func TestSweepIgnoresForeignContainers(t *testing.T) {
 	h, other := newDocker(t), newDocker(t)
 	c := engineClient(t)
 	foreign := func(labels map[string]string) string {
-		created, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox, Labels: labels}, nil, nil, nil, "")
+		created, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+			Config: &container.Config{Image: busybox, Labels: labels},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			if err := c.ContainerRemove(context.Background(), created.ID, container.RemoveOptions{Force: true}); err != nil {
+			if _, err := c.ContainerRemove(context.Background(), created.ID, client.ContainerRemoveOptions{Force: true}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -335,7 +335,7 @@ func TestSweepIgnoresForeignContainers(t *testing.T) {
 	}
 	expect(t, wait(t, sweptRun), fsm.Errored, fsm.CauseNodeLost, "")
 	for _, id := range ids {
-		if _, err := c.ContainerInspect(t.Context(), id); err != nil {
+		if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err != nil {
 			t.Errorf("Sweep removed a foreign container: %v", err)
 		}
 	}
@@ -354,9 +354,13 @@ func TestStoppedFromOutside(t *testing.T) {
 	grace := 60
 	for caseName, end := range map[string]func(id string) error{
 		"stopped": func(id string) error {
-			return c.ContainerStop(t.Context(), id, container.StopOptions{Timeout: &grace})
+			_, err := c.ContainerStop(t.Context(), id, client.ContainerStopOptions{Timeout: &grace})
+			return err
 		},
-		"killed": func(id string) error { return c.ContainerKill(t.Context(), id, "SIGKILL") },
+		"killed": func(id string) error {
+			_, err := c.ContainerKill(t.Context(), id, client.ContainerKillOptions{Signal: "SIGKILL"})
+			return err
+		},
 	} {
 		task := h.task(t, "trap 'echo tidied; exit 1' TERM; sh -c 'echo up; exec sleep 600' & wait")
 		run := h.start(t, task)
@@ -381,7 +385,7 @@ func TestStepContainerStoppedFromOutside(t *testing.T) {
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
 	grace := 60
-	if err := c.ContainerStop(t.Context(), containerName(h, task)+"-satellite-s1", container.StopOptions{Timeout: &grace}); err != nil {
+	if _, err := c.ContainerStop(t.Context(), containerName(h, task)+"-satellite-s1", client.ContainerStopOptions{Timeout: &grace}); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
@@ -421,18 +425,22 @@ func TestStopContainerOfOlderRelease(t *testing.T) {
 	task := h.task(t, "echo up; sleep 600")
 	h.startInKilledProcess(t, task)
 	id := containerName(h, task)
-	found, err := c.ContainerInspect(t.Context(), id)
+	found, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	removeContainer(t, id)
-	found.Config.Hostname, found.Config.StopSignal = "", "SIGTERM"
-	found.Config.Entrypoint = []string{"sh", "-c", "trap 'touch told; exit 0' TERM; touch up; while :; do sleep 0.05; done"}
-	clearDerivedSettings(found.HostConfig)
-	if _, err := c.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, id); err != nil {
+	found.Container.Config.Hostname, found.Container.Config.StopSignal = "", "SIGTERM"
+	found.Container.Config.Entrypoint = []string{"sh", "-c", "trap 'touch told; exit 0' TERM; touch up; while :; do sleep 0.05; done"}
+	clearDerivedSettings(found.Container.HostConfig)
+	if _, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config:     found.Container.Config,
+		HostConfig: found.Container.HostConfig,
+		Name:       id,
+	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
+	if _, err := c.ContainerStart(t.Context(), id, client.ContainerStartOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	waitForFile(t, filepath.Join(task.Workspace, "up"))
@@ -584,7 +592,7 @@ func (p *socketProxy) close() {
 func TestNothingIsLeftInTheEngine(t *testing.T) {
 	h, c := newDocker(t), engineClient(t)
 	name := deriveImage(t, "VOLUME /data")
-	before, err := c.VolumeList(t.Context(), volume.ListOptions{})
+	before, err := c.VolumeList(t.Context(), client.VolumeListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -592,19 +600,19 @@ func TestNothingIsLeftInTheEngine(t *testing.T) {
 	task.Work.Spec.Image = name
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	known := make(map[string]bool)
-	for _, v := range before.Volumes {
+	for _, v := range before.Items {
 		known[v.Name] = true
 	}
-	after, err := c.VolumeList(t.Context(), volume.ListOptions{})
+	after, err := c.VolumeList(t.Context(), client.VolumeListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range after.Volumes {
+	for _, v := range after.Items {
 		if !known[v.Name] {
 			t.Errorf("volume %s was not removed", v.Name)
 		}
 	}
-	if _, err := c.ContainerInspect(t.Context(), fmt.Sprintf("narwhal-%s-%s-1-%s", h.node, task.Ref.Job, task.Ref.Token)); !errdefs.IsNotFound(err) {
+	if _, err := c.ContainerInspect(t.Context(), fmt.Sprintf("narwhal-%s-%s-1-%s", h.node, task.Ref.Job, task.Ref.Token), client.ContainerInspectOptions{}); !errdefs.IsNotFound(err) {
 		t.Errorf("inspect container: error = %v, want not found", err)
 	}
 }
@@ -645,7 +653,10 @@ func TestContainerCreatedAfterCrash(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
 	task := h.task(t, "echo here")
-	if _, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, containerName(h, task)); err != nil {
+	if _, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config: &container.Config{Image: busybox},
+		Name:   containerName(h, task),
+	}); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
@@ -655,14 +666,18 @@ func TestContainerCreatedAfterCrash(t *testing.T) {
 	task = h.task(t, "echo up; sleep 600")
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", &pipeline.Ready{Command: []string{"true"}, Timeout: testTimeout})}
 	h.startInKilledProcess(t, task)
-	found, err := c.ContainerInspect(t.Context(), containerName(h, task))
+	found, err := c.ContainerInspect(t.Context(), containerName(h, task), client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	removeContainer(t, containerName(h, task))
 	removeContainer(t, containerName(h, task)+"-service-db")
-	clearDerivedSettings(found.HostConfig)
-	if _, err := c.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, containerName(h, task)); err != nil {
+	clearDerivedSettings(found.Container.HostConfig)
+	if _, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config:     found.Container.Config,
+		HostConfig: found.Container.HostConfig,
+		Name:       containerName(h, task),
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
@@ -726,7 +741,7 @@ func TestNetworksOfInterruptedSweep(t *testing.T) {
 		if !strings.HasPrefix(name, "/") { // a network
 			continue
 		}
-		if err := c.ContainerRemove(t.Context(), name, container.RemoveOptions{Force: true}); err != nil {
+		if _, err := c.ContainerRemove(t.Context(), name, client.ContainerRemoveOptions{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,9 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 )
@@ -31,14 +32,14 @@ func (d *Docker) EmptyDir(ctx context.Context, dir string) (err error) {
 		return fmt.Errorf("create a container to empty %s: %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, d.remove(d.cleanupContext(ctx), id)) }()
-	if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
+	if _, err := d.api.ContainerStart(ctx, id, client.ContainerStartOptions{}); err != nil {
 		return fmt.Errorf("start a container to empty %s: %w", dir, err)
 	}
-	exits, errs := d.api.ContainerWait(ctx, id, container.WaitConditionNotRunning)
+	wait := d.api.ContainerWait(ctx, id, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
 	select {
-	case err := <-errs:
+	case err := <-wait.Error:
 		return fmt.Errorf("wait for the container that empties %s: %w", dir, err)
-	case exit := <-exits:
+	case exit := <-wait.Result:
 		if exit.StatusCode != 0 {
 			return fmt.Errorf("the container that empties %s exited with status %d", dir, exit.StatusCode)
 		}
@@ -71,26 +72,26 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 	if engine.SELinux {
 		relabelMounts(host)
 	}
-	created, err := d.api.ContainerCreate(ctx, config, host, nil, nil, "")
+	created, err := d.api.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config, HostConfig: host})
 	return created.ID, err
 }
 
 // cleanupImage returns the image of the latest job, or else the smallest local image. Any image
 // works, because the binary needs none of its files.
 func (d *Docker) cleanupImage(ctx context.Context) (string, error) {
-	images, err := d.api.ImageList(ctx, image.ListOptions{})
+	images, err := d.api.ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
 		return "", err
 	}
 	// Any node on this engine can remove its empty images at any time.
-	images = slices.DeleteFunc(images, func(i image.Summary) bool {
+	images.Items = slices.DeleteFunc(images.Items, func(i image.Summary) bool {
 		return i.Labels[label.Role] == label.RoleNetns || i.Labels[label.Role] == label.RoleMounter
 	})
-	if len(images) == 0 {
+	if len(images.Items) == 0 {
 		return "", errors.New("the engine has no image")
 	}
-	if id := d.latestImage.Load(); id != nil && slices.ContainsFunc(images, func(i image.Summary) bool { return i.ID == *id }) {
+	if id := d.latestImage.Load(); id != nil && slices.ContainsFunc(images.Items, func(i image.Summary) bool { return i.ID == *id }) {
 		return *id, nil
 	}
-	return slices.MinFunc(images, func(a, b image.Summary) int { return cmp.Compare(a.Size, b.Size) }).ID, nil
+	return slices.MinFunc(images.Items, func(a, b image.Summary) int { return cmp.Compare(a.Size, b.Size) }).ID, nil
 }

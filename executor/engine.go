@@ -4,18 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/system"
-	"github.com/docker/docker/api/types/versions"
-	"github.com/docker/docker/client"
-	"go.opentelemetry.io/otel/trace"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/system"
+	"github.com/moby/moby/client"
+	"github.com/moby/moby/client/pkg/versions"
 )
 
 // Engine describes the host's Docker engine.
@@ -66,39 +64,15 @@ func Detect(ctx context.Context, host string) (Engine, error) {
 	return queryEngine(ctx, api)
 }
 
-// defaultResponseTimeout is more than a working engine needs, even with a very busy disk.
-const defaultResponseTimeout = 5 * time.Minute
-
-// connect returns an engine client, which traces its calls if tracer is not nil. If the response headers do not
-// arrive within responseTimeout, a call fails like a connection error; 0 means no timeout. Streamed bodies, such as
-// events, are not limited.
-func connect(host string, tracer trace.TracerProvider, responseTimeout time.Duration) (*client.Client, error) {
-	opts := []client.Opt{client.WithAPIVersionNegotiation(), func(c *client.Client) error {
-		if transport, ok := c.HTTPClient().Transport.(*http.Transport); ok {
-			transport.ResponseHeaderTimeout = responseTimeout
-		}
-		return nil
-	}}
-	if tracer != nil {
-		opts = append(opts, client.WithTraceProvider(tracer))
-	}
-	if host != "" {
-		opts = append(opts, client.WithHost(host))
-	}
-	api, err := client.NewClientWithOpts(opts...)
-	if err != nil {
-		return nil, fmt.Errorf("connect to Docker engine: %w", err)
-	}
-	return api, nil
-}
-
-func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
+func queryEngine(ctx context.Context, api *engineConn) (Engine, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	info, err := api.Info(ctx)
+	result, err := api.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return Engine{}, fmt.Errorf("query Docker engine at %s: %w", api.DaemonHost(), err)
 	}
+
+	info := result.Info
 	if info.OSType != "linux" {
 		return Engine{}, fmt.Errorf("the Docker engine at %s runs %s containers, but narwhal needs Linux containers",
 			api.DaemonHost(), info.OSType)

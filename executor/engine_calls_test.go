@@ -19,9 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/executor/internal/jobnet"
@@ -100,17 +98,19 @@ func TestCancelDuringCreate(t *testing.T) {
 				t.Error("Start succeeded although it was canceled")
 			}
 			<-created
-			filter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(h.node)), filters.Arg("label", "narwhal.job="+task.Ref.Job.String()))
-			containers, err := engineClient(t).ContainerList(t.Context(), container.ListOptions{All: true, Filters: filter})
+			filter := make(client.Filters).Add("label", "narwhal.node="+string(h.node), "narwhal.job="+task.Ref.Job.String())
+			containers, err := engineClient(t).ContainerList(t.Context(), client.ContainerListOptions{
+				All: true, Filters: filter,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
-			networks, err := engineClient(t).NetworkList(t.Context(), network.ListOptions{Filters: filter})
+			networks, err := engineClient(t).NetworkList(t.Context(), client.NetworkListOptions{Filters: filter})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(containers)+len(networks) > 0 {
-				t.Errorf("%d containers and %d networks were not removed", len(containers), len(networks))
+			if len(containers.Items)+len(networks.Items) > 0 {
+				t.Errorf("%d containers and %d networks were not removed", len(containers.Items), len(networks.Items))
 			}
 		})
 	}

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/api/types/system"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/system"
+	"github.com/moby/moby/client"
 )
 
 // EngineWarnings is a bit set of the limits and isolation features that an engine or the process executor does not
@@ -68,10 +68,12 @@ func CheckEngine(ctx context.Context, host, binary, dataDir string) (EngineWarni
 		return 0, err
 	}
 	defer func() { _ = api.Close() }()
-	info, err := api.Info(ctx)
+	result, err := api.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return 0, fmt.Errorf("query Docker engine at %s: %w", api.DaemonHost(), err)
 	}
+
+	info := result.Info
 	engine := Engine{CgroupDriver: info.CgroupDriver, Rootless: slices.Contains(info.SecurityOptions, "name=rootless")}
 	warnings := limitWarnings(info) | detectCgroups().totalLimitWarning(ctx, engine) | isolationWarnings(ctx, api)
 	return warnings, checkMounts(ctx, api, binary, dataDir)
@@ -91,7 +93,7 @@ func limitWarnings(info system.Info) (w EngineWarnings) {
 	return w
 }
 
-func isolationWarnings(ctx context.Context, api *client.Client) EngineWarnings {
+func isolationWarnings(ctx context.Context, api *engineConn) EngineWarnings {
 	if podman, _ := isPodman(ctx, api); podman {
 		return NoIsolationPodman
 	}
@@ -103,7 +105,7 @@ func isolationWarnings(ctx context.Context, api *client.Client) EngineWarnings {
 
 // checkMounts asks the engine to create a container with bind mounts, from an image that does not exist. Docker
 // validates the mounts before the image, so the error shows whether the engine can access the mount sources.
-func checkMounts(ctx context.Context, api *client.Client, binary, dataDir string) error {
+func checkMounts(ctx context.Context, api *engineConn, binary, dataDir string) error {
 	// Mount a new temporary file. An engine on another machine may have a directory with the same path as dataDir,
 	// but cannot have this file.
 	source := dataDir
@@ -116,7 +118,7 @@ func checkMounts(ctx context.Context, api *client.Client, binary, dataDir string
 		{Type: mount.TypeBind, Source: binary, Target: containerBinary, ReadOnly: true},
 	}}
 	config := &container.Config{Image: "narwhal.invalid/engine-check", Cmd: []string{containerBinary}}
-	if _, err := api.ContainerCreate(ctx, config, host, nil, nil, ""); err != nil && isMountError(err) {
+	if _, err := api.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config, HostConfig: host}); err != nil && isMountError(err) {
 		return fmt.Errorf("the Docker engine at %s cannot mount this node's files: %w; %s", api.DaemonHost(), err, mountAdvice)
 	}
 	return nil

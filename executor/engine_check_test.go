@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/system"
+	"github.com/moby/moby/api/types/system"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/testing/needs"

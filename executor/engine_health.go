@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/supervise"
@@ -39,7 +39,7 @@ func (d *Docker) Probe(ctx context.Context) error {
 	defer cancel()
 
 	began := time.Now()
-	_, err := d.api.ContainerList(limited, container.ListOptions{Limit: 1, Filters: d.scope.Filter()})
+	_, err := d.api.ContainerList(limited, client.ContainerListOptions{Limit: 1, Filters: d.scope.Filter()})
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

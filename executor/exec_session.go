@@ -16,8 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/docker/docker/api/types"
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -35,30 +34,30 @@ func (r *dockerRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 }
 
 func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.ReadWriteCloser, error) {
-	found, err := d.api.ContainerInspect(ctx, id)
+	found, err := d.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
-	dynamic := found.Path == containerLoader // an adopted container may have another binary than this node
-	created, err := d.api.ContainerExecCreate(ctx, id, container.ExecOptions{
-		User:        found.Config.Labels[label.User],
+	dynamic := found.Container.Path == containerLoader // an adopted container may have another binary than this node
+	created, err := d.api.ExecCreate(ctx, id, client.ExecCreateOptions{
+		User:        found.Container.Config.Labels[label.User],
 		AttachStdin: true, AttachStdout: true, AttachStderr: true,
 		Cmd: superviseCommand(dynamic, shellFlag, containerJobDir),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
-	conn, err := d.api.ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
+	conn, err := d.api.ExecAttach(ctx, created.ID, client.ExecAttachOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
-	return &execConn{HijackedResponse: conn, log: d.log.With("attempt", ref.String())}, nil
+	return &execConn{HijackedResponse: conn.HijackedResponse, log: d.log.With("attempt", ref.String())}, nil
 }
 
 // execConn demultiplexes the engine's stdout and stderr stream. Each frame has an eight-byte header: the first byte
 // is the stream, and the last four are the length.
 type execConn struct {
-	types.HijackedResponse
+	client.HijackedResponse
 	log       *slog.Logger
 	isStderr  bool
 	remaining int // unread bytes in the current frame

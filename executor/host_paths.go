@@ -17,8 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -130,11 +129,13 @@ func (d *Docker) tryReserve(ctx context.Context, s *attemptSetup) (*volumeUse, e
 
 // mountedVolumes returns the mounts of the running containers of all narwhal nodes on the engine.
 func (d *Docker) mountedVolumes(ctx context.Context) (uses []volumeUse, err error) {
-	found, err := d.api.ContainerList(ctx, container.ListOptions{Filters: filters.NewArgs(filters.Arg("label", label.Job))})
+	found, err := d.api.ContainerList(ctx, client.ContainerListOptions{
+		Filters: make(client.Filters).Add("label", label.Job),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
-	for _, c := range found {
+	for _, c := range found.Items {
 		for _, m := range c.Mounts {
 			uses = append(uses, volumeUse{job: c.Labels[label.Job], source: m.Source, writable: m.RW && m.Source != ""})
 		}

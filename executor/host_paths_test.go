@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
@@ -51,11 +51,11 @@ func (root hostTree) node(t *testing.T, entries ...string) *Docker {
 	for _, entry := range entries {
 		allow = append(allow, "volumes="+string(root)+"/"+entry)
 	}
-	api, err := client.NewClientWithOpts(client.WithHost("unix://" + string(root) + "/run/engine.sock"))
+	api, err := client.New(client.WithHost("unix://" + string(root) + "/run/engine.sock"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Docker{api: api, cfg: DockerConfig{Allow: &allow, Binary: string(root) + "/opt/bin/narwhal"}}
+	return &Docker{api: &engineConn{Client: api}, cfg: DockerConfig{Allow: &allow, Binary: string(root) + "/opt/bin/narwhal"}}
 }
 
 // resolve returns the sources of the job's volumes, or the cause with which d refuses them.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/image"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/imagestore"
@@ -191,7 +191,7 @@ func (d *Docker) newSharer() *imageshare.Sharer {
 		return nil
 	}
 	return imageshare.New(imageshare.Config{
-		Self: d.cfg.Node, Peers: d.cfg.Peers, Engine: d.puller, Dir: d.cfg.Dir, Log: d.log,
+		Self: d.cfg.Node, Peers: d.cfg.Peers, Engine: d.puller.Client, Dir: d.cfg.Dir, Log: d.log,
 		Kind: func(ctx context.Context) (imageshare.Kind, error) {
 			engine, err := d.engine(ctx)
 			return imageshare.Kind{Arch: engine.Arch, Containerd: engine.containerdStore}, err

@@ -11,8 +11,9 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 )
@@ -59,7 +60,10 @@ func (d *Docker) configFromContainer(ctx context.Context, imageID string) (*cont
 	request := &container.Config{Image: imageID, Labels: d.scope.Labels(label.RoleProbe)}
 	for ctx.Err() == nil {
 		// Do not cancel the request. The engine would create the container anyway.
-		created, err := d.api.ContainerCreate(d.cleanupContext(ctx), request, &container.HostConfig{NetworkMode: "none"}, nil, nil, "")
+		created, err := d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
+			Config:     request,
+			HostConfig: &container.HostConfig{NetworkMode: "none"},
+		})
 		if err != nil && request.Cmd == nil && strings.Contains(strings.ToLower(err.Error()), "no command") {
 			request.Cmd = []string{"none"} // the image has neither an entrypoint nor a command
 			continue
@@ -67,7 +71,7 @@ func (d *Docker) configFromContainer(ctx context.Context, imageID string) (*cont
 		if err != nil {
 			return nil, fmt.Errorf("create container: %w", err)
 		}
-		inspected, err := d.api.ContainerInspect(ctx, created.ID)
+		inspected, err := d.api.ContainerInspect(ctx, created.ID, client.ContainerInspectOptions{})
 		if errdefs.IsNotFound(err) { // Sweep ran meanwhile
 			continue
 		}
@@ -75,9 +79,9 @@ func (d *Docker) configFromContainer(ctx context.Context, imageID string) (*cont
 			return nil, err
 		}
 		if request.Cmd != nil {
-			inspected.Config.Cmd = nil
+			inspected.Container.Config.Cmd = nil
 		}
-		return inspected.Config, nil
+		return inspected.Container.Config, nil
 	}
 	return nil, ctx.Err()
 }

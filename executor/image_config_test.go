@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 )
@@ -45,14 +45,16 @@ func TestImageWithoutReportedConfig(t *testing.T) {
 // imageWithoutCommand returns an image with the files of busybox, and only the given configuration.
 func imageWithoutCommand(t *testing.T, changes ...string) string {
 	c, name := engineClient(t), "narwhal/test:"+string(newNode())
-	created, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, "")
+	created, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config: &container.Config{Image: busybox},
+	})
 	must(t, err)
 	defer removeContainer(t, created.ID)
-	files, err := c.ContainerExport(t.Context(), created.ID)
+	files, err := c.ContainerExport(t.Context(), created.ID, client.ContainerExportOptions{})
 	must(t, err)
 	defer func() { _ = files.Close() }()
-	progress, err := c.ImageImport(t.Context(), image.ImportSource{Source: files, SourceName: "-"}, name,
-		image.ImportOptions{Changes: changes})
+	progress, err := c.ImageImport(t.Context(), client.ImageImportSource{Source: files, SourceName: "-"}, name,
+		client.ImageImportOptions{Changes: changes})
 	must(t, err)
 	defer func() { _ = progress.Close() }()
 	_, err = io.Copy(io.Discard, progress)

@@ -13,10 +13,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/klauspost/compress/zstd"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -265,8 +264,8 @@ func evictCopies(t *testing.T, c *imageCluster) {
 	for node, h := range c.nodes {
 		_, err := h.ex.(*executor.Docker).Tidy(t.Context(), 1<<40)
 		noError(t, err)
-		if left, err := c.engines[node].ImageList(t.Context(), image.ListOptions{All: true}); err != nil || len(left) > 0 {
-			t.Errorf("node %d still has %+v, %v", node, left, err)
+		if left, err := c.engines[node].ImageList(t.Context(), client.ImageListOptions{All: true}); err != nil || len(left.Items) > 0 {
+			t.Errorf("node %d still has %+v, %v", node, left.Items, err)
 		}
 		entries, err := os.ReadDir(h.docker.Dir)
 		noError(t, err)

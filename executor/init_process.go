@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 )
 
@@ -17,11 +18,11 @@ type initProcess struct{ pidfd *os.File }
 
 // initPID returns the host's PID of a container's first process, or 0 if the engine does not report one.
 func (d *Docker) initPID(ctx context.Context, id string) int {
-	found, err := d.api.ContainerInspect(ctx, id)
-	if err != nil || found.State == nil {
+	found, err := d.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+	if err != nil || found.Container.State == nil {
 		return 0
 	}
-	return found.State.Pid
+	return found.Container.State.Pid
 }
 
 // openInit opens the first process of the container with the given ID. It returns nil if the process has exited, if

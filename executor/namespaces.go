@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/fsm"
@@ -22,7 +23,7 @@ const networkFilesDir = "etc"
 
 func (d *Docker) newNamespacePool() *netns.Pool {
 	return netns.New(netns.Config{
-		API: d.api, Scope: d.scope, Command: d.superviseCommand("--idle", "/"), Mounts: d.binaryMounts(),
+		API: d.api.Client, Scope: d.scope, Command: d.superviseCommand("--idle", "/"), Mounts: d.binaryMounts(),
 		Network: d.nets.EnsureShared, Detach: d.cleanupContext, Log: d.log,
 	})
 }
@@ -77,16 +78,16 @@ func (r *dockerRun) lostNamespace(ctx context.Context) (bool, error) {
 	if _, err := os.Lstat(filepath.Join(r.t.Dir, networkFilesDir)); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	job, err := r.d.api.ContainerInspect(ctx, r.id)
+	job, err := r.d.api.ContainerInspect(ctx, r.id, client.ContainerInspectOptions{})
 	switch {
 	case errdefs.IsNotFound(err):
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("inspect container: %w", err)
-	case !job.HostConfig.NetworkMode.IsContainer(): // the files are those of a discarded warm container
+	case !job.Container.HostConfig.NetworkMode.IsContainer(): // the files are those of a discarded warm container
 		return false, nil
 	}
-	holder, err := r.d.api.ContainerInspect(ctx, job.HostConfig.NetworkMode.ConnectedContainer())
+	holder, err := r.d.api.ContainerInspect(ctx, job.Container.HostConfig.NetworkMode.ConnectedContainer(), client.ContainerInspectOptions{})
 	switch {
 	case errdefs.IsNotFound(err):
 		return true, nil
@@ -94,7 +95,7 @@ func (r *dockerRun) lostNamespace(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("inspect namespace holder: %w", err)
 	}
 	// A holder that was restarted has a new namespace.
-	holderStart, holderErr := time.Parse(time.RFC3339Nano, holder.State.StartedAt)
-	jobStart, jobErr := time.Parse(time.RFC3339Nano, job.State.StartedAt)
-	return !holder.State.Running || holderErr == nil && jobErr == nil && holderStart.After(jobStart), nil
+	holderStart, holderErr := time.Parse(time.RFC3339Nano, holder.Container.State.StartedAt)
+	jobStart, jobErr := time.Parse(time.RFC3339Nano, job.Container.State.StartedAt)
+	return !holder.Container.State.Running || holderErr == nil && jobErr == nil && holderStart.After(jobStart), nil
 }

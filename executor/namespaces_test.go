@@ -7,9 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor"
@@ -51,11 +50,11 @@ func eventually(t *testing.T, what string, done func() bool) {
 // joined reports whether a started job is in the holder's namespace.
 func (n namespaceNode) joined(t *testing.T, task executor.Task) bool {
 	t.Helper()
-	found, err := engineClient(t).ContainerInspect(t.Context(), containerName(n.harness, task))
+	found, err := engineClient(t).ContainerInspect(t.Context(), containerName(n.harness, task), client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return found.HostConfig.NetworkMode.ConnectedContainer() == n.holder
+	return found.Container.HostConfig.NetworkMode.ConnectedContainer() == n.holder
 }
 
 // runIn runs a passing job once the namespace is free, and checks whether it gets that namespace.
@@ -150,11 +149,11 @@ func TestFirstBurstRunsInNamespaces(t *testing.T) {
 
 	holders := make(map[string]bool)
 	for i, task := range tasks {
-		found, err := engineClient(t).ContainerInspect(t.Context(), containerName(h, task))
+		found, err := engineClient(t).ContainerInspect(t.Context(), containerName(h, task), client.ContainerInspectOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		holders[found.HostConfig.NetworkMode.ConnectedContainer()] = true
+		holders[found.Container.HostConfig.NetworkMode.ConnectedContainer()] = true
 		touch(t, filepath.Join(task.Workspace, "go"))
 		expect(t, wait(t, runs[i]), fsm.Passed, "", "")
 	}
@@ -218,7 +217,7 @@ func TestAdoptedJobLosesItsNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The holder is running afterwards, but in a new namespace.
-	if err := engineClient(t).ContainerRestart(t.Context(), n.holder, container.StopOptions{}); err != nil {
+	if _, err := engineClient(t).ContainerRestart(t.Context(), n.holder, client.ContainerRestartOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
@@ -262,10 +261,10 @@ func TestNamespaceAfterCrash(t *testing.T) {
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	ofNode := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(n.node)))
+	ofNode := make(client.Filters).Add("label", "narwhal.node="+string(n.node))
 	eventually(t, "the removal of the holder and its image", func() bool {
-		containers, listErr := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: ofNode})
-		images, err := c.ImageList(t.Context(), image.ListOptions{All: true, Filters: ofNode})
-		return listErr == nil && err == nil && len(containers)+len(images) == 0
+		containers, listErr := c.ContainerList(t.Context(), client.ContainerListOptions{All: true, Filters: ofNode})
+		images, err := c.ImageList(t.Context(), client.ImageListOptions{All: true, Filters: ofNode})
+		return listErr == nil && err == nil && len(containers.Items)+len(images.Items) == 0
 	})
 }

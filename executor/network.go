@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/jobnet"
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -43,12 +43,12 @@ func (d *Docker) IsJobAddress(addr netip.Addr) bool { return d.nets.IsJobAddress
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
 	d.closePools()
 	ctx = d.cleanupContext(ctx)
-	remaining, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.Filter()})
+	remaining, err := d.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: d.scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("remove network: %w", err)
 	}
-	if len(remaining) > 0 {
-		d.log.Info("containers still exist; leaving the node's network to the next start", "containers", len(remaining))
+	if len(remaining.Items) > 0 {
+		d.log.Info("containers still exist; leaving the node's network to the next start", "containers", len(remaining.Items))
 		return nil
 	}
 	none := func(fsm.AttemptRef) bool { return false }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
 
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -105,21 +106,21 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 	o.Message += suffix
 	args := d.scope.AttemptFilter(t.Ref)
 	args.Add("label", label.Role+"="+label.RoleStepContainer)
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
+	found, err := d.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: args})
 	if err != nil {
 		return o, fmt.Errorf("list step containers: %w", err)
 	}
-	for _, c := range found {
-		inspected, err := d.api.ContainerInspect(ctx, c.ID)
+	for _, c := range found.Items {
+		inspected, err := d.api.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 		if err != nil {
 			return o, fmt.Errorf("inspect step container: %w", err)
 		}
 		// Check only whether the container's first process was killed. That process reports OOM kills of other
 		// processes itself.
-		killed := inspected.State.ExitCode == exitKilled && d.oomKilled(t, inspected.State)
+		killed := inspected.Container.State.ExitCode == exitKilled && d.oomKilled(t, inspected.Container.State)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
-			o.Message = fmt.Sprintf("a step in image %s exceeded the job's %s", inspected.Config.Image, memoryLimitAdvice(t))
+			o.Message = fmt.Sprintf("a step in image %s exceeded the job's %s", inspected.Container.Config.Image, memoryLimitAdvice(t))
 		}
 	}
 	return o, nil

@@ -12,7 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -141,16 +142,25 @@ func deriveWithFiles(t *testing.T, files map[string]string, changes ...string) s
 		}
 	}
 	c, name := engineClient(t), "narwhal/test:"+string(newNode())
-	created, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, "")
+	created, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config: &container.Config{Image: busybox},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer removeContainer(t, created.ID)
 	if len(files) > 0 {
-		err = errors.Join(w.Close(), c.CopyToContainer(t.Context(), created.ID, "/", &layer, container.CopyToContainerOptions{}))
+		closeErr := w.Close()
+		_, copyErr := c.CopyToContainer(t.Context(), created.ID, client.CopyToContainerOptions{
+			DestinationPath: "/",
+			Content:         &layer,
+		})
+		err = errors.Join(closeErr, copyErr)
 	}
 	if err == nil {
-		_, err = c.ContainerCommit(t.Context(), created.ID, container.CommitOptions{Reference: name, Changes: changes, Config: &container.Config{}})
+		_, err = c.ContainerCommit(t.Context(), created.ID, client.ContainerCommitOptions{
+			Reference: name, NoPause: true, Changes: changes, Config: &container.Config{},
+		})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -167,7 +177,7 @@ func TestShellRunsAsTheImagesUser(t *testing.T) {
 			engine.ServeHTTP(w, r)
 			return
 		}
-		var options container.ExecOptions
+		var options client.ExecCreateOptions
 		if err := json.NewDecoder(r.Body).Decode(&options); err != nil {
 			t.Error(err)
 		}

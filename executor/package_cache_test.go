@@ -13,9 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -43,7 +42,9 @@ type packageNode struct {
 
 func newPackageNode(t *testing.T, change ...func(*executor.DockerConfig)) packageNode {
 	c, name := engineClient(t), "narwhal/test:"+string(newNode())
-	created, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, "")
+	created, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Config: &container.Config{Image: busybox},
+	})
 	noError(t, err)
 	defer removeContainer(t, created.ID)
 	var layer bytes.Buffer
@@ -51,14 +52,20 @@ func newPackageNode(t *testing.T, change ...func(*executor.DockerConfig)) packag
 	noError(t, w.WriteHeader(&tar.Header{Name: "bin/apk", Mode: 0o755, Size: int64(len(fakeAPK))}))
 	_, err = w.Write([]byte(fakeAPK))
 	noError(t, errors.Join(err, w.Close()))
-	noError(t, c.CopyToContainer(t.Context(), created.ID, "/", &layer, container.CopyToContainerOptions{}))
-	_, err = c.ContainerCommit(t.Context(), created.ID, container.CommitOptions{Reference: name, Config: &container.Config{}})
+	_, err = c.CopyToContainer(t.Context(), created.ID, client.CopyToContainerOptions{
+		DestinationPath: "/",
+		Content:         &layer,
+	})
+	noError(t, err)
+	_, err = c.ContainerCommit(t.Context(), created.ID, client.ContainerCommitOptions{
+		Reference: name, NoPause: true, Config: &container.Config{},
+	})
 	noError(t, err)
 	removeImageOnCleanup(t, c, name)
 	var n packageNode
 	t.Cleanup(func() { // after the harness has removed its containers
 		for _, id := range n.packageImages(t) {
-			_, err := c.ImageRemove(context.Background(), id, image.RemoveOptions{})
+			_, err := c.ImageRemove(context.Background(), id, client.ImageRemoveOptions{})
 			noError(t, err)
 		}
 	})
@@ -68,11 +75,11 @@ func newPackageNode(t *testing.T, change ...func(*executor.DockerConfig)) packag
 }
 
 func (n packageNode) packageImages(t *testing.T) (ids []string) {
-	found, err := engineClient(t).ImageList(context.Background(), image.ListOptions{
-		Filters: filters.NewArgs(filters.Arg("label", "narwhal.node="+string(n.node))),
+	found, err := engineClient(t).ImageList(context.Background(), client.ImageListOptions{
+		Filters: make(client.Filters).Add("label", "narwhal.node="+string(n.node)),
 	})
 	noError(t, err)
-	for _, summary := range found {
+	for _, summary := range found.Items {
 		ids = append(ids, summary.ID)
 	}
 	return ids
@@ -237,9 +244,9 @@ func TestWarmContainerHasPackages(t *testing.T) {
 	defer n.prepare(t, task)()
 	warm := idleContainers(t, engineClient(t), n.node)
 	run := n.start(t, task)
-	found, err := engineClient(t).ContainerInspect(t.Context(), containerName(n.harness, task))
+	found, err := engineClient(t).ContainerInspect(t.Context(), containerName(n.harness, task), client.ContainerInspectOptions{})
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	wasWarm := err == nil && slices.ContainsFunc(warm, func(c container.Summary) bool { return c.ID == found.ID })
+	wasWarm := err == nil && slices.ContainsFunc(warm, func(c container.Summary) bool { return c.ID == found.Container.ID })
 	if got := stepOutput(t, task); got != first || !wasWarm {
 		t.Errorf("the job did not run in a warm container with its packages: %v\n%s", err, got)
 	}

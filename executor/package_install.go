@@ -13,8 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -58,8 +59,9 @@ func (d *Docker) buildPackageImage(ctx context.Context, t Task, spec installSpec
 		return "", fmt.Errorf("the installation exited with code %d", code)
 	}
 	// Do not cancel the request. The engine would create the image anyway.
-	committed, err := d.api.ContainerCommit(d.cleanupContext(ctx), spec.container, container.CommitOptions{
+	committed, err := d.api.ContainerCommit(d.cleanupContext(ctx), spec.container, client.ContainerCommitOptions{
 		Comment: "narwhal: " + strings.Join(spec.request.packages, " "), Config: &container.Config{User: spec.base.user},
+		NoPause: true, // the container has exited
 	})
 	if err != nil {
 		return "", fmt.Errorf("commit container: %w", err)
@@ -99,14 +101,14 @@ func (d *Docker) runInstaller(ctx context.Context, t Task, spec installSpec) (co
 	timeout := min(installTimeout, cmp.Or(spec.step.Timeout, t.Work.Spec.Timeout, installTimeout))
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	options := container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true}
+	options := client.ContainerAttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true}
 	stream, err := d.api.ContainerAttach(ctx, spec.container, options)
 	if err != nil {
 		return 0, fmt.Errorf("attach to the container: %w", err)
 	}
 	defer stream.Close()
 	defer context.AfterFunc(ctx, stream.Close)()
-	if err := d.api.ContainerStart(ctx, spec.container, container.StartOptions{}); err != nil {
+	if _, err := d.api.ContainerStart(ctx, spec.container, client.ContainerStartOptions{}); err != nil {
 		return 0, fmt.Errorf("start container: %w", err)
 	}
 	_, err = stream.Conn.Write(jsonInput(&supervise.Step{Dependencies: spec.request.packages, Env: spec.request.env}))
@@ -119,11 +121,13 @@ func (d *Docker) runInstaller(ctx context.Context, t Task, spec installSpec) (co
 	if err != nil {
 		return 0, err
 	}
-	exits, errs := d.api.ContainerWait(ctx, spec.container, container.WaitConditionNotRunning)
+	wait := d.api.ContainerWait(ctx, spec.container, client.ContainerWaitOptions{
+		Condition: container.WaitConditionNotRunning,
+	})
 	select {
-	case exit := <-exits:
+	case exit := <-wait.Result:
 		return int(exit.StatusCode), nil
-	case err := <-errs:
+	case err := <-wait.Error:
 		return 0, fmt.Errorf("wait for container: %w", err)
 	}
 }

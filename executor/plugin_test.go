@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -61,17 +61,17 @@ func expectNotStored(t *testing.T, task executor.Task, value string) {
 		return err
 	})
 	c := engineClient(t)
-	all, listErr := c.ContainerList(t.Context(), container.ListOptions{All: true})
+	all, listErr := c.ContainerList(t.Context(), client.ContainerListOptions{All: true})
 	if err != nil || listErr != nil {
 		t.Fatal(err, listErr)
 	}
 	checked := 0
-	for _, summary := range all {
+	for _, summary := range all.Items {
 		if len(summary.Names) == 0 || !strings.Contains(summary.Names[0], string(task.Node)) {
 			continue
 		}
-		found, err := c.ContainerInspect(t.Context(), summary.ID)
-		text, jsonErr := json.Marshal(found)
+		found, err := c.ContainerInspect(t.Context(), summary.ID, client.ContainerInspectOptions{})
+		text, jsonErr := json.Marshal(found.Container)
 		if checked++; err != nil || jsonErr != nil || strings.Contains(string(text), value) {
 			t.Errorf("container %s: %v, %v, %s", summary.Names[0], err, jsonErr, text)
 		}

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/lib/errmark"
 )
@@ -20,7 +20,7 @@ import (
 // This file handles the differences of Podman's Docker-compatible API. `make test-podman` tests it.
 
 // isPodman reads a header of the ping response, which the client omits. Podman takes seconds to report its version.
-func isPodman(ctx context.Context, api *client.Client) (bool, error) {
+func isPodman(ctx context.Context, api *engineConn) (bool, error) {
 	host, isTCP := strings.CutPrefix(api.DaemonHost(), "tcp://")
 	if !isTCP {
 		host = client.DummyHost
@@ -29,7 +29,7 @@ func isPodman(ctx context.Context, api *client.Client) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	resp, err := api.HTTPClient().Do(req)
+	resp, err := api.transport.RoundTrip(req)
 	if err != nil {
 		return false, err
 	}

@@ -13,7 +13,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
@@ -96,7 +97,7 @@ func (d *Docker) shareEngine(ctx context.Context, t Task, job string, specs []co
 	if !hasPrivateEngine(t) || len(specs) == 0 {
 		return nil
 	}
-	found, err := d.api.ContainerInspect(ctx, job)
+	found, err := d.api.ContainerInspect(ctx, job, client.ContainerInspectOptions{})
 	if err != nil {
 		return fmt.Errorf("inspect container: %w", err)
 	}
@@ -109,7 +110,7 @@ func (d *Docker) shareEngine(ctx context.Context, t Task, job string, specs []co
 		case spec.action:
 			spec.config.Env = append(spec.config.Env, "DOCKER_HOST=unix://"+sharedEngineSocket)
 		}
-		for _, m := range found.Mounts {
+		for _, m := range found.Container.Mounts {
 			if spec.commands && m.Type == mount.TypeVolume && m.Destination == containerTempDir {
 				spec.mounts = append(spec.mounts, mount.Mount{Type: mount.TypeBind, Source: m.Source, Target: m.Destination})
 			}

@@ -13,9 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -83,9 +81,9 @@ func TestPrivateEngineIsConfined(t *testing.T) {
 }
 
 func TestJobFirewallCoversPrivateEngine(t *testing.T) {
-	bridge, err := engineClient(t).NetworkInspect(t.Context(), "bridge", network.InspectOptions{})
+	bridge, err := engineClient(t).NetworkInspect(t.Context(), "bridge", client.NetworkInspectOptions{})
 	must(t, err)
-	host := netip.MustParsePrefix(bridge.IPAM.Config[0].Subnet).Masked().Addr().Next()
+	host := bridge.Network.IPAM.Config[0].Subnet.Masked().Addr().Next()
 
 	var ports []netip.AddrPort
 	sources := make(chan string, 8)
@@ -147,10 +145,10 @@ func TestCheckPrivateEngine(t *testing.T) {
 	}
 
 	h.expectNoEngines(t)
-	images, err := engineClient(t).ImageList(t.Context(), image.ListOptions{
-		All: true, Filters: filters.NewArgs(filters.Arg("label", "narwhal.node="+string(h.node))),
+	images, err := engineClient(t).ImageList(t.Context(), client.ImageListOptions{
+		All: true, Filters: make(client.Filters).Add("label", "narwhal.node="+string(h.node)),
 	})
-	if err != nil || len(images) != 0 {
-		t.Errorf("the check has left %d images (%v)", len(images), err)
+	if err != nil || len(images.Items) != 0 {
+		t.Errorf("the check has left %d images (%v)", len(images.Items), err)
 	}
 }

@@ -10,10 +10,9 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/emptyimage"
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -62,7 +61,7 @@ func (c DockerConfig) CheckPrivateEngine(ctx context.Context) error {
 	return err
 }
 
-func (c DockerConfig) probeEngine(ctx context.Context, api *client.Client) error {
+func (c DockerConfig) probeEngine(ctx context.Context, api *engineConn) error {
 	libraries, err := libraryMounts(c.Binary)
 	if err != nil {
 		return err
@@ -92,15 +91,20 @@ func (c DockerConfig) probeEngine(ctx context.Context, api *client.Client) error
 	if err := emptyimage.Create(uncanceled, api, name, labels); err != nil {
 		return err
 	}
-	defer func() { _, _ = api.ImageRemove(uncanceled, name, image.RemoveOptions{Force: true}) }()
+	defer func() { _, _ = api.ImageRemove(uncanceled, name, client.ImageRemoveOptions{Force: true}) }()
 
 	config := sidecarContainer(name, superviseCommand(isDynamic, "--engine", "/"), labels)
-	created, err := api.ContainerCreate(uncanceled, config, host, nil, nil, "")
+	created, err := api.ContainerCreate(uncanceled, client.ContainerCreateOptions{
+		Config:     config,
+		HostConfig: host,
+	})
 	if err != nil {
 		return fmt.Errorf("create a container: %w", err)
 	}
 	defer func() {
-		_ = api.ContainerRemove(uncanceled, created.ID, container.RemoveOptions{Force: true, RemoveVolumes: true})
+		_, _ = api.ContainerRemove(uncanceled, created.ID, client.ContainerRemoveOptions{
+			Force: true, RemoveVolumes: true,
+		})
 	}()
 	return runSidecar(ctx, api, created.ID, &s.config)
 }

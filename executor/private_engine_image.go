@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/build"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/codepr/narwhal/executor/internal/imagestore"
@@ -103,7 +103,7 @@ func (d *Docker) engineImage(ctx context.Context, t Task, hold *imagestore.Hold,
 		d.log.Warn("cannot update the image of the private engines", "error", err)
 		return old, nil
 	case old != "":
-		_, _ = d.api.ImageRemove(ctx, old, image.RemoveOptions{PruneChildren: true}) // it stays if a job uses it
+		_, _ = d.api.ImageRemove(ctx, old, client.ImageRemoveOptions{PruneChildren: true}) // it stays if a job uses it
 	}
 	return builtEngineImage(), nil
 }
@@ -147,7 +147,7 @@ func (d *Docker) buildEngineImage(ctx context.Context, base string) error {
 	for name, value := range d.builderConfig().EngineProxy { // the image does not record these
 		args[name] = &value
 	}
-	response, err := d.puller.ImageBuild(ctx, &files, build.ImageBuildOptions{
+	response, err := d.puller.ImageBuild(ctx, &files, client.ImageBuildOptions{
 		Tags: []string{builtEngineImage()}, BuildArgs: args, NoCache: true, Remove: true, ForceRemove: true,
 		NetworkMode: "host", // the node's proxy may be on its loopback interface
 		Version:     build.BuilderV1,
@@ -163,14 +163,18 @@ func (d *Docker) buildEngineImage(ctx context.Context, base string) error {
 func readBuildResult(body io.Reader) error {
 	var last string
 	for messages := json.NewDecoder(body); ; {
-		var message struct{ Stream, Error string }
+		var message struct {
+			Stream      string
+			Error       string // deprecated since API 1.48
+			ErrorDetail struct{ Message string }
+		}
 		switch err := messages.Decode(&message); {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
 			return fmt.Errorf("build the engine's image: %w", err)
-		case message.Error != "":
-			return fmt.Errorf("build the engine's image: %s", cmp.Or(last, message.Error))
+		case message.Error != "" || message.ErrorDetail.Message != "":
+			return fmt.Errorf("build the engine's image: %s", cmp.Or(last, message.Error, message.ErrorDetail.Message))
 		}
 
 		for line := range strings.Lines(strings.NewReplacer("\x1b[91m", "", "\x1b[0m", "").Replace(message.Stream)) {

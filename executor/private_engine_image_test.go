@@ -6,8 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -19,10 +18,12 @@ func engineImageRemover(t *testing.T) (remove func()) {
 	c := engineClient(t)
 	return func() {
 		ctx := context.WithoutCancel(t.Context())
-		built, err := c.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", "narwhal.invalid/engine"))})
+		built, err := c.ImageList(ctx, client.ImageListOptions{
+			Filters: make(client.Filters).Add("reference", "narwhal.invalid/engine"),
+		})
 		must(t, err)
-		for _, found := range built {
-			_, err := c.ImageRemove(ctx, found.ID, image.RemoveOptions{Force: true, PruneChildren: true})
+		for _, found := range built.Items {
+			_, err := c.ImageRemove(ctx, found.ID, client.ImageRemoveOptions{Force: true, PruneChildren: true})
 			must(t, err)
 		}
 	}
@@ -33,8 +34,9 @@ func TestNodeBuildsTheEngineImageOnce(t *testing.T) {
 	const base = "debian:13-slim"
 	c := engineClient(t)
 	if _, err := c.ImageInspect(t.Context(), base); err != nil {
-		must(t, c.ImageTag(t.Context(), "narwhal/debian:trixie", base))
-		defer func() { _, _ = c.ImageRemove(t.Context(), base, image.RemoveOptions{}) }()
+		_, err := c.ImageTag(t.Context(), client.ImageTagOptions{Source: "narwhal/debian:trixie", Target: base})
+		must(t, err)
+		defer func() { _, _ = c.ImageRemove(t.Context(), base, client.ImageRemoveOptions{}) }()
 	}
 	remove := engineImageRemover(t)
 	remove()

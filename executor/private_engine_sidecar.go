@@ -17,10 +17,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/client"
-	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/engine"
@@ -61,16 +61,16 @@ func (r *dockerRun) startEngine(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, engineStartTimeout)
 	defer cancel()
-	job, err := d.api.ContainerInspect(ctx, r.id)
+	job, err := d.api.ContainerInspect(ctx, r.id, client.ContainerInspectOptions{})
 	if err != nil {
 		return fmt.Errorf("inspect the job's container: %w", err)
 	}
-	sidecar, err := d.describeSidecar(t, job)
+	sidecar, err := d.describeSidecar(t, job.Container)
 	if err != nil {
 		return err
 	}
 
-	id, err := d.createSidecar(ctx, t, job, image, sidecar.mounts)
+	id, err := d.createSidecar(ctx, t, job.Container, image, sidecar.mounts)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,11 @@ func (d *Docker) createSidecar(
 
 	config := sidecarContainer(image, d.superviseCommand("--engine", "/"), labels(t, label.RoleEngine, ""))
 	// Do not cancel the request. The engine would create the container anyway, possibly after the cleanup.
-	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), config, host, nil, nil, name)
+	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
+		Config:     config,
+		HostConfig: host,
+		Name:       name,
+	})
 	if err != nil {
 		return "", fmt.Errorf("create container: %w", err)
 	}
@@ -225,8 +229,10 @@ func confineSidecar(job *container.HostConfig) (*container.HostConfig, error) {
 }
 
 // runSidecar starts the container, sends its configuration, and returns the result of the engine's start.
-func runSidecar(ctx context.Context, api *client.Client, id string, config *engine.Config) error {
-	stream, err := api.ContainerAttach(ctx, id, container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
+func runSidecar(ctx context.Context, api *engineConn, id string, config *engine.Config) error {
+	stream, err := api.ContainerAttach(ctx, id, client.ContainerAttachOptions{
+		Stream: true, Stdin: true, Stdout: true, Stderr: true,
+	})
 	if err != nil {
 		return fmt.Errorf("attach to the container: %w", err)
 	}
@@ -235,7 +241,7 @@ func runSidecar(ctx context.Context, api *client.Client, id string, config *engi
 	defer stream.Close()
 	defer context.AfterFunc(ctx, stream.Close)()
 
-	if err := api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
+	if _, err := api.ContainerStart(ctx, id, client.ContainerStartOptions{}); err != nil {
 		return fmt.Errorf("start container: %w", err)
 	}
 	if err := json.NewEncoder(stream.Conn).Encode(config); err != nil {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/client"
+
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/needs"
@@ -252,7 +254,10 @@ func TestPrivateEngineEndsWithItsJob(t *testing.T) {
 			expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
 		},
 		"kill": func(t *testing.T, h *harness, task executor.Task, run executor.Run) {
-			must(t, engineClient(t).ContainerKill(t.Context(), containerName(h, task), "SIGKILL"))
+			_, err := engineClient(t).ContainerKill(t.Context(), containerName(h, task), client.ContainerKillOptions{
+				Signal: "SIGKILL",
+			})
+			must(t, err)
 			expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
 		},
 	} {

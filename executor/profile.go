@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/pipeline"

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/events"
-	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -69,18 +70,18 @@ func (d *Docker) subscribe(ctx context.Context, t Task) (<-chan events.Message, 
 	// The engine responds before it has subscribed. Asking for the last two seconds covers the gap; the engine uses
 	// this host's clock.
 	since := strconv.FormatInt(time.Now().Add(-2*time.Second).Unix(), 10)
-	messages, errs := d.api.Events(ctx, events.ListOptions{Filters: args, Since: since})
-	return messages, errs, unsubscribe
+	stream := d.api.Events(ctx, client.EventsListOptions{Filters: args, Since: since})
+	return stream.Messages, stream.Err, unsubscribe
 }
 
 // checkServices returns the earliest deadline of the services that are not ready, or the zero time if all are ready.
 func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, failed *fsm.Outcome, err error) {
 	for _, s := range t.Work.Spec.Services {
-		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name)
+		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name, client.ContainerInspectOptions{})
 		if err != nil {
 			return next, nil, fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
-		state := found.State
+		state := found.Container.State
 		if s.Ready != nil && !state.Running {
 			return next, notReadyOutcome(s.Name, d.describeExit(t, state)+" before it was ready"), nil
 		}
@@ -186,30 +187,32 @@ func stepsStarted(records []supervise.Record) bool {
 // deadSidecarOutcome returns the outcome of a job that cannot start its steps, because a step container or a service
 // with a readiness check has exited. It returns nil if none has.
 func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, error) {
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.AttemptFilter(t.Ref)})
+	found, err := d.api.ContainerList(ctx, client.ContainerListOptions{
+		All: true, Filters: d.scope.AttemptFilter(t.Ref),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
-	for _, c := range found {
+	for _, c := range found.Items {
 		name, role := c.Labels[label.Name], c.Labels[label.Role]
 		awaited := slices.ContainsFunc(t.Work.Spec.Services, func(s pipeline.Service) bool { return s.Name == name && s.Ready != nil })
 		if role != label.RoleStepContainer && !(role == label.RoleService && awaited) {
 			continue
 		}
-		inspected, err := d.api.ContainerInspect(ctx, c.ID)
+		inspected, err := d.api.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 		if err != nil {
 			return nil, fmt.Errorf("inspect %s %s: %w", role, name, err)
 		}
 		// Use the inspected state: the list can lag behind the engine's exit event.
-		if s := inspected.State.Status; s != container.StateExited && s != container.StateDead {
+		if s := inspected.Container.State.Status; s != container.StateExited && s != container.StateDead {
 			continue
 		}
 		if role == label.RoleService {
-			return notReadyOutcome(name, d.describeExit(t, inspected.State)+" before it was ready"), nil
+			return notReadyOutcome(name, d.describeExit(t, inspected.Container.State)+" before it was ready"), nil
 		}
 		return &fsm.Outcome{Status: fsm.Errored,
 			Message: fmt.Sprintf("the step container for image %s exited with code %d before the steps started",
-				inspected.Config.Image, inspected.State.ExitCode)}, nil
+				inspected.Container.Config.Image, inspected.Container.State.ExitCode)}, nil
 	}
 	return nil, nil
 }
@@ -220,15 +223,15 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 func (d *Docker) reportServices(ctx context.Context, t Task) (message string, err error) {
 	var existing []pipeline.Service
 	for _, s := range t.Work.Spec.Services {
-		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name)
+		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name, client.ContainerInspectOptions{})
 		if errdefs.IsNotFound(err) {
 			continue
 		}
 		if err != nil {
 			return "", fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
-		if !found.State.Running {
-			message += "; service " + s.Name + " " + d.describeExit(t, found.State) + " while the job was running"
+		if !found.Container.State.Running {
+			message += "; service " + s.Name + " " + d.describeExit(t, found.Container.State) + " while the job was running"
 		}
 		existing = append(existing, s)
 	}
@@ -250,7 +253,7 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 	secrets := t.Mask()
 	for _, s := range services {
 		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name,
-			container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(serviceLogLines)})
+			client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(serviceLogLines)})
 		if err != nil {
 			t.logf(d.cfg.LogLimit, "cannot read the output of service %s: %v", s.Name, err)
 			continue

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -312,11 +312,11 @@ func TestTidy(t *testing.T) {
 		t.Errorf("Tidy(0) = %d, %v; want 0", freed, err)
 	}
 	expectPresent(true)
-	if err := c.ImageTag(t.Context(), name, r.Host+"/public/somebodys:1"); err != nil {
+	if _, err := c.ImageTag(t.Context(), client.ImageTagOptions{Source: name, Target: r.Host + "/public/somebodys:1"}); err != nil {
 		t.Fatal(err)
 	}
 	tidy(false)
-	if _, err := c.ImageRemove(t.Context(), r.Host+"/public/somebodys:1", image.RemoveOptions{}); err != nil {
+	if _, err := c.ImageRemove(t.Context(), r.Host+"/public/somebodys:1", client.ImageRemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	tidy(true)

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/client"
+
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 )
@@ -16,7 +18,7 @@ func TestResolvedImagesArePinned(t *testing.T) {
 	name := "narwhal/moving:" + strings.ToLower(string(task.Node))
 	first, second := deriveImage(t, "ENV MARK=first"), deriveImage(t, "ENV MARK=second")
 	resolve := func(task *executor.Task, image string) string {
-		if err := c.ImageTag(t.Context(), image, name); err != nil {
+		if _, err := c.ImageTag(t.Context(), client.ImageTagOptions{Source: image, Target: name}); err != nil {
 			t.Fatal(err)
 		}
 		task.Work.Spec.Image = name

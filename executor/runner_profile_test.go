@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/client"
+
 	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -114,9 +116,9 @@ func TestRunnerProfileInWarmContainer(t *testing.T) {
 		task.Work.Spec.Workflow.AsRunner = user == "runner"
 		must(t, os.RemoveAll(task.Dir))
 		t.Cleanup(h.prepare(t, task))
-		waiting, err := engineClient(t).ContainerInspect(t.Context(), slotContainer(t, task))
+		waiting, err := engineClient(t).ContainerInspect(t.Context(), slotContainer(t, task), client.ContainerInspectOptions{})
 		must(t, err)
-		_, err = os.Stat(fmt.Sprintf("/proc/%d/root/etc/pip.conf", waiting.State.Pid))
+		_, err = os.Stat(fmt.Sprintf("/proc/%d/root/etc/pip.conf", waiting.Container.State.Pid))
 		if isPreset := err == nil; isPreset != (user == "root") {
 			t.Errorf("%s: the waiting container has the profile: %v (%v)", user, isPreset, err)
 		}

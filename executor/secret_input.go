@@ -10,8 +10,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/pipeline"
@@ -34,17 +34,18 @@ func (d *Docker) createAndStart(ctx context.Context, s *attemptSetup, spec conta
 		return err
 	}
 	if spec.input == nil {
-		return d.api.ContainerStart(ctx, id, container.StartOptions{})
+		_, err := d.api.ContainerStart(ctx, id, client.ContainerStartOptions{})
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.Answer)
 	defer cancel()
-	stdin, err := d.api.ContainerAttach(ctx, id, container.AttachOptions{Stream: true, Stdin: true})
+	stdin, err := d.api.ContainerAttach(ctx, id, client.ContainerAttachOptions{Stream: true, Stdin: true})
 	if err != nil {
 		return fmt.Errorf("attach to the container: %w", err)
 	}
 	defer stdin.Close()
 	defer context.AfterFunc(ctx, stdin.Close)()
-	if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
+	if _, err := d.api.ContainerStart(ctx, id, client.ContainerStartOptions{}); err != nil {
 		return err
 	}
 	if _, err := stdin.Conn.Write(spec.input); err != nil {

@@ -7,8 +7,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/events"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -56,13 +57,15 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 // of the attempt's containers. The engine keeps a few hundred events, and none from before its last start.
 func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sent bool, err error) {
 	now := time.Now()
-	messages, errs := r.d.api.Events(ctx, events.ListOptions{Since: "1", Until: fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond())})
+	stream := r.d.api.Events(ctx, client.EventsListOptions{
+		Since: "1", Until: fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond()),
+	})
 	for {
 		select {
-		case m := <-messages:
+		case m := <-stream.Messages:
 			known = known || time.Unix(0, m.TimeNano).Before(since)
 			sent = sent || m.Action == events.ActionKill && r.owns(m.Actor)
-		case err := <-errs:
+		case err := <-stream.Err:
 			if err != nil && !errors.Is(err, io.EOF) {
 				return false, false, fmt.Errorf("read the engine's events: %w", err)
 			}

@@ -12,10 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	dockernetwork "github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	dockernetwork "github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -57,19 +55,19 @@ func systemLog(t *testing.T, task executor.Task) string {
 // nodeResources returns the names of a node's containers and networks.
 func nodeResources(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 	t.Helper()
-	args := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(node)))
-	containers, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: args})
+	args := make(client.Filters).Add("label", "narwhal.node="+string(node))
+	containers, err := c.ContainerList(t.Context(), client.ContainerListOptions{All: true, Filters: args})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, found := range containers {
+	for _, found := range containers.Items {
 		list = append(list, found.Names[0])
 	}
-	networks, err := c.NetworkList(t.Context(), dockernetwork.ListOptions{Filters: args})
+	networks, err := c.NetworkList(t.Context(), client.NetworkListOptions{Filters: args})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range networks {
+	for _, n := range networks.Items {
 		list = append(list, n.Name)
 	}
 	return list
@@ -84,13 +82,13 @@ func TestServices(t *testing.T) {
 	task.Work.Spec.Services = []pipeline.Service{db, shellService("idle", "sleep 600", nil)}
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
-	args := filters.NewArgs(filters.Arg("label", "narwhal.token="+task.Ref.Token.String()), filters.Arg("label", "narwhal.role=service"))
-	found, err := c.ContainerList(t.Context(), container.ListOptions{Filters: args})
-	if err != nil || len(found) != 2 {
-		t.Fatalf("services: %v, %v", found, err)
+	args := make(client.Filters).Add("label", "narwhal.token="+task.Ref.Token.String(), "narwhal.role=service")
+	found, err := c.ContainerList(t.Context(), client.ContainerListOptions{Filters: args})
+	if err != nil || len(found.Items) != 2 {
+		t.Fatalf("services: %v, %v", found.Items, err)
 	}
 	for _, label := range []string{"narwhal.cluster", "narwhal.node", "narwhal.build", "narwhal.job", "narwhal.attempt"} {
-		if found[0].Labels[label] == "" {
+		if found.Items[0].Labels[label] == "" {
 			t.Errorf("a service has no label %s", label)
 		}
 	}
@@ -233,14 +231,14 @@ func TestManyNetworks(t *testing.T) {
 func TestForeignSubnetsAreAvoided(t *testing.T) {
 	c := engineClient(t)
 	taken := "narwhal-test-" + string(newNode())
-	_, err := c.NetworkCreate(t.Context(), taken, dockernetwork.CreateOptions{
-		Driver: "bridge", IPAM: &dockernetwork.IPAM{Config: []dockernetwork.IPAMConfig{{Subnet: "10.214.0.0/22"}}},
+	_, err := c.NetworkCreate(t.Context(), taken, client.NetworkCreateOptions{
+		Driver: "bridge", IPAM: &dockernetwork.IPAM{Config: []dockernetwork.IPAMConfig{{Subnet: netip.MustParsePrefix("10.214.0.0/22")}}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := c.NetworkRemove(context.Background(), taken); err != nil {
+		if _, err := c.NetworkRemove(context.Background(), taken, client.NetworkRemoveOptions{}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -77,7 +77,7 @@ func TestAdoptDuringRemoval(t *testing.T) {
 	c := engineClient(t)
 	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		if id := removed.Load(); id != nil && strings.Contains(r.URL.Path, *id) && removed.CompareAndSwap(id, nil) {
-			if err := c.ContainerRemove(r.Context(), *id, container.RemoveOptions{}); err != nil {
+			if _, err := c.ContainerRemove(r.Context(), *id, client.ContainerRemoveOptions{}); err != nil {
 				t.Error(err)
 			}
 		}
@@ -86,12 +86,12 @@ func TestAdoptDuringRemoval(t *testing.T) {
 
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
 	task, name := createNotBegun(t, h, c, nil)
-	created, err := c.ContainerInspect(t.Context(), name)
+	created, err := c.ContainerInspect(t.Context(), name, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	removed.Store(&created.ID)
+	removed.Store(&created.Container.ID)
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Errorf("Adopt error = %v, want ErrGone", err)
 	}

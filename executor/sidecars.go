@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/label"

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/events"
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -114,16 +114,16 @@ func (d *Docker) startedRecently(ctx context.Context) bool {
 	defer cancel()
 
 	now := time.Now()
-	started, ended := d.api.Events(ctx, events.ListOptions{
+	stream := d.api.Events(ctx, client.EventsListOptions{
 		Since:   strconv.FormatInt(now.Add(-busyWindow).Unix(), 10),
 		Until:   now.Format(time.RFC3339Nano),
-		Filters: filters.NewArgs(filters.Arg("event", string(events.ActionStart)), filters.Arg("label", label.Cluster)),
+		Filters: make(client.Filters).Add("event", string(events.ActionStart)).Add("label", label.Cluster),
 	})
 
 	select {
-	case <-started:
+	case <-stream.Messages:
 		return true
-	case err := <-ended:
+	case err := <-stream.Err:
 		if !errors.Is(err, io.EOF) {
 			d.log.Debug("cannot read the engine's events", "error", err)
 		}

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -29,11 +29,12 @@ func (e busyEngine) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func withEngineBusyFor(t *testing.T, d time.Duration) *Docker {
-	api, err := client.NewClientWithOpts(client.WithHTTPClient(&http.Client{Transport: busyEngine{time.Now().Add(d)}}))
+	engine := &http.Client{Transport: busyEngine{time.Now().Add(d)}}
+	api, err := client.New(client.WithHTTPClient(engine), client.WithAPIVersion(client.MaxAPIVersion))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Docker{api: api, log: slog.New(slog.DiscardHandler)}
+	return &Docker{api: &engineConn{Client: api}, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestBusyEngineGetsMoreTime(t *testing.T) {

@@ -7,8 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -24,9 +23,9 @@ func TestStepsWithOwnImages(t *testing.T) {
 	steps := task.Work.Spec.Steps
 	steps[1].Image, steps[2].Image, steps[3].Image = marked, user, busybox // the job's own image needs no step container
 	run := h.start(t, task)
-	args := filters.NewArgs(filters.Arg("label", "narwhal.token="+task.Ref.Token.String()), filters.Arg("label", "narwhal.role=satellite"))
-	if found, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: args}); err != nil || len(found) > 2 {
-		t.Errorf("step containers: %v, %v; want at most 2", found, err)
+	args := make(client.Filters).Add("label", "narwhal.token="+task.Ref.Token.String(), "narwhal.role=satellite")
+	if found, err := c.ContainerList(t.Context(), client.ContainerListOptions{All: true, Filters: args}); err != nil || len(found.Items) > 2 {
+		t.Errorf("step containers: %v, %v; want at most 2", found.Items, err)
 	}
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "mark\nmark another\nmade\nmade\n1\n1000\nmore\nelsewhere\n" {
@@ -58,7 +57,7 @@ func TestStepContainerKilledFromOutside(t *testing.T) {
 	task.Work.Spec.Steps[0].Image = deriveImage(t, "ENV MARK=another")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
-	if err := c.ContainerKill(t.Context(), "narwhal-"+string(h.node)+"-"+task.Ref.Job.String()+"-1-"+task.Ref.Token.String()+"-satellite-s1", "KILL"); err != nil {
+	if _, err := c.ContainerKill(t.Context(), "narwhal-"+string(h.node)+"-"+task.Ref.Job.String()+"-1-"+task.Ref.Token.String()+"-satellite-s1", client.ContainerKillOptions{Signal: "KILL"}); err != nil {
 		t.Fatal(err)
 	}
 	o := wait(t, run)
@@ -101,11 +100,11 @@ func TestSecretsAreNotStored(t *testing.T) {
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
 	id := "narwhal-" + string(h.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
-	_, raw, err := c.ContainerInspectWithRaw(t.Context(), id, false)
+	inspected, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := string(raw)
+	text := string(inspected.Raw)
 	err = filepath.WalkDir(task.Dir, func(path string, entry os.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err

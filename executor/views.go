@@ -16,11 +16,10 @@ import (
 	"sync"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/emptyimage"
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -134,11 +133,11 @@ func mayRestoreLater(job *pipeline.Job) bool {
 }
 
 func (d *Docker) runningContainer(ctx context.Context, ref fsm.AttemptRef) (id string, pid int, err error) {
-	found, err := d.api.ContainerInspect(ctx, d.containerName(Task{Ref: ref}))
+	found, err := d.api.ContainerInspect(ctx, d.containerName(Task{Ref: ref}), client.ContainerInspectOptions{})
 	if err != nil {
 		return "", 0, fmt.Errorf("inspect the job's container: %w", err)
 	}
-	return found.ID, found.State.Pid, nil
+	return found.Container.ID, found.Container.State.Pid, nil
 }
 
 // removeDir deletes a directory that may have files of other users.
@@ -191,13 +190,17 @@ func (d *Docker) startMounter(ctx context.Context) (_ io.ReadWriteCloser, err er
 		LogConfig:   container.LogConfig{Type: "none"},
 		Mounts:      append(d.binaryMounts(), mount.Mount{Type: mount.TypeBind, Source: d.cfg.Dir, Target: mounterDataDir}),
 	}
-	if _, err := d.api.ContainerCreate(conn.ctx, config, host, nil, nil, name); err != nil {
+	if _, err := d.api.ContainerCreate(conn.ctx, client.ContainerCreateOptions{
+		Config:     config,
+		HostConfig: host,
+		Name:       name,
+	}); err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
 	if err := conn.attach(); err != nil {
 		return nil, fmt.Errorf("attach to the container: %w", err)
 	}
-	if err := d.api.ContainerStart(conn.ctx, name, container.StartOptions{}); err != nil {
+	if _, err := d.api.ContainerStart(conn.ctx, name, client.ContainerStartOptions{}); err != nil {
 		return nil, fmt.Errorf("start container: %w", err)
 	}
 	return conn, nil
@@ -209,14 +212,14 @@ type mounterConn struct {
 	ctx         context.Context // it outlives any single call
 	name, image string
 
-	stream  types.HijackedResponse
+	stream  client.ContainerAttachResult
 	stdout  *io.PipeReader
 	copying sync.WaitGroup
 	closing sync.Once
 }
 
 func (c *mounterConn) attach() (err error) {
-	options := container.AttachOptions{Stream: true, Stdin: true, Stdout: true}
+	options := client.ContainerAttachOptions{Stream: true, Stdin: true, Stdout: true}
 	if c.stream, err = c.d.api.ContainerAttach(c.ctx, c.name, options); err != nil {
 		return err
 	}
@@ -256,8 +259,8 @@ func (d *Docker) isOwnMounter(labels map[string]string) bool {
 
 // sweepMounterImages removes the images that a killed process has left.
 func (d *Docker) sweepMounterImages(ctx context.Context) error {
-	found, err := d.api.ImageList(ctx, image.ListOptions{Filters: d.scope.RoleFilter(label.RoleMounter)})
-	for _, summary := range found {
+	found, err := d.api.ImageList(ctx, client.ImageListOptions{Filters: d.scope.RoleFilter(label.RoleMounter)})
+	for _, summary := range found.Items {
 		if !d.isOwnMounter(summary.Labels) {
 			err = errors.Join(err, d.removeMounterImage(ctx, summary.ID))
 		}
@@ -266,7 +269,7 @@ func (d *Docker) sweepMounterImages(ctx context.Context) error {
 }
 
 func (d *Docker) removeMounterImage(ctx context.Context, name string) error {
-	_, err := d.api.ImageRemove(ctx, name, image.RemoveOptions{Force: true})
+	_, err := d.api.ImageRemove(ctx, name, client.ImageRemoveOptions{Force: true})
 	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) { // its container may still be exiting
 		return fmt.Errorf("remove the mounter's image: %w", err)
 	}

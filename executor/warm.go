@@ -13,7 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
@@ -145,7 +146,7 @@ func (c warmContainers) Create(ctx context.Context, s *warmpool.Slot, job *pipel
 	if err := s.WriteRecord(); err != nil {
 		return err
 	}
-	if err := d.api.ContainerStart(ctx, s.Container, container.StartOptions{}); err != nil {
+	if _, err := d.api.ContainerStart(ctx, s.Container, client.ContainerStartOptions{}); err != nil {
 		return fmt.Errorf("start container: %w", err)
 	}
 	s.PID = d.initPID(ctx, s.Container)

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
@@ -98,13 +99,13 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *warmpool
 		if want.NanoCPUs == 0 && warm.Limits.NanoCPUs != 0 {
 			want.NanoCPUs = s.engine.CPU * 1e6 // an update cannot remove a limit
 		}
-		if _, err := d.api.ContainerUpdate(ctx, warm.Container, container.UpdateConfig{Resources: want}); err != nil {
+		if _, err := d.api.ContainerUpdate(ctx, warm.Container, client.ContainerUpdateOptions{Resources: &want}); err != nil {
 			return fmt.Errorf("update container limits: %w", err)
 		}
 	}
 	// The attempt's name on the container records that the job may have begun. Unlike the journal, the name survives
 	// a crash of the host.
-	if err := d.api.ContainerRename(ctx, warm.Container, d.containerName(s.t)); err != nil {
+	if _, err := d.api.ContainerRename(ctx, warm.Container, client.ContainerRenameOptions{NewName: d.containerName(s.t)}); err != nil {
 		return fmt.Errorf("rename container: %w", err)
 	}
 	return d.awaitResponse(ctx, s.t.requestBegin)
@@ -149,19 +150,19 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 // none. named reports whether the container already has the attempt's name.
 func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, named bool, err error) {
 	inspect := func(id, slot string) (*container.InspectResponse, error) {
-		found, err := d.api.ContainerInspect(ctx, id)
+		found, err := d.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 		switch {
 		case errdefs.IsNotFound(err):
 			return nil, nil
 		case err != nil:
 			return nil, fmt.Errorf("inspect container: %w", err)
 		}
-		l := found.Config.Labels
+		l := found.Container.Config.Labels
 		if l[label.Cluster] != t.Cluster || l[label.Node] != string(t.Node) || l[label.Role] != label.RoleWarm ||
 			slot != "" && l[label.Slot] != slot {
 			return nil, nil
 		}
-		return &found, nil
+		return &found.Container, nil
 	}
 	name := d.containerName(t)
 	if c, err = inspect(name, ""); err != nil || c != nil {

@@ -13,9 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -109,12 +108,13 @@ func containerName(h *harness, task executor.Task) string {
 // idleContainers returns the node's warm containers that no attempt has taken.
 func idleContainers(t *testing.T, c *client.Client, node fsm.NodeID) []container.Summary {
 	t.Helper()
-	found, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: filters.NewArgs(
-		filters.Arg("label", "narwhal.node="+string(node)), filters.Arg("label", "narwhal.role=warm"))})
+	found, err := c.ContainerList(t.Context(), client.ContainerListOptions{
+		All: true, Filters: make(client.Filters).Add("label", "narwhal.node="+string(node), "narwhal.role=warm"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(found, func(f container.Summary) bool { return !strings.Contains(f.Names[0], "-warm-") })
+	return slices.DeleteFunc(found.Items, func(f container.Summary) bool { return !strings.Contains(f.Names[0], "-warm-") })
 }
 
 // waitForIdleContainer waits until the node has a running, idle warm container.
@@ -167,7 +167,7 @@ func TestWarmContainerGetsJobSettings(t *testing.T) {
 			t.Errorf("unexpected %q in:\n%s", unwanted, got)
 		}
 	}
-	if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
+	if _, err := c.ContainerInspect(t.Context(), containerName(h, task), client.ContainerInspectOptions{}); err == nil {
 		t.Error("the container was not removed")
 	}
 	if claimed(t, task) {
@@ -260,7 +260,7 @@ func TestUnsuitableWarmContainer(t *testing.T) {
 			if hasBegun(t, task) != waitsForServices || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
 				t.Errorf("begun = %v, output = %q", hasBegun(t, task), got)
 			}
-			if _, err := c.ContainerInspect(t.Context(), id); err == nil {
+			if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil {
 				t.Error("the container was not removed")
 			}
 		})
@@ -276,7 +276,7 @@ func recreateDir(t *testing.T, dir string) {
 
 func removeContainer(t *testing.T, id string) {
 	t.Helper()
-	if err := engineClient(t).ContainerRemove(t.Context(), id, container.RemoveOptions{Force: true}); err != nil {
+	if _, err := engineClient(t).ContainerRemove(t.Context(), id, client.ContainerRemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -285,9 +285,9 @@ func removeContainer(t *testing.T, id string) {
 // must remove the container, and the job must then run exactly once.
 func TestCrashWhileTakingWarmContainer(t *testing.T) {
 	t.Parallel()
-	limit := container.UpdateConfig{Resources: container.Resources{Memory: 64 << 20, MemorySwap: 64 << 20}}
+	limit := client.ContainerUpdateOptions{Resources: &container.Resources{Memory: 64 << 20, MemorySwap: 64 << 20}}
 	rename := func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
-		if err := c.ContainerRename(t.Context(), slotContainer(t, task), containerName(h, task)); err != nil {
+		if _, err := c.ContainerRename(t.Context(), slotContainer(t, task), client.ContainerRenameOptions{NewName: containerName(h, task)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -322,7 +322,7 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 			if _, err := next.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 				t.Fatalf("Adopt error = %v, want ErrGone", err)
 			}
-			if _, err := c.ContainerInspect(t.Context(), id); err == nil {
+			if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil {
 				t.Error("the container was not removed")
 			}
 			if began, err := task.Began(); err != nil || began || claimed(t, task) {
@@ -390,7 +390,9 @@ func TestAdoptWarmContainer(t *testing.T) {
 	h = newPrimedWarm(t, nil)
 	task = h.warmTask(t, "echo never")
 	id := slotContainer(t, task)
-	if err := errors.Join(c.ContainerRename(t.Context(), id, containerName(h, task)), c.ContainerKill(t.Context(), id, "KILL")); err != nil {
+	_, renameErr := c.ContainerRename(t.Context(), id, client.ContainerRenameOptions{NewName: containerName(h, task)})
+	_, killErr := c.ContainerKill(t.Context(), id, client.ContainerKillOptions{Signal: "KILL"})
+	if err := errors.Join(renameErr, killErr); err != nil {
 		t.Fatal(err)
 	}
 	if run, err = h.restart(t).Adopt(t.Context(), task); err != nil {
@@ -438,8 +440,8 @@ func TestAdoptWarmContainerAfterKill(t *testing.T) {
 func TestSweepOfWarmContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
-	foreign, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox, Labels: map[string]string{
-		"narwhal.cluster": "another", "narwhal.node": string(h.node), "narwhal.role": "warm", "narwhal.slot": "x"}}, nil, nil, nil, "")
+	foreign, err := c.ContainerCreate(t.Context(), client.ContainerCreateOptions{Config: &container.Config{Image: busybox, Labels: map[string]string{
+		"narwhal.cluster": "another", "narwhal.node": string(h.node), "narwhal.role": "warm", "narwhal.slot": "x"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -463,10 +465,10 @@ func TestSweepOfWarmContainers(t *testing.T) {
 	if err := h.restart(t).Sweep(t.Context(), keep); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
+	if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil {
 		t.Error("an earlier process's warm container was not removed")
 	}
-	if _, err := c.ContainerInspect(t.Context(), foreign.ID); err != nil {
+	if _, err := c.ContainerInspect(t.Context(), foreign.ID, client.ContainerInspectOptions{}); err != nil {
 		t.Errorf("Sweep removed a foreign container: %v", err)
 	}
 	if left, err := os.ReadDir(h.docker.WarmDir); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 0 {
@@ -492,7 +494,7 @@ func TestWarmContainersAreRemoved(t *testing.T) {
 			t.Fatal("timed out waiting for the slot to be released")
 		}
 	}
-	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
+	if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil {
 		t.Error("the released container was not removed")
 	}
 	h.warmTask(t, "true") // never begun
@@ -534,7 +536,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 	h, c := newPrimedWarm(t, nil), engineClient(t)
 	task := h.warmTask(t, "echo never")
 	id := slotContainer(t, task)
-	if err := c.ContainerPause(t.Context(), id); err != nil {
+	if _, err := c.ContainerPause(t.Context(), id, client.ContainerPauseOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -543,7 +545,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 	taken.Go(func() { // the begin request follows the rename
 		defer cancel()
 		for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-			if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
+			if _, err := c.ContainerInspect(t.Context(), containerName(h, task), client.ContainerInspectOptions{}); err == nil {
 				return
 			}
 		}
@@ -554,7 +556,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Fatalf("Start error = %v, want context.Canceled", err)
 	}
-	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
+	if _, err := c.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err == nil {
 		t.Error("the container was not removed")
 	}
 	if got := stepOutput(t, task); got != "" || hasBegun(t, task) || claimed(t, task) {

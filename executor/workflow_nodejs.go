@@ -12,7 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/nodejs"
@@ -67,7 +68,10 @@ func (d *Docker) installNodeJS(ctx context.Context, t Task, images map[string]im
 func (d *Docker) extractNodeJS(ctx context.Context, t Task, image imageInfo, dir string) (err error) {
 	config := &container.Config{Image: image.id, Cmd: []string{"none"}, Labels: labels(t, label.RoleProbe, "")}
 	// Do not cancel the request. The engine would create the container anyway.
-	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), config, &container.HostConfig{NetworkMode: "none"}, nil, nil, "")
+	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
+		Config:     config,
+		HostConfig: &container.HostConfig{NetworkMode: "none"},
+	})
 	if err != nil {
 		return fmt.Errorf("create container: %w", err)
 	}
@@ -76,7 +80,7 @@ func (d *Docker) extractNodeJS(ctx context.Context, t Task, image imageInfo, dir
 		return d.openContainerFile(ctx, created.ID, file)
 	}}, dir)
 	// The engine responds in the same way for a missing file and a missing container.
-	if _, gone := d.api.ContainerInspect(ctx, created.ID); gone != nil {
+	if _, gone := d.api.ContainerInspect(ctx, created.ID, client.ContainerInspectOptions{}); gone != nil {
 		return fmt.Errorf("inspect container: %w", gone)
 	}
 	return err

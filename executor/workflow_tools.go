@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/mount"
 
 	"github.com/codepr/narwhal/internal/workflow/runnertools"
 	"github.com/codepr/narwhal/internal/workflow/steps"

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/image"
 
 	"github.com/codepr/narwhal/internal/lib/display"
 )
@@ -57,7 +57,7 @@ func (s *Sharer) serveBlobs(w http.ResponseWriter, r *http.Request) {
 	deadline := time.Now().Add(transferTimeout(found.Size))
 	ctx, cancel := context.WithDeadline(r.Context(), deadline)
 	defer cancel()
-	e, release := s.openExport(ctx, &found)
+	e, release := s.openExport(ctx, &found.InspectResponse)
 	defer release()
 	if e.err != nil {
 		s.cfg.Log.Warn("cannot export image for another node", "image", found.RepoDigests, "error", e.err)

@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"github.com/distribution/reference"
-	"github.com/docker/docker/api/types/registry"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
@@ -195,9 +196,11 @@ func (f *fetch) resolve(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	resolved, err := f.cfg.Engine.DistributionInspect(ctx, f.name.String(), f.Auth)
+	resolved, err := f.cfg.Engine.DistributionInspect(ctx, f.name.String(), client.DistributionInspectOptions{
+		EncodedRegistryAuth: f.Auth,
+	})
 	if err == nil {
-		f.resolved = &resolved
+		f.resolved = &resolved.DistributionInspect
 	}
 	return err
 }

@@ -2,6 +2,8 @@ package imageshare
 
 import (
 	"archive/tar"
+	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -14,9 +16,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
 	"github.com/klauspost/compress/zstd"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
@@ -58,11 +59,11 @@ func (f *fetch) copyFrom(ctx context.Context, node fsm.NodeID, o *offer) error {
 // presentLayers returns how many of the lowest layers the engine already has. A layer can be reused only on top of
 // the same lower layers.
 func (f *fetch) presentLayers(ctx context.Context, layers []string) (most int, err error) {
-	images, err := f.cfg.Engine.ImageList(ctx, image.ListOptions{})
+	images, err := f.cfg.Engine.ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
 		return 0, fmt.Errorf("list images: %w", err)
 	}
-	for _, summary := range images[:min(len(images), maxInspected)] {
+	for _, summary := range images.Items[:min(len(images.Items), maxInspected)] {
 		found, err := f.cfg.Engine.ImageInspect(ctx, summary.ID)
 		if err != nil {
 			continue // it may have been removed
@@ -182,17 +183,29 @@ func loadArchive(ctx context.Context, engine *client.Client, archive io.Reader) 
 	if err != nil {
 		return err
 	}
-	defer func() { _ = response.Body.Close() }()
-	for messages := json.NewDecoder(response.Body); response.JSON && messages.More(); {
-		var message struct{ Error string }
+	defer func() { _ = response.Close() }()
+
+	body := bufio.NewReader(response)
+	first, err := body.Peek(1)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	isJSON := string(first) == "{" // the client does not report the content type
+
+	for messages := json.NewDecoder(body); isJSON && messages.More(); {
+		var message struct {
+			Error       string // deprecated since API 1.48
+			ErrorDetail struct{ Message string }
+		}
 		if err := messages.Decode(&message); err != nil {
 			return err
 		}
-		if message.Error != "" {
-			return errors.New(message.Error)
+		if text := cmp.Or(message.Error, message.ErrorDetail.Message); text != "" {
+			return errors.New(text)
 		}
 	}
-	_, err = io.Copy(io.Discard, response.Body)
+
+	_, err = io.Copy(io.Discard, body)
 	return err
 }
 

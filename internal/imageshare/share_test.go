@@ -20,9 +20,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
 	"github.com/klauspost/compress/zstd"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -73,7 +73,7 @@ func newCluster(t *testing.T, size int) []*node {
 		n := &node{cluster: cluster}
 		server := httptest.NewServer(n)
 		t.Cleanup(server.Close)
-		engine, err := client.NewClientWithOpts(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithVersion("1.48"))
+		engine, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.48"))
 		if err != nil {
 			t.Fatal(err)
 		}

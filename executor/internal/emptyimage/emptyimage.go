@@ -9,15 +9,14 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 )
 
 // Create creates the image with the given name and labels.
 func Create(ctx context.Context, api client.ImageAPIClient, name string, labels map[string]string) error {
 	const emptyTarSize = 1024
-	source := image.ImportSource{Source: bytes.NewReader(make([]byte, emptyTarSize)), SourceName: "-"}
-	var options image.ImportOptions
+	source := client.ImageImportSource{Source: bytes.NewReader(make([]byte, emptyTarSize)), SourceName: "-"}
+	var options client.ImageImportOptions
 	for key, value := range labels {
 		options.Changes = append(options.Changes, fmt.Sprintf("LABEL %s=%q", key, value))
 	}

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -17,12 +16,12 @@ import (
 // NextEviction returns the time of last use of the image that Evict would remove next. ok is false if no image can be
 // removed.
 func (s *Store) NextEviction(ctx context.Context) (used time.Time, ok bool, err error) {
-	containers, err := s.cfg.API.ContainerList(ctx, container.ListOptions{All: true})
+	containers, err := s.cfg.API.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return time.Time{}, false, fmt.Errorf("find an image to remove: %w", err)
 	}
 	busy := make(map[string]bool)
-	for _, c := range containers {
+	for _, c := range containers.Items {
 		busy[c.ImageID] = true
 	}
 	for _, c := range s.records.candidates() {
@@ -36,12 +35,12 @@ func (s *Store) NextEviction(ctx context.Context) (used time.Time, ok bool, err 
 // Evict removes images, least recently used first, until it has freed want bytes or no image can be removed. It keeps
 // the images that narwhal did not pull, that a container uses, or that have a tag which narwhal did not request.
 func (s *Store) Evict(ctx context.Context, want int64) (freed int64, err error) {
-	containers, err := s.cfg.API.ContainerList(ctx, container.ListOptions{All: true})
+	containers, err := s.cfg.API.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return 0, fmt.Errorf("prune images: %w", err)
 	}
 	busy := make(map[string]bool)
-	for _, c := range containers {
+	for _, c := range containers.Items {
 		busy[c.ImageID] = true
 	}
 	var errs []error
@@ -79,7 +78,7 @@ func (s *Store) removeImage(ctx context.Context, c candidate) (int64, error) {
 		}
 	}
 	for _, name := range append(found.RepoTags, c.id) {
-		_, err := s.cfg.API.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: c.Packages == nil})
+		_, err := s.cfg.API.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: c.Packages == nil})
 		switch {
 		case errdefs.IsConflict(err):
 			return 0, nil

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 )
@@ -187,16 +187,16 @@ func (p *Packages) Sweep(ctx context.Context, expired func(id string)) error {
 	if p.Expiry <= 0 {
 		return errors.Join(errs...)
 	}
-	options := image.ListOptions{All: true, Filters: p.scope.RoleFilter(label.RolePackages)}
+	options := client.ImageListOptions{All: true, Filters: p.scope.RoleFilter(label.RolePackages)}
 	found, err := p.store.cfg.API.ImageList(ctx, options)
 	if !p.prune() {
 		return errors.Join(append(errs, err)...) // a running installation may not have recorded its image yet
 	}
-	for _, summary := range found {
+	for _, summary := range found.Items {
 		if p.store.records.has(summary.ID) {
 			continue
 		}
-		_, err := p.store.cfg.API.ImageRemove(ctx, summary.ID, image.RemoveOptions{})
+		_, err := p.store.cfg.API.ImageRemove(ctx, summary.ID, client.ImageRemoveOptions{})
 		if !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 			errs = append(errs, err)
 		}

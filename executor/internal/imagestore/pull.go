@@ -8,7 +8,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/docker/docker/api/types/image"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/lib/display"
 )
@@ -19,7 +19,7 @@ const pullTimeout = 30 * time.Minute
 // pull pulls the image and reports its progress at most once a second. It calls onMessage for each message from the
 // engine.
 func (s *Store) pull(
-	ctx context.Context, name string, options image.PullOptions, report func(string), onMessage func(),
+	ctx context.Context, name string, options client.ImagePullOptions, report func(string), onMessage func(),
 ) error {
 	stream, err := s.cfg.Puller.ImagePull(ctx, name, options)
 	if err != nil {
@@ -41,6 +41,8 @@ func (s *Store) pull(
 			return fmt.Errorf("read the engine's response: %w", err)
 		case m.Error != "":
 			return errors.New(m.Error)
+		case m.ErrorDetail.Message != "":
+			return errors.New(m.ErrorDetail.Message)
 		case m.Status == "Downloading" && m.Detail.Total > 0:
 			layers[m.ID] = m.Detail
 		}
@@ -56,8 +58,10 @@ func (s *Store) pull(
 type pullMessage struct {
 	Status string `json:"status"`
 	ID     string `json:"id"`
-	Error  string `json:"error"`
+	Error  string `json:"error"` // deprecated since API 1.48
 	Detail layer  `json:"progressDetail"`
+
+	ErrorDetail struct{ Message string } `json:"errorDetail"`
 }
 
 type layer struct {

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/imageshare"
@@ -89,7 +88,7 @@ func (s *Store) pullAndRecord(ctx context.Context, r *imageRequest) (failed *fsm
 		}
 		defer func() { err = errors.Join(err, s.endIntent(ctx, r.name)) }()
 	}
-	err = s.pull(ctx, r.name, image.PullOptions{RegistryAuth: r.auth}, r.report, claim.Progress)
+	err = s.pull(ctx, r.name, client.ImagePullOptions{RegistryAuth: r.auth}, r.report, claim.Progress)
 	if client.IsErrConnectionFailed(err) {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/codepr/narwhal/fsm"
@@ -137,7 +137,7 @@ func (s *Store) Inspect(ctx context.Context, name string, hold *Hold) (image.Ins
 		return image.InspectResponse{}, fmt.Errorf("inspect image: %w", err)
 	}
 	hold.add(found.ID)
-	return found, nil
+	return found.InspectResponse, nil
 }
 
 // SetLowSpace records whether disk space is short. If it is, no images are added for later jobs.
@@ -164,12 +164,12 @@ func (s *Store) PullMissing(ctx context.Context, requests []Request) {
 
 // Names returns the tags and digests of the engine's images.
 func (s *Store) Names(ctx context.Context) ([]string, error) {
-	found, err := s.cfg.API.ImageList(ctx, image.ListOptions{})
+	found, err := s.cfg.API.ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
 	var names []string
-	for _, i := range found {
+	for _, i := range found.Items {
 		for _, name := range slices.Concat(i.RepoTags, i.RepoDigests) {
 			if !strings.HasPrefix(name, "<none>") {
 				// Podman lists full names.

@@ -19,8 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -136,12 +135,12 @@ func (f *Firewall) bridges(ctx context.Context) ([]string, error) {
 	if rootless {
 		return nil, errForeignNetns
 	}
-	found, err := f.api.NetworkList(ctx, network.ListOptions{Filters: f.scope.Filter()})
+	found, err := f.api.NetworkList(ctx, client.NetworkListOptions{Filters: f.scope.Filter()})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
 	names := []string{bridgePrefix(f.scope.Node) + "*"}
-	for _, n := range found {
+	for _, n := range found.Items {
 		name := cmp.Or(n.Options[bridgeOption], "br-"+n.ID[:12])
 		if n.Options[bridgeOption] == "" {
 			names = append(names, name)

@@ -18,10 +18,9 @@ import (
 	"sync"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 )
@@ -66,7 +65,7 @@ func (n *Networks) Create(ctx context.Context, prefix string, containers int, la
 	}
 	n.createMu.Lock()
 	defer n.createMu.Unlock()
-	return n.create(ctx, prefix, bits, network.CreateOptions{Labels: labels})
+	return n.create(ctx, prefix, bits, client.NetworkCreateOptions{Labels: labels})
 }
 
 // EnsureShared returns the name of the network that jobs without services share, and creates it if necessary.
@@ -90,7 +89,7 @@ func (n *Networks) EnsureShared(ctx context.Context) (string, error) {
 		name = found[0].Name
 		n.add(name, subnets(found[0].IPAM))
 	default:
-		name, err = n.create(ctx, "narwhal-"+string(n.cfg.Scope.Node), nodeBits, network.CreateOptions{
+		name, err = n.create(ctx, "narwhal-"+string(n.cfg.Scope.Node), nodeBits, client.NetworkCreateOptions{
 			Options: map[string]string{"com.docker.network.bridge.enable_icc": "false"},
 			Labels:  n.cfg.Scope.Labels(label.RoleNode),
 		})
@@ -105,23 +104,23 @@ func (n *Networks) EnsureShared(ctx context.Context) (string, error) {
 // listShared lists the node's shared networks. Only one is in use, but the engine may have finished creating
 // another for a narwhal that was killed.
 func (n *Networks) listShared(ctx context.Context) ([]network.Summary, error) {
-	found, err := n.cfg.API.NetworkList(ctx, network.ListOptions{Filters: n.cfg.Scope.RoleFilter(label.RoleNode)})
+	found, err := n.cfg.API.NetworkList(ctx, client.NetworkListOptions{Filters: n.cfg.Scope.RoleFilter(label.RoleNode)})
 	if err != nil {
 		return nil, fmt.Errorf("list the node's networks: %w", err)
 	}
-	return found, nil
+	return found.Items, nil
 }
 
 // create creates a bridge network on a free subnet. Other programs allocate from the same engine, so if the
 // engine rejects a subnet as overlapping, it tries the next one. The returned name is name plus a unique suffix:
 // engines allow duplicate names, but then cannot resolve them.
-func (n *Networks) create(ctx context.Context, name string, bits int, options network.CreateOptions) (string, error) {
-	all, err := n.cfg.API.NetworkList(ctx, network.ListOptions{})
+func (n *Networks) create(ctx context.Context, name string, bits int, options client.NetworkCreateOptions) (string, error) {
+	all, err := n.cfg.API.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
 		return "", fmt.Errorf("list networks: %w", err)
 	}
 	used := hostNetworks()
-	for _, nw := range all {
+	for _, nw := range all.Items {
 		used = append(used, subnets(nw.IPAM)...)
 	}
 	options.Driver = "bridge"
@@ -136,7 +135,7 @@ func (n *Networks) create(ctx context.Context, name string, bits int, options ne
 		if err != nil {
 			return "", fmt.Errorf("create network: %w", err)
 		}
-		options.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String()}}}
+		options.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet}}}
 		// Do not cancel the request. The engine would create the network anyway, possibly after the cleanup has looked
 		// for it.
 		_, err = n.cfg.API.NetworkCreate(n.cfg.Detach(ctx), name, options)
@@ -155,8 +154,8 @@ func (n *Networks) create(ctx context.Context, name string, bits int, options ne
 func subnets(ipam network.IPAM) []netip.Prefix {
 	var list []netip.Prefix
 	for _, c := range ipam.Config {
-		if p, err := netip.ParsePrefix(c.Subnet); err == nil {
-			list = append(list, p)
+		if c.Subnet.IsValid() {
+			list = append(list, c.Subnet)
 		}
 	}
 	return list
@@ -202,13 +201,13 @@ func (n *Networks) forget(name string) {
 func (n *Networks) Refresh(ctx context.Context) ([]netip.Prefix, error) {
 	n.createMu.Lock() // otherwise a network created meanwhile would be lost
 	defer n.createMu.Unlock()
-	anyNode := filters.NewArgs(filters.Arg("label", label.Cluster))
-	found, err := n.cfg.API.NetworkList(ctx, network.ListOptions{Filters: anyNode})
+	anyNode := make(client.Filters).Add("label", label.Cluster)
+	found, err := n.cfg.API.NetworkList(ctx, client.NetworkListOptions{Filters: anyNode})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
 	known := make(map[string]netip.Prefix)
-	for _, nw := range found {
+	for _, nw := range found.Items {
 		for _, s := range subnets(nw.IPAM) {
 			known[nw.Name] = s
 		}
@@ -263,7 +262,7 @@ func (n *Networks) SweepShared(ctx context.Context, containers []container.Summa
 
 // Remove removes a network. It succeeds if the network no longer exists.
 func (n *Networks) Remove(ctx context.Context, nw network.Summary) error {
-	err := n.cfg.API.NetworkRemove(ctx, nw.ID)
+	_, err := n.cfg.API.NetworkRemove(ctx, nw.ID, client.NetworkRemoveOptions{})
 	if err != nil && n.hasStaleEndpoints(ctx, nw.ID, err) {
 		return fmt.Errorf("remove network: %s, but %w", err.Error(), ErrStaleEndpoints)
 	}
@@ -279,18 +278,18 @@ func (n *Networks) hasStaleEndpoints(ctx context.Context, id string, removeErr e
 	if !strings.Contains(removeErr.Error(), "has active endpoints") {
 		return false
 	}
-	inspected, err := n.cfg.API.NetworkInspect(ctx, id, network.InspectOptions{})
-	return err == nil && len(inspected.Containers) == 0
+	inspected, err := n.cfg.API.NetworkInspect(ctx, id, client.NetworkInspectOptions{})
+	return err == nil && len(inspected.Network.Containers) == 0
 }
 
 // Sweep removes the attempts' networks that match args, except those for which keep returns true.
-func (n *Networks) Sweep(ctx context.Context, args filters.Args, keep func(map[string]string) bool) error {
-	found, err := n.cfg.API.NetworkList(ctx, network.ListOptions{Filters: args})
+func (n *Networks) Sweep(ctx context.Context, args client.Filters, keep func(map[string]string) bool) error {
+	found, err := n.cfg.API.NetworkList(ctx, client.NetworkListOptions{Filters: args})
 	if err != nil {
 		return fmt.Errorf("sweep networks: %w", err)
 	}
 	var errs []error
-	for _, nw := range found {
+	for _, nw := range found.Items {
 		if nw.Labels[label.Role] != label.RoleNode && !keep(nw.Labels) {
 			errs = append(errs, n.Remove(ctx, nw))
 		}
@@ -300,10 +299,14 @@ func (n *Networks) Sweep(ctx context.Context, args filters.Args, keep func(map[s
 
 // DisconnectAll disconnects the remaining containers from a network, such as the services of the job that created it.
 func (n *Networks) DisconnectAll(ctx context.Context, id string) error {
-	found, err := n.cfg.API.NetworkInspect(ctx, id, network.InspectOptions{})
+	found, err := n.cfg.API.NetworkInspect(ctx, id, client.NetworkInspectOptions{})
 	errs := []error{err}
-	for c := range found.Containers {
-		errs = append(errs, n.cfg.API.NetworkDisconnect(ctx, id, c, true))
+	for c := range found.Network.Containers {
+		_, err := n.cfg.API.NetworkDisconnect(ctx, id, client.NetworkDisconnectOptions{
+			Container: c,
+			Force:     true,
+		})
+		errs = append(errs, err)
 	}
 	return errors.Join(slices.DeleteFunc(errs, errdefs.IsNotFound)...)
 }

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -71,19 +71,19 @@ func (s Scope) AttemptLabels(ref fsm.AttemptRef, role, name string) map[string]s
 }
 
 // Filter matches all of the node's resources.
-func (s Scope) Filter() filters.Args {
-	return filters.NewArgs(filters.Arg("label", Cluster+"="+s.Cluster), filters.Arg("label", Node+"="+string(s.Node)))
+func (s Scope) Filter() client.Filters {
+	return make(client.Filters).Add("label", Cluster+"="+s.Cluster, Node+"="+string(s.Node))
 }
 
 // RoleFilter matches the node's resources that have a role.
-func (s Scope) RoleFilter(role string) filters.Args {
+func (s Scope) RoleFilter(role string) client.Filters {
 	args := s.Filter()
 	args.Add("label", Role+"="+role)
 	return args
 }
 
 // AttemptFilter matches the resources of one attempt.
-func (s Scope) AttemptFilter(ref fsm.AttemptRef) filters.Args {
+func (s Scope) AttemptFilter(ref fsm.AttemptRef) client.Filters {
 	args := s.Filter()
 	args.Add("label", Job+"="+ref.Job.String())
 	args.Add("label", Attempt+"="+strconv.Itoa(ref.N))

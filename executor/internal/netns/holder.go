@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/emptyimage"
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -51,20 +51,20 @@ func (p *Pool) startHolder(ctx context.Context, ns *Namespace) (err error) {
 	if ns.id, err = p.createHolder(ctx, ns.name); err != nil {
 		return fmt.Errorf("create container: %w", err)
 	}
-	if err := p.cfg.API.ContainerStart(ctx, ns.id, container.StartOptions{}); err != nil {
+	if _, err := p.cfg.API.ContainerStart(ctx, ns.id, client.ContainerStartOptions{}); err != nil {
 		return fmt.Errorf("start container: %w", err)
 	}
-	found, err := p.cfg.API.ContainerInspect(ctx, ns.id)
+	found, err := p.cfg.API.ContainerInspect(ctx, ns.id, client.ContainerInspectOptions{})
 	if err != nil {
 		return fmt.Errorf("inspect container: %w", err)
 	}
-	if found.State == nil || !found.State.Running {
+	if found.Container.State == nil || !found.Container.State.Running {
 		return errExited
 	}
-	if ns.process, err = openProcess(found.State.Pid, ns.id); err != nil {
+	if ns.process, err = openProcess(found.Container.State.Pid, ns.id); err != nil {
 		return err
 	}
-	if ns.files, err = ns.process.readFiles(found.Config.Hostname); err != nil {
+	if ns.files, err = ns.process.readFiles(found.Container.Config.Hostname); err != nil {
 		return err
 	}
 	ns.created = time.Now()
@@ -88,12 +88,20 @@ func (p *Pool) createHolder(ctx context.Context, name string) (id string, err er
 	}
 	p.imageMu.Lock()
 	defer p.imageMu.Unlock()
-	created, err := p.cfg.API.ContainerCreate(ctx, config, host, nil, nil, name)
+	created, err := p.cfg.API.ContainerCreate(ctx, client.ContainerCreateOptions{
+		Config:     config,
+		HostConfig: host,
+		Name:       name,
+	})
 	if errdefs.IsNotFound(err) {
 		if err := emptyimage.Create(ctx, p.cfg.API, p.imageName(), p.cfg.Scope.Labels(label.RoleNetns)); err != nil {
 			return "", err
 		}
-		created, err = p.cfg.API.ContainerCreate(ctx, config, host, nil, nil, name)
+		created, err = p.cfg.API.ContainerCreate(ctx, client.ContainerCreateOptions{
+			Config:     config,
+			HostConfig: host,
+			Name:       name,
+		})
 	}
 	return created.ID, err
 }
@@ -104,7 +112,7 @@ func (p *Pool) imageName() string { return "narwhal.invalid/netns:" + string(p.c
 
 // remove removes the holder of a discarded namespace, and the image after the last one.
 func (p *Pool) remove(ctx context.Context, ns *Namespace) error {
-	err := p.cfg.API.ContainerRemove(ctx, ns.name, container.RemoveOptions{Force: true})
+	_, err := p.cfg.API.ContainerRemove(ctx, ns.name, client.ContainerRemoveOptions{Force: true})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container %s: %w", ns.name, err)
 	}
@@ -124,10 +132,10 @@ func (p *Pool) removeUnusedImage(ctx context.Context) error {
 	if holders > 0 {
 		return nil
 	}
-	found, err := p.cfg.API.ImageList(ctx, image.ListOptions{Filters: p.cfg.Scope.RoleFilter(label.RoleNetns)})
+	found, err := p.cfg.API.ImageList(ctx, client.ImageListOptions{Filters: p.cfg.Scope.RoleFilter(label.RoleNetns)})
 	errs := []error{err}
-	for _, summary := range found {
-		_, err := p.cfg.API.ImageRemove(ctx, summary.ID, image.RemoveOptions{})
+	for _, summary := range found.Items {
+		_, err := p.cfg.API.ImageRemove(ctx, summary.ID, client.ImageRemoveOptions{})
 		if !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) { // a container of another kind may use it
 			errs = append(errs, err)
 		}

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/executor/internal/label"
@@ -167,7 +168,7 @@ func (p *Pool) freeUnused(ctx context.Context) error {
 	if len(candidates) == 0 {
 		return nil
 	}
-	found, err := p.cfg.API.ContainerList(ctx, container.ListOptions{All: true, Filters: p.cfg.Scope.Filter()})
+	found, err := p.cfg.API.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: p.cfg.Scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
@@ -175,7 +176,7 @@ func (p *Pool) freeUnused(ctx context.Context) error {
 	defer p.mu.Unlock()
 	for _, ns := range candidates {
 		joined := func(c container.Summary) bool { return c.HostConfig.NetworkMode == string(ns.Mode()) }
-		if !slices.ContainsFunc(found, joined) {
+		if !slices.ContainsFunc(found.Items, joined) {
 			ns.state, ns.freeSince = free, time.Now()
 			p.changed.Broadcast()
 		}

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
 
 	"github.com/codepr/narwhal/executor/internal/netns"
 	"github.com/codepr/narwhal/fsm"

@@ -13,16 +13,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/docker/api/types/volume"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 )
 
 // engineAPI is the part of the engine's API that the proxy calls itself.
 type engineAPI interface {
 	// createVolume creates a volume. It does not change an existing one.
-	createVolume(ctx context.Context, options volume.CreateOptions) error
+	createVolume(ctx context.Context, options client.VolumeCreateOptions) error
 	// imageVolumes returns the VOLUME paths of an image, or an error if the image is not present.
 	imageVolumes(ctx context.Context, image string) (map[string]struct{}, error)
 	// running returns the running containers that have a label, as KEY=VALUE.
@@ -32,11 +31,11 @@ type engineAPI interface {
 type engineClient struct{ api *client.Client }
 
 func newEngineClient(socket string) (engineClient, error) {
-	api, err := client.NewClientWithOpts(client.WithHost("unix://"+socket), client.WithAPIVersionNegotiation())
+	api, err := client.New(client.WithHost("unix://" + socket))
 	return engineClient{api}, err
 }
 
-func (c engineClient) createVolume(ctx context.Context, options volume.CreateOptions) error {
+func (c engineClient) createVolume(ctx context.Context, options client.VolumeCreateOptions) error {
 	_, err := c.api.VolumeCreate(ctx, options)
 	return err
 }
@@ -94,7 +93,7 @@ func (p *proxy) editBinds(ctx context.Context, binds []string, driver string) er
 			binds[i] = host + ":" + rest
 		default:
 			labels := map[string]string{p.cfg.Label: p.cfg.Value}
-			if err := p.engine.createVolume(ctx, volume.CreateOptions{Name: source, Driver: driver, Labels: labels}); err != nil {
+			if err := p.engine.createVolume(ctx, client.VolumeCreateOptions{Name: source, Driver: driver, Labels: labels}); err != nil {
 				return fmt.Errorf("create volume %s: %w", source, err)
 			}
 		}

@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
@@ -108,16 +108,19 @@ func (p *proxy) syncPorts(ctx context.Context) {
 }
 
 func (c engineClient) running(ctx context.Context, label string) ([]container.Summary, error) {
-	return c.api.ContainerList(ctx, container.ListOptions{Filters: filters.NewArgs(filters.Arg("label", label))})
+	found, err := c.api.ContainerList(ctx, client.ContainerListOptions{
+		Filters: make(client.Filters).Add("label", label),
+	})
+	return found.Items, err
 }
 
 // reachablePorts returns each published number, with a binding of the same container port that the job can reach.
 func reachablePorts(containers []container.Summary, gateway string) (ports []Port) {
 	for _, c := range containers {
 		for _, published := range c.Ports {
-			i := slices.IndexFunc(c.Ports, func(other container.Port) bool {
+			i := slices.IndexFunc(c.Ports, func(other container.PortSummary) bool {
 				return other.PrivatePort == published.PrivatePort && other.Type == published.Type &&
-					(other.IP == gateway || other.IP == "0.0.0.0")
+					(other.IP.String() == gateway || other.IP == netip.IPv4Unspecified())
 			})
 			if i < 0 || published.PublicPort == 0 || published.Type == "sctp" {
 				continue

@@ -2,11 +2,12 @@ package dockerproxy
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
 )
 
 const gateway = "10.0.0.1"
@@ -14,10 +15,11 @@ const gateway = "10.0.0.1"
 func (*fakeEngine) running(context.Context, string) ([]container.Summary, error) { return nil, nil }
 
 func TestReachablePorts(t *testing.T) {
-	got := reachablePorts([]container.Summary{{Ports: []container.Port{
-		{IP: "0.0.0.0", PublicPort: 8080, PrivatePort: 80, Type: "tcp"}, {IP: "::", PublicPort: 8080, PrivatePort: 80, Type: "tcp"},
-		{IP: "127.0.0.1", PublicPort: 40001, PrivatePort: 53, Type: "udp"}, {IP: gateway, PublicPort: 40002, PrivatePort: 53, Type: "udp"},
-		{PrivatePort: 443, Type: "tcp"}, {IP: "192.0.2.1", PublicPort: 22, PrivatePort: 22, Type: "tcp"},
+	ip := netip.MustParseAddr
+	got := reachablePorts([]container.Summary{{Ports: []container.PortSummary{
+		{IP: ip("0.0.0.0"), PublicPort: 8080, PrivatePort: 80, Type: "tcp"}, {IP: ip("::"), PublicPort: 8080, PrivatePort: 80, Type: "tcp"},
+		{IP: ip("127.0.0.1"), PublicPort: 40001, PrivatePort: 53, Type: "udp"}, {IP: ip(gateway), PublicPort: 40002, PrivatePort: 53, Type: "udp"},
+		{PrivatePort: 443, Type: "tcp"}, {IP: ip("192.0.2.1"), PublicPort: 22, PrivatePort: 22, Type: "tcp"},
 	}}}, gateway)
 	want := []Port{{8080, false, gateway + ":8080"}, {40001, true, gateway + ":40002"}, {40002, true, gateway + ":40002"}}
 	if !slices.Equal(got, want) {

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/mount"
+	"github.com/moby/moby/api/types/mount"
 )
 
 // Private describes an engine that belongs to one job.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/docker/docker/api/types/container"
+	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
 )
 

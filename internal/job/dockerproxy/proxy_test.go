@@ -19,13 +19,13 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/docker/docker/api/types/volume"
+	"github.com/moby/moby/client"
 )
 
 // fakeEngine has the image "db" with the volume /data.
 type fakeEngine struct{ created []string }
 
-func (e *fakeEngine) createVolume(_ context.Context, options volume.CreateOptions) error {
+func (e *fakeEngine) createVolume(_ context.Context, options client.VolumeCreateOptions) error {
 	e.created = append(e.created, options.Name+" "+options.Labels["owner"])
 	return nil
 }
@@ -112,6 +112,9 @@ func TestQueries(t *testing.T) {
 		"/volumes/prune":             `filters={"label":{"owner=job":true}}`,
 		"/images/prune?a=b":          "a=b",
 		"/containers/prune?filters=" + url.QueryEscape(`{"label":["a"]}`): `filters={"label":{"a":true,"owner=job":true}}`,
+
+		"/networks/prune?filters=" + url.QueryEscape(`{"until":{"1h":true}}`):                 `filters={"label":{"owner=job":true},"until":{"1h":true}}`,
+		"/volumes/prune?filters=" + url.QueryEscape(`{"label":{"owner=job":false},"all":{}}`): `filters={"label":{"owner=job":true}}`,
 	} {
 		req := httptest.NewRequest(http.MethodPost, target, nil)
 		p.rewriteQuery(req)

@@ -3,6 +3,7 @@ package dockerproxy
 // This file changes the requests of a job.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/client"
 )
 
 // route returns the path of a request without the API version, or "" if the request has another method.
@@ -37,22 +38,44 @@ func (p *proxy) rewriteQuery(req *http.Request) {
 	case "/commit": // other containers would inherit the label from the image
 		query.Add("changes", fmt.Sprintf(`LABEL %q=""`, p.cfg.Label))
 	case "/containers/prune", "/networks/prune", "/volumes/prune":
-		args, err := filters.FromJSON(query.Get("filters"))
+		filters, err := parseFilters(query.Get("filters"))
 		if err != nil {
 			return // the engine rejects it
 		}
-		own := filters.NewArgs(filters.Arg("label", p.cfg.Label+"="+p.cfg.Value)) // args.Add panics after a JSON null
-		for _, key := range args.Keys() {
-			for _, value := range args.Get(key) {
-				own.Add(key, value)
-			}
-		}
-		text, _ := filters.ToJSON(own) // strings always encode
-		query.Set("filters", text)
+		text, _ := json.Marshal(filters.Add("label", p.cfg.Label+"="+p.cfg.Value)) // strings always encode
+		query.Set("filters", string(text))
 	default:
 		return
 	}
 	req.URL.RawQuery = query.Encode()
+}
+
+// parseFilters decodes the parameter "filters". Like the engine, it accepts a set or a list of values for each key.
+// The result is not nil, and has no key without a value.
+func parseFilters(text string) (client.Filters, error) {
+	data := []byte(cmp.Or(text, "{}"))
+	filters := make(client.Filters)
+
+	var sets map[string]map[string]bool
+	if json.Unmarshal(data, &sets) == nil {
+		for key, set := range sets {
+			for value := range set {
+				filters.Add(key, value)
+			}
+		}
+		return filters, nil
+	}
+
+	var lists map[string][]string
+	if err := json.Unmarshal(data, &lists); err != nil {
+		return nil, err
+	}
+	for key, list := range lists {
+		if len(list) > 0 {
+			filters.Add(key, list...)
+		}
+	}
+	return filters, nil
 }
 
 // editFunc changes the body of a request.

@@ -20,8 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	networktypes "github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
@@ -200,14 +199,14 @@ func setLimits(cfg daemonConfig) error {
 
 // awaitDockerd waits until dockerd responds, and completes its start.
 func awaitDockerd(ctx context.Context, cfg daemonConfig) error {
-	api, err := client.NewClientWithOpts(client.WithHost("unix://"+daemonSocket), client.WithAPIVersionNegotiation())
+	api, err := client.New(client.WithHost("unix://" + daemonSocket))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = api.Close() }()
 
 	for {
-		if _, err := api.Ping(ctx); err == nil {
+		if _, err := api.Ping(ctx, client.PingOptions{}); err == nil {
 			break
 		}
 		if !backoff.Sleep(ctx, pingInterval) {
@@ -216,7 +215,7 @@ func awaitDockerd(ctx context.Context, cfg daemonConfig) error {
 	}
 
 	if cfg.Network != "" {
-		if _, err := api.NetworkCreate(ctx, cfg.Network, networktypes.CreateOptions{}); err != nil {
+		if _, err := api.NetworkCreate(ctx, cfg.Network, client.NetworkCreateOptions{}); err != nil {
 			return fmt.Errorf("create the network %s: %w", cfg.Network, err)
 		}
 	}

@@ -7,8 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -109,8 +108,8 @@ func (b *bench) idleResources(ctx context.Context, docker *client.Client) (names
 		}
 		names = append(names, idle...)
 	}
-	networks, err := docker.NetworkList(ctx, network.ListOptions{})
-	for _, n := range networks {
+	networks, err := docker.NetworkList(ctx, client.NetworkListOptions{})
+	for _, n := range networks.Items {
 		names = append(names, n.Name)
 	}
 	slices.Sort(names)

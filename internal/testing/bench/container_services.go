@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 )
 
 // serviceNames lists the services of the job that serviceJobs measures.
@@ -50,24 +50,32 @@ func (b *bench) serviceJobs(ctx context.Context, docker *client.Client) error {
 // makes one call after another.
 func bareServices(ctx context.Context, docker *client.Client) (err error) {
 	name, cleanup := fmt.Sprintf("narwhal-bench-%d", os.Getpid()), context.WithoutCancel(ctx)
-	if _, err := docker.NetworkCreate(ctx, name, network.CreateOptions{Driver: "bridge"}); err != nil {
+	if _, err := docker.NetworkCreate(ctx, name, client.NetworkCreateOptions{Driver: "bridge"}); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, docker.NetworkRemove(cleanup, name)) }()
+	defer func() {
+		_, removeErr := docker.NetworkRemove(cleanup, name, client.NetworkRemoveOptions{})
+		err = errors.Join(err, removeErr)
+	}()
 	host := &container.HostConfig{NetworkMode: container.NetworkMode(name)}
 	for _, service := range serviceNames {
 		config := &container.Config{Image: image, Cmd: []string{"sleep", "600"}}
 		aliases := &network.NetworkingConfig{
 			EndpointsConfig: map[string]*network.EndpointSettings{name: {Aliases: []string{service}}},
 		}
-		created, createErr := docker.ContainerCreate(ctx, config, host, aliases, nil, "")
+		created, createErr := docker.ContainerCreate(ctx, client.ContainerCreateOptions{
+			Config:           config,
+			HostConfig:       host,
+			NetworkingConfig: aliases,
+		})
 		if createErr != nil {
 			return createErr
 		}
 		defer func() {
-			err = errors.Join(err, docker.ContainerRemove(cleanup, created.ID, container.RemoveOptions{Force: true}))
+			_, removeErr := docker.ContainerRemove(cleanup, created.ID, client.ContainerRemoveOptions{Force: true})
+			err = errors.Join(err, removeErr)
 		}()
-		if err := docker.ContainerStart(ctx, created.ID, container.StartOptions{}); err != nil {
+		if _, err := docker.ContainerStart(ctx, created.ID, client.ContainerStartOptions{}); err != nil {
 			return err
 		}
 	}

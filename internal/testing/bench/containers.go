@@ -8,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -79,7 +78,7 @@ func steps(ctx context.Context, b *bench) error {
 // that cannot reuse each other's network namespaces.
 func containers(ctx context.Context, warm *bench) (err error) {
 	n := envInt("N", 40)
-	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
+	docker, err := client.New(client.FromEnv)
 	if err != nil {
 		return err
 	}
@@ -184,9 +183,9 @@ func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) 
 // idleContainers returns the names of a node's pre-warmed containers and namespace holders. It returns an error if one
 // of them is not running, or if the node has another container.
 func idleContainers(ctx context.Context, docker *client.Client, node fsm.NodeID) (names []string, err error) {
-	nodeFilter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(node)))
-	found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: nodeFilter})
-	for _, c := range found {
+	nodeFilter := make(client.Filters).Add("label", "narwhal.node="+string(node))
+	found, err := docker.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: nodeFilter})
+	for _, c := range found.Items {
 		// Just after a job's result, the engine may still list the job's container as running.
 		name := fmt.Sprint(c.Names)
 		if c.State != container.StateRunning || !strings.Contains(name, "-warm-") && !strings.Contains(name, "-netns-") {
@@ -201,20 +200,22 @@ func idleContainers(ctx context.Context, docker *client.Client, node fsm.NodeID)
 func bareContainer(ctx context.Context, docker *client.Client, host *container.HostConfig) (time.Duration, error) {
 	start := time.Now()
 	config := &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}
-	created, err := docker.ContainerCreate(ctx, config, host, nil, nil, "")
+	created, err := docker.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config, HostConfig: host})
 	if err != nil {
 		return 0, err
 	}
-	exits, errs := docker.ContainerWait(ctx, created.ID, container.WaitConditionNextExit)
-	if err := docker.ContainerStart(ctx, created.ID, container.StartOptions{}); err != nil {
+	wait := docker.ContainerWait(ctx, created.ID, client.ContainerWaitOptions{
+		Condition: container.WaitConditionNextExit,
+	})
+	if _, err := docker.ContainerStart(ctx, created.ID, client.ContainerStartOptions{}); err != nil {
 		return 0, err
 	}
 	select {
-	case <-exits:
-	case err := <-errs:
+	case <-wait.Result:
+	case err := <-wait.Error:
 		return 0, err
 	}
-	err = docker.ContainerRemove(ctx, created.ID, container.RemoveOptions{})
+	_, err = docker.ContainerRemove(ctx, created.ID, client.ContainerRemoveOptions{})
 	return time.Since(start), err
 }
 

@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	images "github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -30,7 +29,7 @@ type engineJob struct {
 // privateEngine measures the cost of the capability engine: for a job that does not use it, for a job's first container,
 // and in downloads of an image that an earlier job has pulled. The jobs of each comparison alternate.
 func privateEngine(ctx context.Context, b *bench) (err error) {
-	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
+	docker, err := client.New(client.FromEnv)
 	if err != nil {
 		return err
 	}
@@ -72,11 +71,11 @@ func privateEngine(ctx context.Context, b *bench) (err error) {
 
 // serveOnBridge makes the registry reachable from jobs, and returns its address.
 func serveOnBridge(ctx context.Context, docker *client.Client, upstream *registrytest.Upstream) (string, error) {
-	bridge, err := docker.NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
+	bridge, err := docker.NetworkInspect(ctx, network.NetworkBridge, client.NetworkInspectOptions{})
 	if err != nil {
 		return "", err
 	}
-	return upstream.ListenInNetwork(bridge.IPAM.Config[0].Subnet)
+	return upstream.ListenInNetwork(bridge.Network.IPAM.Config[0].Subnet.String())
 }
 
 // runsImage returns the steps of a job with one `docker run`.
@@ -91,7 +90,7 @@ func (b *bench) measureFirstRun(ctx context.Context, docker *client.Client, upst
 	if err != nil {
 		return err
 	}
-	defer func() { _, _ = docker.ImageRemove(ctx, pushed.Name, images.RemoveOptions{}) }()
+	defer func() { _, _ = docker.ImageRemove(ctx, pushed.Name, client.ImageRemoveOptions{}) }()
 
 	return b.compareEngineJobs(ctx, docker, "first_run",
 		engineJob{"engine", runsImage(registry + "/" + name)}, engineJob{"docker", "docker: true\n" + runsImage(pushed.Name)})

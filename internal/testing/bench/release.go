@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -66,7 +66,7 @@ func comparePair(ctx context.Context, pair [2]*bench, name string, project func(
 // has passed. Each build waits until the previous one's warm container is replaced.
 func timeInTurn(ctx context.Context, pair [2]*bench, files [2]map[string]string) (medians [2]float64, err error) {
 	const unmeasured = 2 // the first rounds create mirrors, connections and networks
-	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
+	docker, err := client.New(client.FromEnv)
 	if err != nil {
 		return medians, err
 	}

@@ -176,7 +176,7 @@ import (
 	"os"
 	"text/template"
 
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -188,7 +188,7 @@ import (
 func main() {
 	fmt.Println(model.Round)
 	if len(os.Args) > 1 {
-		fmt.Println(client.NewClientWithOpts, memberlist.Create, raft.NewRaft, yaml.Unmarshal, model.Checks)
+		fmt.Println(client.New, memberlist.Create, raft.NewRaft, yaml.Unmarshal, model.Checks)
 		fmt.Println(template.New("").Execute(os.Stdout, nil), http.ListenAndServe("", promhttp.Handler()))
 	}
 }

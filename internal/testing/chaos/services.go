@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
@@ -76,7 +76,10 @@ func (s *Services) containers(ctx context.Context, label string) ([]container.Su
 		return nil, err
 	}
 	defer func() { _ = engine.Close() }()
-	return engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", label))})
+	found, err := engine.ContainerList(ctx, client.ContainerListOptions{
+		All: true, Filters: make(client.Filters).Add("label", label),
+	})
+	return found.Items, err
 }
 
 // removeContainers removes the containers of a node, as the loss of its host would.
@@ -90,7 +93,8 @@ func (s *Services) removeContainers(ctx context.Context, node fsm.NodeID) error 
 	return testcluster.Await(ctx, "the node's containers to be removed", func(ctx context.Context) (bool, error) {
 		found, err := s.containers(ctx, "narwhal.node="+string(node))
 		for _, c := range found {
-			err = errors.Join(err, engine.ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true}))
+			_, removeErr := engine.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true})
+			err = errors.Join(err, removeErr)
 		}
 		return err == nil && len(found) == 0, err
 	})

@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,8 +24,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/network"
-	docker "github.com/docker/docker/client"
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -34,6 +31,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/moby/moby/api/types/network"
+	docker "github.com/moby/moby/client"
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
@@ -161,17 +160,16 @@ func withTokens(registry http.Handler) http.Handler {
 
 // bridgeGateway returns the host's address on Docker's default bridge.
 func bridgeGateway(t testing.TB) string {
-	c, err := docker.NewClientWithOpts(docker.FromEnv, docker.WithAPIVersionNegotiation())
+	c, err := docker.New(docker.FromEnv)
 	must(t, err)
 	defer func() { _ = c.Close() }()
-	bridge, err := c.NetworkInspect(t.Context(), network.NetworkBridge, network.InspectOptions{})
+	bridge, err := c.NetworkInspect(t.Context(), network.NetworkBridge, docker.NetworkInspectOptions{})
 	must(t, err)
-	if len(bridge.IPAM.Config) == 0 {
+	if len(bridge.Network.IPAM.Config) == 0 {
 		t.Fatal("the default bridge has no subnet")
 	}
-	subnet, err := netip.ParsePrefix(bridge.IPAM.Config[0].Subnet)
-	must(t, err)
-	return cmp.Or(bridge.IPAM.Config[0].Gateway, subnet.Masked().Addr().Next().String()) // an engine may omit it
+	config := bridge.Network.IPAM.Config[0]
+	return cmp.Or(config.Gateway, config.Subnet.Masked().Addr().Next()).String() // an engine may omit it
 }
 
 // serve serves handler on a free port of ip, and returns the address. config is nil for plain HTTP.

@@ -15,10 +15,9 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
-	docker "github.com/docker/docker/client"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/types"
+	docker "github.com/moby/moby/client"
 )
 
 // The image is stored under this name only. ServeHTTP maps all other names to it.
@@ -102,21 +101,21 @@ func upload(registry http.Handler, method, path string, mediaType types.MediaTyp
 // removePulledImages removes from the Docker daemon all images that were pulled from host.
 func removePulledImages(host string) error {
 	ctx := context.Background() // the test's context is already canceled
-	c, err := docker.NewClientWithOpts(docker.FromEnv, docker.WithAPIVersionNegotiation())
+	c, err := docker.New(docker.FromEnv)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	images, err := c.ImageList(ctx, image.ListOptions{})
+	images, err := c.ImageList(ctx, docker.ImageListOptions{})
 	if err != nil {
 		return err
 	}
 	fromHost := func(name string) bool { return strings.HasPrefix(name, host+"/") }
-	for _, i := range images {
+	for _, i := range images.Items {
 		if !slices.ContainsFunc(append(i.RepoTags, i.RepoDigests...), fromHost) {
 			continue
 		}
-		if _, err := c.ImageRemove(ctx, i.ID, image.RemoveOptions{Force: true}); err != nil && !errdefs.IsNotFound(err) {
+		if _, err := c.ImageRemove(ctx, i.ID, docker.ImageRemoveOptions{Force: true}); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 	}

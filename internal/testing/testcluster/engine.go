@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/client"
+	"github.com/moby/moby/client"
 )
 
 // Engine is a private Docker daemon for a test, isolated from the host's daemon. It requires root. It runs in its
@@ -73,14 +73,14 @@ func (e *Engine) Listen(addr string) (l net.Listener, err error) {
 
 // Client returns a client for the daemon.
 func (e *Engine) Client() (*client.Client, error) {
-	return client.NewClientWithOpts(client.WithHost("unix://"+e.Socket()), client.WithAPIVersionNegotiation())
+	return client.New(client.WithHost("unix://" + e.Socket()))
 }
 
 func (e *Engine) copyImages(ctx context.Context, images []string) error {
 	if len(images) == 0 {
 		return nil
 	}
-	host, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
+	host, err := client.New()
 	if err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func (e *Engine) copyImages(ctx context.Context, images []string) error {
 	if err != nil {
 		return fmt.Errorf("load images: %w", err)
 	}
-	_, err = io.Copy(io.Discard, loaded.Body)
-	err = errors.Join(err, loaded.Body.Close())
+	_, err = io.Copy(io.Discard, loaded)
+	err = errors.Join(err, loaded.Close())
 	for _, name := range images {
 		_, inspectErr := private.ImageInspect(ctx, name)
 		err = errors.Join(err, inspectErr)
@@ -143,7 +143,7 @@ func (e *Engine) Start(ctx context.Context) error {
 	}
 	defer func() { _ = c.Close() }()
 	err = Await(ctx, "dockerd to respond", func(ctx context.Context) (bool, error) {
-		_, err := c.Ping(ctx)
+		_, err := c.Ping(ctx, client.PingOptions{})
 		return err == nil, err
 	})
 	if err != nil {

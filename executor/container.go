@@ -130,23 +130,14 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	if len(spec.aliases) > 0 {
 		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: spec.aliases}}}
 	}
+	options := client.ContainerCreateOptions{Config: &config, HostConfig: host, NetworkingConfig: nets, Name: name}
 	// Do not cancel the request. The engine would create the container anyway, possibly after the cleanup has looked
 	// for it.
-	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
-		Config:           &config,
-		HostConfig:       host,
-		NetworkingConfig: nets,
-		Name:             name,
-	})
+	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), options)
 	waitCtx, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
 	for isConflict(err) && d.reclaimName(waitCtx, name) {
-		created, err = d.api.ContainerCreate(d.cleanupContext(ctx), client.ContainerCreateOptions{
-			Config:           &config,
-			HostConfig:       host,
-			NetworkingConfig: nets,
-			Name:             name,
-		})
+		created, err = d.api.ContainerCreate(d.cleanupContext(ctx), options)
 	}
 	if err == nil {
 		err = ctx.Err()

@@ -190,7 +190,7 @@ func flagRow(cmd *cobra.Command, f *pflag.Flag) string {
 	}
 	kind, usage := pflag.UnquoteUsage(f)
 	if kind == "" {
-		kind = f.Value.Type()
+		kind = cmd.Flag(f.Name).Value.Type() // help changes the type of a boolean flag
 	}
 	suffix := usageSuffix.FindStringSubmatch(usage)
 	usage, fallback, variable := strings.TrimSuffix(usage, suffix[0]), markdown(suffix[1]), suffix[2]

@@ -26,7 +26,7 @@ func AddSection(f *pflag.FlagSet, title string, define func(*pflag.FlagSet)) {
 	define(section.Flags)
 	section.Flags.VisitAll(func(flag *pflag.Flag) {
 		_ = section.Flags.SetAnnotation(flag.Name, sectionKey, []string{title}) // fails only for an unknown flag
-		f.AddFlag(flag)
+		f.AddFlag(forHelp(flag))
 	})
 }
 
@@ -46,11 +46,28 @@ func Sections(f *pflag.FlagSet) []Section {
 			i, sections = len(sections), append(sections, newSection(title))
 		}
 		if !flag.Hidden {
-			sections[i].Flags.AddFlag(flag)
+			sections[i].Flags.AddFlag(forHelp(flag))
 		}
 	})
 	return slices.DeleteFunc(sections, func(s Section) bool { return !s.Flags.HasFlags() })
 }
+
+// forHelp returns a flag as help shows it. pflag would add "[=true|false]" to each flag of the type "bool".
+func forHelp(flag *pflag.Flag) *pflag.Flag {
+	if flag.Value.Type() != "bool" {
+		return flag
+	}
+
+	shown := *flag
+	shown.Value = plainSwitch{flag.Value}
+	return &shown
+}
+
+// plainSwitch is a boolean flag of a type that pflag prints without a value.
+type plainSwitch struct{ pflag.Value }
+
+func (plainSwitch) Type() string     { return "boolfunc" }
+func (plainSwitch) IsBoolFlag() bool { return true }
 
 func newSection(title string) Section {
 	f := pflag.NewFlagSet(title, pflag.ContinueOnError)

@@ -31,7 +31,7 @@ func finishWithArtifacts(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire t
 	}
 	var packed bytes.Buffer
 	sum, err := archive.Pack(context.Background(), &packed, archive.PackOptions{
-		Places: archive.Places{Root: dir}, Paths: []string{"."},
+		Root: dir, Paths: []string{"."},
 	})
 	if err != nil {
 		w.T.Fatal(err)

@@ -109,7 +109,7 @@ type etags []string
 
 func clientETags(r *http.Request, requestDigest string) etags {
 	var out etags
-	for _, text := range strings.Split(r.Header.Get("If-None-Match"), ",") {
+	for text := range strings.SplitSeq(r.Header.Get("If-None-Match"), ",") {
 		text = strings.TrimPrefix(strings.TrimSpace(text), "W/") // compressing proxies weaken ETags
 		if strings.Contains(text, "-"+requestDigest+"-") {
 			out = append(out, text)

@@ -81,7 +81,7 @@ func TestDocument(t *testing.T) {
 					op.Summary)
 			}
 			ids[op.OperationID] = name
-			for _, segment := range strings.Split(path, "/") {
+			for segment := range strings.SplitSeq(path, "/") {
 				if name, ok := strings.CutPrefix(segment, "{"); ok && !op.has(strings.TrimSuffix(name, "}"), "path") {
 					t.Errorf("%s does not document the parameter %s", op.OperationID, segment)
 				}
@@ -140,7 +140,7 @@ func checkReferences(t *testing.T, d document) {
 			if ref, ok := v["$ref"].(string); ok {
 				refs++
 				at := any(d.raw)
-				for _, key := range strings.Split(strings.TrimPrefix(ref, "#/"), "/") {
+				for key := range strings.SplitSeq(strings.TrimPrefix(ref, "#/"), "/") {
 					m, _ := at.(map[string]any)
 					at = m[key]
 				}

@@ -115,12 +115,12 @@ func TestRoundTrip(t *testing.T) {
 		"dist/" + strings.Repeat("long/", 40) + "ü name": "x",
 	})
 	must(t, os.Chmod(filepath.Join(src, "dist/a/b"), 0o555))
-	data, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"dist/"}})
+	data, sum := pack(t, archive.PackOptions{Root: src, Paths: []string{"dist/"}})
 	if sum.Files != 7 || sum.Bytes != 6+4+1_600_000+1 {
 		t.Errorf("packed %d files, %d bytes", sum.Files, sum.Bytes)
 	}
 	dst := t.TempDir()
-	unpacked := unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
+	unpacked := unpack(t, data, archive.UnpackOptions{Root: dst})
 	if !slices.Equal(paths(sum), paths(unpacked)) || unpacked.Bytes != sum.Bytes {
 		t.Errorf("packed %v\nunpacked %v", paths(sum), paths(unpacked))
 	}
@@ -136,7 +136,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 	// Unpack again into the same directory. Existing files are replaced, even if they are read-only.
 	must(t, os.WriteFile(filepath.Join(dst, "dist/app"), []byte("newer"), 0o600))
-	unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
+	unpack(t, data, archive.UnpackOptions{Root: dst})
 	if got := files(t, dst); !maps.Equal(got, want) {
 		t.Errorf("second unpack: got  %.600v\nwant %.600v", got, want)
 	}
@@ -145,14 +145,14 @@ func TestRoundTrip(t *testing.T) {
 }
 
 func TestCacheMarker(t *testing.T) {
-	opts := archive.PackOptions{Places: archive.Places{Root: tree(t, t.TempDir(), map[string]string{"a": "one"})}, Paths: []string{"a"}}
+	opts := archive.PackOptions{Root: tree(t, t.TempDir(), map[string]string{"a": "one"}), Paths: []string{"a"}}
 	plain, _ := pack(t, opts)
 	opts.Cache = true
 	cache, _ := pack(t, opts)
 	if string(cache) != archive.CacheMarker+string(plain) {
 		t.Errorf("the cache is %q, want the marker and then %q", cache, plain)
 	}
-	if got := paths(unpack(t, cache, archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}})); !slices.Equal(got, []string{"a"}) {
+	if got := paths(unpack(t, cache, archive.UnpackOptions{Root: t.TempDir()})); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("unpacked %q", got)
 	}
 }
@@ -164,8 +164,8 @@ func TestPackIsDeterministic(t *testing.T) {
 		content[fmt.Sprintf("d%d/f%d", i%7, i)] = strings.Repeat(fmt.Sprint(random.Uint64()), random.IntN(3000))
 	}
 	src := tree(t, t.TempDir(), content)
-	first, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"d3", ".", "d1/**"}})
-	second, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"d3", ".", "d1/**"}})
+	first, sum := pack(t, archive.PackOptions{Root: src, Paths: []string{"d3", ".", "d1/**"}})
+	second, _ := pack(t, archive.PackOptions{Root: src, Paths: []string{"d3", ".", "d1/**"}})
 	if !bytes.Equal(first, second) {
 		t.Error("packing the same files twice gave different bytes")
 	}
@@ -200,7 +200,7 @@ func TestPatterns(t *testing.T) {
 		{paths: `\[x\]`, want: "[x]"},
 		{paths: "nothing no/*.where a-b", want: "a-b", missing: "nothing no/*.where"},
 	} {
-		opts := archive.PackOptions{Places: archive.Places{Root: src}, Paths: strings.Fields(c.paths),
+		opts := archive.PackOptions{Root: src, Paths: strings.Fields(c.paths),
 			Exclude: strings.Fields(c.exclude)}
 		data, sum := pack(t, opts)
 		if got := strings.Join(paths(sum), " "); got != c.want || strings.Join(sum.Missing, " ") != c.missing {
@@ -211,11 +211,11 @@ func TestPatterns(t *testing.T) {
 			t.Errorf("%s: listed %v, %v", c.paths, paths(listed), err)
 		}
 		dst := t.TempDir()
-		unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}, OutsideLinks: true, Paths: opts.Paths})
+		unpack(t, data, archive.UnpackOptions{Root: dst, OutsideLinks: true, Paths: opts.Paths})
 	}
 	for _, bad := range []string{"", "../x", "a/../../x", "a\x00", "/", "~/../x", "[a", "~/x"} {
 		_, err := archive.Pack(context.Background(), io.Discard,
-			archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{bad}})
+			archive.PackOptions{Root: src, Paths: []string{bad}})
 		if !errors.Is(err, archive.ErrPath) {
 			t.Errorf("%q: want ErrPath, got %v", bad, err)
 		}
@@ -223,7 +223,7 @@ func TestPatterns(t *testing.T) {
 	for _, through := range []string{"out/passwd", "out/*"} {
 		var buf bytes.Buffer
 		sum, err := archive.Pack(context.Background(), &buf,
-			archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{through}})
+			archive.PackOptions{Root: src, Paths: []string{through}})
 		if err == nil && sum.Files > 0 {
 			t.Errorf("%q packed %v through a link that leaves the workspace", through, paths(sum))
 		}
@@ -280,17 +280,17 @@ func TestPackLimits(t *testing.T) {
 			t.Errorf("want ErrTooLarge and %q, got %v", c.want, err)
 		}
 	}
-	pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"a", "b"}, Limit: 10, MaxFiles: 2})
+	pack(t, archive.PackOptions{Root: src, Paths: []string{"a", "b"}, Limit: 10, MaxFiles: 2})
 
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := archive.Pack(ctx, io.Discard,
-		archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, context.Canceled) {
+		archive.PackOptions{Root: src, Paths: []string{"."}}); !errors.Is(err, context.Canceled) {
 		t.Errorf("want canceled, got %v", err)
 	}
 	full := errors.New("disk full")
 	if _, err := archive.Pack(context.Background(), failingWriter{full},
-		archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, full) {
+		archive.PackOptions{Root: src, Paths: []string{"."}}); !errors.Is(err, full) {
 		t.Errorf("want %v, got %v", full, err)
 	}
 }
@@ -303,12 +303,12 @@ func TestSpecialFiles(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": "a", "set": "s"})
 	must(t, syscall.Mkfifo(filepath.Join(src, "fifo"), 0o600))
 	must(t, os.Chmod(filepath.Join(src, "set"), 0o755|fs.ModeSetuid))
-	data, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
+	data, sum := pack(t, archive.PackOptions{Root: src, Paths: []string{"."}})
 	if !slices.Equal(sum.Skipped, []string{"fifo"}) || sum.Files != 2 {
 		t.Errorf("skipped %v of %v", sum.Skipped, paths(sum))
 	}
 	dst := t.TempDir()
-	unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
+	unpack(t, data, archive.UnpackOptions{Root: dst})
 	if info, err := os.Stat(filepath.Join(dst, "set")); err != nil || info.Mode() != 0o755 {
 		t.Errorf("mode of the setuid file = %v, %v; want 0755", info.Mode(), err)
 	}
@@ -317,11 +317,11 @@ func TestSpecialFiles(t *testing.T) {
 func TestHardLinks(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": "shared", "d/": ""})
 	must(t, os.Link(filepath.Join(src, "a"), filepath.Join(src, "d/b")))
-	separate, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
+	separate, sum := pack(t, archive.PackOptions{Root: src, Paths: []string{"."}})
 	if sum.Bytes != 12 {
 		t.Errorf("%d bytes", sum.Bytes)
 	}
-	linked, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"a", "d"}, HardLinks: true})
+	linked, sum := pack(t, archive.PackOptions{Root: src, Paths: []string{"a", "d"}, HardLinks: true})
 	if sum.Bytes != 6 || sum.Files != 2 {
 		t.Errorf("%d bytes in %d files", sum.Bytes, sum.Files)
 	}
@@ -345,7 +345,7 @@ func TestHardLinks(t *testing.T) {
 func TestOpen(t *testing.T) {
 	large := strings.Repeat("0123456789abcdef", 100_000)
 	src := tree(t, t.TempDir(), map[string]string{"a": "first", "dist/large": large, "l -> a": ""})
-	data, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
+	data, _ := pack(t, archive.PackOptions{Root: src, Paths: []string{"."}})
 	for name, want := range map[string]string{"a": "first", "dist/large": large} {
 		r, e, err := archive.Open(context.Background(), bytes.NewReader(data), name, archive.Limits{})
 		must(t, err)
@@ -383,7 +383,7 @@ func TestExclusionsOutsideTheWorkspace(t *testing.T) {
 	dir := tree(t, t.TempDir(), map[string]string{"m2/keep": "", "m2/own/x": ""})
 	for _, prefix := range []string{"~", dir} {
 		_, sum := pack(t, archive.PackOptions{
-			Places: archive.Places{Root: t.TempDir(), Home: dir}, Paths: []string{prefix + "/m2", "!" + prefix + "/m2/own"},
+			Root: t.TempDir(), Home: dir, Paths: []string{prefix + "/m2", "!" + prefix + "/m2/own"},
 		})
 		if got, want := paths(sum), []string{prefix + "/m2", prefix + "/m2/keep"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

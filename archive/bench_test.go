@@ -90,7 +90,7 @@ func packTo(b *testing.B, file, dir string) {
 	f, err := os.Create(file)
 	must(b, err)
 	_, err = archive.Pack(context.Background(), f,
-		archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}, HardLinks: true})
+		archive.PackOptions{Root: dir, Paths: []string{"."}, HardLinks: true})
 	must(b, err)
 	must(b, f.Close())
 }
@@ -116,7 +116,7 @@ func BenchmarkUnpack(b *testing.B) {
 		start := time.Now()
 		f, err := os.Open(filepath.Join(out, "ours"))
 		must(b, err)
-		_, err = archive.Unpack(context.Background(), f, archive.UnpackOptions{Places: archive.Places{Root: to}})
+		_, err = archive.Unpack(context.Background(), f, archive.UnpackOptions{Root: to})
 		must(b, err)
 		must(b, f.Close())
 		ours += time.Since(start)

@@ -219,11 +219,11 @@ func TestBombs(t *testing.T) {
 
 func TestBrokenStreams(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": strings.Repeat("some text ", 1000), "b": "b", "c/d": "d"})
-	data, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
+	data, _ := pack(t, archive.PackOptions{Root: src, Paths: []string{"."}})
 	try := func(name string, data []byte) {
 		t.Helper()
 		_, err := archive.Unpack(context.Background(), bytes.NewReader(data),
-			archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}})
+			archive.UnpackOptions{Root: t.TempDir()})
 		if !errors.Is(err, archive.ErrCorrupt) {
 			t.Errorf("%s: want ErrCorrupt, got %v", name, err)
 		}
@@ -256,7 +256,7 @@ func TestBrokenStreams(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := archive.Unpack(ctx, bytes.NewReader(data),
-		archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}}); !errors.Is(err, context.Canceled) {
+		archive.UnpackOptions{Root: t.TempDir()}); !errors.Is(err, context.Canceled) {
 		t.Errorf("want canceled, got %v", err)
 	}
 }

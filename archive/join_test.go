@@ -53,7 +53,7 @@ func wantFiles(t *testing.T, r io.Reader, want ...string) {
 func TestJoinedPartsAreReadTogetherAndAlone(t *testing.T) {
 	written := writeOneFile(t, "a", "text")
 	packed, _ := pack(t, archive.PackOptions{
-		Places: archive.Places{Root: tree(t, t.TempDir(), map[string]string{"b": "more"})}, Paths: []string{"b"},
+		Root: tree(t, t.TempDir(), map[string]string{"b": "more"}), Paths: []string{"b"},
 	})
 	var empty bytes.Buffer
 	if err := archive.Write(&empty, archive.Limits{}, func(func(archive.Entry, io.Reader) error) error { return nil }); err != nil {

@@ -144,7 +144,7 @@ func TestRoundTripProperty(t *testing.T) {
 
 func TestWildcardsMatchNamesThatAreNotUTF8(t *testing.T) {
 	root := tree(t, t.TempDir(), map[string]string{"caf\xe9/\xff.txt": "", "caf\xe9/sub/a.txt": ""})
-	_, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: root}, Paths: []string{"**/*.txt"}})
+	_, sum := pack(t, archive.PackOptions{Root: root, Paths: []string{"**/*.txt"}})
 	if want := []string{"caf\xe9/sub/a.txt", "caf\xe9/\xff.txt"}; !slices.Equal(paths(sum), want) {
 		t.Errorf("packed %q, want %q", paths(sum), want)
 	}
@@ -155,7 +155,7 @@ func TestZerosAreNotABomb(t *testing.T) {
 	const size = 130 << 20 // three frames
 	root := tree(t, t.TempDir(), map[string]string{"zeros": ""})
 	must(t, os.Truncate(filepath.Join(root, "zeros"), size))
-	data, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: root}, Paths: []string{"zeros"}})
+	data, _ := pack(t, archive.PackOptions{Root: root, Paths: []string{"zeros"}})
 	var filtered bytes.Buffer
 	must(t, archive.Filter(t.Context(), &filtered, bytes.NewReader(data), nil, archive.Limits{}))
 	var read int64
@@ -171,7 +171,7 @@ func TestZerosAreNotABomb(t *testing.T) {
 func TestPackRejectsMoreThanReadersAccept(t *testing.T) {
 	root := tree(t, t.TempDir(), map[string]string{"sparse": ""})
 	must(t, os.Truncate(filepath.Join(root, "sparse"), 64<<30+1))
-	_, err := archive.Pack(t.Context(), io.Discard, archive.PackOptions{Places: archive.Places{Root: root}, Paths: []string{"."}})
+	_, err := archive.Pack(t.Context(), io.Discard, archive.PackOptions{Root: root, Paths: []string{"."}})
 	if !errors.Is(err, archive.ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
 	}
@@ -180,7 +180,7 @@ func TestPackRejectsMoreThanReadersAccept(t *testing.T) {
 func TestSkipOutsideLinks(t *testing.T) {
 	data := compress(t, rawTar(t, link("abs", "/usr/bin/python"), link("up", "d/.."), link("d", "."), evil("file")))
 	root := t.TempDir()
-	sum := unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: root}, SkipOutsideLinks: true})
+	sum := unpack(t, data, archive.UnpackOptions{Root: root, SkipOutsideLinks: true})
 	got := slices.Sorted(maps.Keys(files(t, root)))
 	if !slices.Equal(got, []string{"d", "file"}) || !slices.Equal(sum.Skipped, []string{"abs", "up"}) || sum.Files != 2 {
 		t.Errorf("restored %q, skipped %q, counted %d files", got, sum.Skipped, sum.Files)

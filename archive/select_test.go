@@ -56,7 +56,7 @@ func TestPathsThroughLinks(t *testing.T) {
 				t.Errorf("%s, FollowLinks %t: got %q with warnings %q", c.paths, follow, got, warnings)
 			}
 			// Unpack with the options used to restore a cache.
-			unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}, Paths: opts.Paths, OutsideLinks: true})
+			unpack(t, data, archive.UnpackOptions{Root: t.TempDir(), Paths: opts.Paths, OutsideLinks: true})
 		}
 	}
 }

@@ -17,7 +17,7 @@ func packSubsets(t *testing.T) []byte {
 	root := tree(t, t.TempDir(), map[string]string{
 		"dist/app": "app", "dist/app.map": "map", "dist/build.log": "log", "dist/latest -> app": "", "test.log": "test", "x": "",
 	})
-	data, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: root}, Subsets: []archive.Subset{
+	data, sum := pack(t, archive.PackOptions{Root: root, Subsets: []archive.Subset{
 		{Name: "dist", Paths: []string{"dist/", "dist/app"}, Exclude: []string{"**/*.map"}},
 		{Name: "logs", Paths: []string{"**/*.log"}},
 		{Name: "dist-maps", Paths: []string{"dist/*.map"}},
@@ -48,13 +48,13 @@ func TestSubsets(t *testing.T) {
 		{[]string{"unknown"}, nil},
 	} {
 		selected, filtered := t.TempDir(), t.TempDir()
-		sum := unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: selected}, Subsets: tt.subsets})
+		sum := unpack(t, data, archive.UnpackOptions{Root: selected, Subsets: tt.subsets})
 		if got := fileNames(sum); !slices.Equal(got, tt.want) {
 			t.Errorf("subsets %v: unpacked %v, want %v", tt.subsets, got, tt.want)
 		}
 		var out bytes.Buffer
 		must(t, archive.Filter(t.Context(), &out, bytes.NewReader(data), tt.subsets, archive.Limits{}))
-		unpack(t, out.Bytes(), archive.UnpackOptions{Places: archive.Places{Root: filtered}})
+		unpack(t, out.Bytes(), archive.UnpackOptions{Root: filtered})
 		if got, want := files(t, filtered), files(t, selected); !maps.Equal(got, want) {
 			t.Errorf("subsets %v: the filtered archive has %v, want %v", tt.subsets, got, want)
 		}

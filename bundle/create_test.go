@@ -130,7 +130,7 @@ func unpack(t *testing.T, created bundle.Created) (files []string) {
 	dir := t.TempDir()
 	git(t, dir, "init", "--quiet", "--bare", "--template=", "--object-format="+header.Hash)
 	git(t, dir, "-c", "fetch.fsckObjects=true", "fetch", "--quiet", created.Path, "refs/heads/push:refs/heads/x")
-	for _, line := range strings.Split(git(t, dir, "-c", "core.quotePath=false", "ls-tree", "-r", created.SHA), "\n") {
+	for line := range strings.SplitSeq(git(t, dir, "-c", "core.quotePath=false", "ls-tree", "-r", created.SHA), "\n") {
 		if entry, path, found := strings.Cut(line, "\t"); found {
 			files = append(files, path+" "+git(t, dir, "cat-file", "blob", strings.Fields(entry)[2]))
 		}

@@ -181,7 +181,7 @@ func TestConcurrentCallersShareAFetch(t *testing.T) {
 	})
 	last := o.chain("refs/heads/main", 10)
 	var commits []fsm.Commit
-	for _, sha := range strings.Fields(o.git("rev-list", last)) {
+	for sha := range strings.FieldsSeq(o.git("rev-list", last)) {
 		c := o.commitAt(sha, "refs/heads/main")
 		c.CloneURL = server.URL + "/api.git"
 		commits = append(commits, c, c)

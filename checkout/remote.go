@@ -139,7 +139,7 @@ func checkRef(ref string) error {
 	bad := !strings.HasPrefix(ref, "refs/") || len(ref) > 1024 || hasControl(ref) ||
 		strings.ContainsAny(ref, " ~^:?*[\\") || strings.Contains(ref, "..") ||
 		strings.Contains(ref, "@{") || strings.HasSuffix(ref, ".")
-	for _, part := range strings.Split(ref, "/") {
+	for part := range strings.SplitSeq(ref, "/") {
 		bad = bad || part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock")
 	}
 	if bad {

@@ -21,7 +21,7 @@ func (env *scriptEnv) notificationCommand(f []string, arg func(int) string, opt 
 			Repos: opt["repos"], OnChange: opt["change"] != "", Format: ChatFormat(opt["format"]),
 		}
 		if on, ok := opt["on"]; ok {
-			for _, s := range strings.Split(on, "/") {
+			for s := range strings.SplitSeq(on, "/") {
 				target.On = append(target.On, Status(s))
 			}
 		}

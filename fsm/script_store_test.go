@@ -298,12 +298,12 @@ func parseRetry(parts []string) *pipeline.Retry {
 	r := &pipeline.Retry{}
 	_, _ = fmt.Sscan(parts[0], &r.Max)
 	if len(parts) > 1 && parts[1] != "" {
-		for _, c := range strings.Split(parts[1], "+") {
+		for c := range strings.SplitSeq(parts[1], "+") {
 			r.When = append(r.When, pipeline.Class(c))
 		}
 	}
 	if len(parts) > 2 && parts[2] != "" {
-		for _, c := range strings.Split(parts[2], "+") {
+		for c := range strings.SplitSeq(parts[2], "+") {
 			code, _ := strconv.Atoi(c)
 			r.ExitCodes = append(r.ExitCodes, code)
 		}
@@ -315,7 +315,7 @@ func parseRetry(parts []string) *pipeline.Retry {
 }
 
 func holders(text string) (list []NodeID) {
-	for _, id := range strings.Split(text, ",") {
+	for id := range strings.SplitSeq(text, ",") {
 		list = append(list, NodeID(id))
 	}
 	return list
@@ -323,7 +323,7 @@ func holders(text string) (list []NodeID) {
 
 func crons(text string) []pipeline.Schedule {
 	var out []pipeline.Schedule
-	for _, field := range strings.Split(text, ",") {
+	for field := range strings.SplitSeq(text, ",") {
 		expr, branch, found := strings.Cut(field, "@")
 		if !found {
 			branch = "main"

@@ -76,7 +76,7 @@ func (env *scriptEnv) block(input string) string {
 			entry = nil
 		}
 	}
-	for _, line := range strings.Split(input, "\n") {
+	for line := range strings.SplitSeq(input, "\n") {
 		if strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "" {
 			continue
 		}
@@ -436,14 +436,14 @@ func (env *scriptEnv) ref(job string, opt lineOptions) AttemptRef {
 // applyJobOption.
 func plan(text string, cpu int64, loss pipeline.NodeLoss) *pipeline.Pipeline {
 	p := &pipeline.Pipeline{Name: "p"}
-	for _, field := range strings.Split(text, ",") {
+	for field := range strings.SplitSeq(text, ",") {
 		field, opts, _ := strings.Cut(field, ";")
 		name, needs, _ := strings.Cut(field, ":")
 		j := pipeline.Job{Name: name, Resources: pipeline.Resources{CPU: cpu, Memory: 1 << 30}, OnNodeLoss: loss}
 		if needs != "" {
 			j.Needs = strings.Split(needs, "+")
 		}
-		for _, t := range strings.Split(opts, ";") {
+		for t := range strings.SplitSeq(opts, ";") {
 			applyJobOption(&j, t)
 		}
 		p.Jobs = append(p.Jobs, j)

@@ -59,8 +59,8 @@ func (vt versionedTypes) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		found = vt.mark(t.Elem(), seen)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if f := t.Field(i); f.IsExported() {
+		for f := range t.Fields() {
+			if f.IsExported() {
 				found = vt.mark(f.Type, seen) || since(f) > 1 || found
 			}
 		}

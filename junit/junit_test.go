@@ -275,7 +275,7 @@ func TestSecretsAreMasked(t *testing.T) {
 
 func TestFlaky(t *testing.T) {
 	fail := func(names string) (out string) {
-		for _, n := range strings.Fields(names) {
+		for n := range strings.FieldsSeq(names) {
 			out += `<testcase name="` + n + `"><failure/></testcase>`
 		}
 		return out

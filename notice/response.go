@@ -22,8 +22,7 @@ func classifyError(err error) fsm.DeliveryResult {
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: "the server does not use TLS; set a URL that begins with http://"}
 	}
-	var outer *url.Error
-	if errors.As(err, &outer) {
+	if outer, ok := errors.AsType[*url.Error](err); ok {
 		err = outer.Err // omit the URL, which may contain a secret
 	}
 	return fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Text: singleLine(err.Error(), maxText)}

@@ -119,7 +119,7 @@ func parseFacts(t *testing.T, assignments string) Facts {
 	t.Helper()
 	f := onMain
 	f.Inputs = map[string]string{}
-	for _, assignment := range strings.Fields(assignments) {
+	for assignment := range strings.FieldsSeq(assignments) {
 		key, value, _ := strings.Cut(assignment, "=")
 		input, isInput := strings.CutPrefix(key, "input.")
 		switch {

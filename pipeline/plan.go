@@ -265,8 +265,8 @@ func (r *reader) resolveAll(sc *scope, env map[string]string) {
 	for l := sc.env; l != nil; l = l.parent {
 		layers = append(layers, l)
 	}
-	for i := len(layers) - 1; i >= 0; i-- {
-		r.resolveLayer(sc, layers[i], env)
+	for _, layer := range slices.Backward(layers) {
+		r.resolveLayer(sc, layer, env)
 	}
 }
 

@@ -201,7 +201,7 @@ func reuseExamples(t *testing.T) (trees []memoryTree) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, section := range strings.Split(string(doc), "\n##") {
+	for section := range strings.SplitSeq(string(doc), "\n##") {
 		tree := memoryTree{}
 		for _, m := range regexp.MustCompile("(?ms)^```yaml\n(?:# (\\S+)\n)?(.*?)^```$").FindAllStringSubmatch(section, -1) {
 			if tree[m[1]] = m[2]; m[1] == "" {

@@ -87,7 +87,7 @@ func (r *reader) scheduleInputs(n *yaml.Node, inputs []Input) map[string]string 
 // @daily, @weekly, @monthly and @yearly. The result's Next method works in the time zone of its argument. See
 // wallClock for daylight saving time.
 func ParseCron(text string) (cron.Schedule, error) {
-	for _, field := range strings.Fields(text) {
+	for field := range strings.FieldsSeq(text) {
 		switch {
 		case strings.Contains(field, "="):
 			return nil, errors.New(`set the time zone with the "timezone" key`)

@@ -160,7 +160,7 @@ func (fx *archiveFixture) writeOutput(t executor.Task, name string, files map[st
 	}
 	var buf bytes.Buffer
 	if _, err := archive.Pack(context.Background(), &buf,
-		archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}}); err != nil {
+		archive.PackOptions{Root: dir, Paths: []string{"."}}); err != nil {
 		fx.t.Fatal(err)
 	}
 	fx.write(filepath.Join(t.Dir, "out", name), buf.String())
@@ -386,7 +386,7 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 	}
 	defer f.Close()
 	to := t.TempDir()
-	if _, err := archive.Unpack(context.Background(), f, archive.UnpackOptions{Places: archive.Places{Root: to}}); err != nil {
+	if _, err := archive.Unpack(context.Background(), f, archive.UnpackOptions{Root: to}); err != nil {
 		t.Error(err)
 	}
 	if data, err := os.ReadFile(filepath.Join(to, "dist/app")); err != nil || string(data) != "binary" {

@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 					got.WriteString("\n")
 				}
 				got.WriteString(input + "\n----\n")
-				for _, line := range strings.Split(input, "\n") {
+				for line := range strings.SplitSeq(input, "\n") {
 					if line != "" && !strings.HasPrefix(line, "#") {
 						got.WriteString(env.line(strings.Fields(line)))
 					}
@@ -391,7 +391,7 @@ func num(opt map[string]string, key string, fallback int64) int64 {
 
 func labels(text string) map[string]string {
 	m := make(map[string]string)
-	for _, field := range strings.Split(text, ",") {
+	for field := range strings.SplitSeq(text, ",") {
 		if k, v, ok := strings.Cut(field, ":"); ok {
 			m[k] = v
 		}

@@ -201,8 +201,8 @@ func essentialRecords(records []Record) (kept []Record) {
 
 // Outcome returns the outcome in the last end record. ok is false if there is no end record.
 func Outcome(records []Record) (o fsm.Outcome, ok bool) {
-	for i := len(records) - 1; i >= 0; i-- {
-		if r := records[i]; r.Kind == RecordEnd {
+	for _, r := range slices.Backward(records) {
+		if r.Kind == RecordEnd {
 			return *r.Outcome, true
 		}
 	}

@@ -22,7 +22,7 @@ func TestVisitors(t *testing.T) {
 		t.Fatal(err)
 	}
 	var packed bytes.Buffer
-	sum, err := archive.Pack(t.Context(), &packed, archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}})
+	sum, err := archive.Pack(t.Context(), &packed, archive.PackOptions{Root: dir, Paths: []string{"."}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func gzipBytes(data []byte) ([]byte, error) {
 // acceptsGzip reports whether an Accept-Encoding header allows gzip. Assets need it because they
 // are compressed once, on first use, and do not use the middleware.
 func acceptsGzip(header string) bool {
-	for _, coding := range strings.Split(header, ",") {
+	for coding := range strings.SplitSeq(header, ",") {
 		name, params, _ := strings.Cut(coding, ";")
 		if strings.EqualFold(strings.TrimSpace(name), "gzip") {
 			quality := strings.TrimSpace(params)

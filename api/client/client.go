@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -222,9 +223,7 @@ func (c *Client) withIndex(r *request) url.Values {
 		return r.query
 	}
 	q := url.Values{"index": {strconv.FormatUint(seen, 10)}}
-	for key, values := range r.query {
-		q[key] = values
-	}
+	maps.Copy(q, r.query)
 	return q
 }
 
@@ -315,9 +314,7 @@ func (c *Client) newRequest(ctx context.Context, target *url.URL, r *request) (*
 	if r.key != "" {
 		req.Header.Set("Idempotency-Key", r.key)
 	}
-	for k, v := range r.header {
-		req.Header[k] = v
-	}
+	maps.Copy(req.Header, r.header)
 	return req, nil
 }
 

@@ -43,8 +43,7 @@ func run(args []string) int {
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		return exit.Interrupted // the user pressed Ctrl-C, so no message is needed
 	}
-	var status exit.Error
-	if errors.As(err, &status) {
+	if status, ok := errors.AsType[exit.Error](err); ok {
 		if status.Err != nil {
 			fmt.Fprintf(os.Stderr, "narwhal: %s\n", terminal.PlainLines(status.Err.Error()))
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -57,8 +58,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 // failure, and returns the first error that concerns a segment that is not marked as lost.
 func (s *Store) Load(ctx context.Context, m *fsm.Manifest) (first error) {
 	listed := make(map[string]bool, len(m.Segments))
-	for i := len(m.Segments) - 1; i >= 0; i-- {
-		segment := m.Segments[i]
+	for _, segment := range slices.Backward(m.Segments) {
 		listed[segment.Digest] = true
 		var err error
 		if !s.files.Has(segment.Digest) {

@@ -138,7 +138,7 @@ func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, nam
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	sum, err := archive.Unpack(ctx, body, archive.UnpackOptions{Places: archive.Places{Root: dir}, SkipOutsideLinks: true})
+	sum, err := archive.Unpack(ctx, body, archive.UnpackOptions{Root: dir, SkipOutsideLinks: true})
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -66,12 +67,7 @@ func (p *subnetPool) allocate(bits int, used []netip.Prefix) (netip.Prefix, erro
 }
 
 func overlapsAny(p netip.Prefix, list []netip.Prefix) bool {
-	for _, other := range list {
-		if p.Overlaps(other) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(list, p.Overlaps)
 }
 
 func toNumber(a netip.Addr) uint32 {

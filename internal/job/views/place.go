@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -155,8 +156,7 @@ func (p *placement) apply() error {
 		}
 	}
 
-	for i := len(p.merged) - 1; i >= 0; i-- {
-		dir := p.merged[i]
+	for _, dir := range slices.Backward(p.merged) {
 		if err := errors.Join(os.Chtimes(dir.to, time.Time{}, dir.info.ModTime()), os.Chmod(dir.to, dir.info.Mode())); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/pprof"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -69,8 +70,8 @@ func Run(ctx context.Context, stages ...*Stage) error {
 	case <-failed:
 	}
 	var errs []error
-	for i := len(stages) - 1; i >= 0; i-- {
-		errs = append(errs, stages[i].stop())
+	for _, stage := range slices.Backward(stages) {
+		errs = append(errs, stage.stop())
 	}
 	return errors.Join(append(errs, watch.Wait())...)
 }

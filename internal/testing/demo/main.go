@@ -263,7 +263,7 @@ func (d *demo) printUsage() {
 	for _, args := range []string{"status", "builds", "build " + fmt.Sprint(d.ids[0]), "logs " + fmt.Sprint(d.ids[0]), "nodes", "push"} {
 		fmt.Printf("  %s %s\n", d.binary, args)
 	}
-	for _, line := range strings.Split(d.cluster.Nodes[0].Log(), "\n") {
+	for line := range strings.SplitSeq(d.cluster.Nodes[0].Log(), "\n") {
 		if strings.HasPrefix(line, "open (once):") {
 			fmt.Println(line)
 		}

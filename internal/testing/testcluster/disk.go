@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -183,8 +184,7 @@ func (d *Disk) Close() error {
 // undo reverts the unsynced writes, newest first, and returns the reverted writes. It stops at a truncation whose
 // freed space has been reused, because a file system reuses space only after the truncation is durable.
 func (u *unsynced) undo() ([]write, error) {
-	for i := len(u.writes) - 1; i >= 0; i-- {
-		w := u.writes[i]
+	for i, w := range slices.Backward(u.writes) {
 		_, err := u.file.WriteAt(w.oldData, w.offset)
 		if w.data == nil && errors.Is(err, syscall.ENOSPC) {
 			return u.writes[i+1:], u.file.Truncate(w.newSize)

@@ -172,7 +172,7 @@ func (c *Client) unpack(ctx context.Context, src source, sha string, b fsm.Blob)
 			return err
 		}
 		defer func() { _ = f.Close() }() // opened read-only
-		sum, err := archive.Unpack(ctx, f, archive.UnpackOptions{Places: archive.Places{Root: dir}, SkipOutsideLinks: true})
+		sum, err := archive.Unpack(ctx, f, archive.UnpackOptions{Root: dir, SkipOutsideLinks: true})
 		for _, link := range sum.Skipped {
 			c.Logf("warning: %s at %s: skipped the symbolic link %q, which leads out of the repository", src.url, sha, link)
 		}
@@ -237,7 +237,7 @@ func (c *Client) pack(ctx context.Context, commit fsm.Commit) (b fsm.Blob, err e
 	var packing sync.WaitGroup
 	packing.Go(func() {
 		_, err := archive.Pack(ctx, w, archive.PackOptions{
-			Places: archive.Places{Root: dir}, Paths: []string{"."}, Limit: maxBytes, MaxFiles: maxFiles, Cache: true,
+			Root: dir, Paths: []string{"."}, Limit: maxBytes, MaxFiles: maxFiles, Cache: true,
 		})
 		w.CloseWithError(err)
 	})

@@ -59,7 +59,7 @@ func WithDockerDriver(with expr.Value) (changed expr.Value, ignored []string, ok
 		return with, nil, false
 	}
 
-	for _, name := range strings.Fields(`driver-opts buildkitd-flags buildkitd-config buildkitd-config-inline config config-inline
+	for name := range strings.FieldsSeq(`driver-opts buildkitd-flags buildkitd-config buildkitd-config-inline config config-inline
 		append`) {
 		if in.text(name) != "" {
 			ignored = append(ignored, name)

@@ -45,7 +45,7 @@ func (l *Layers) Prepare(ctx context.Context, name string, keep bool) (save func
 		err := os.Remove(filepath.Join(dir, imagebuild.ChangedFile))
 		if err == nil {
 			_, err = l.Node.SaveFiles(ctx, request, l.Limit, archive.PackOptions{
-				Places: archive.Places{Root: dir}, Paths: []string{"blob-*", "manifest-*"},
+				Root: dir, Paths: []string{"blob-*", "manifest-*"},
 			})
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -64,7 +64,7 @@ func (l *Layers) restore(ctx context.Context, request channel.Request, dir strin
 		return err
 	}
 	defer f.Close()
-	if _, err := archive.Unpack(ctx, f, archive.UnpackOptions{Places: archive.Places{Root: dir}}); err != nil {
+	if _, err := archive.Unpack(ctx, f, archive.UnpackOptions{Root: dir}); err != nil {
 		return errors.Join(err, os.RemoveAll(dir), os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)) // a blob may be incomplete
 	}
 	l.Printf("restored the layer cache")

@@ -27,7 +27,7 @@ func digestOf(contents []string) string {
 func TestHashFiles(t *testing.T) {
 	parent := t.TempDir()
 	workspace := filepath.Join(parent, "work[1]")
-	for _, name := range strings.Fields("../outside.sum .hidden/go.sum a/go.sum a/b/go.sum a/b/x a.txt go.sum {c,d}") {
+	for name := range strings.FieldsSeq("../outside.sum .hidden/go.sum a/go.sum a/b/go.sum a/b/x a.txt go.sum {c,d}") {
 		path := filepath.Join(workspace, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(name), 0o644)); err != nil {
 			t.Fatal(err)

@@ -31,7 +31,7 @@ func (c *Cache) RestorePackages(ctx context.Context, key []string, dir string) (
 	archiveFile, err := c.open(ctx, packageRequest(key))
 	if archiveFile != nil {
 		defer archiveFile.Close()
-		_, err = archive.Unpack(ctx, archiveFile, archive.UnpackOptions{Places: archive.Places{Root: dir}})
+		_, err = archive.Unpack(ctx, archiveFile, archive.UnpackOptions{Root: dir})
 	}
 	if err != nil {
 		c.Printf("cannot restore the cached packages: %v", err)
@@ -63,7 +63,7 @@ func (c *Cache) SavePackages(ctx context.Context, key []string, dir string, name
 
 	err := os.WriteFile(filepath.Join(dir, savedFile), []byte(time.Now().Format(time.RFC3339)), 0o644)
 	if err == nil {
-		files := archive.PackOptions{Places: archive.Places{Root: dir}, Paths: append(names, savedFile)}
+		files := archive.PackOptions{Root: dir, Paths: append(names, savedFile)}
 		_, err = c.Node.SaveFiles(ctx, packageRequest(key), c.Limit, files)
 	}
 	if err != nil {

@@ -172,7 +172,7 @@ func (c *Cache) restore(ctx context.Context, request channel.Request) (tools []s
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 
-	if _, err := c.Unpack(ctx, response.File, archive.UnpackOptions{Places: archive.Places{Root: temp}}); err != nil {
+	if _, err := c.Unpack(ctx, response.File, archive.UnpackOptions{Root: temp}); err != nil {
 		return nil, err
 	}
 
@@ -214,7 +214,7 @@ func (c *Cache) hasContents(key string) bool {
 }
 
 func (c *Cache) save(ctx context.Context, request channel.Request, tools []string) error {
-	files := archive.PackOptions{Places: archive.Places{Root: c.Dir}, HardLinks: true}
+	files := archive.PackOptions{Root: c.Dir, HardLinks: true}
 	for _, tool := range tools {
 		files.Paths = append(files.Paths, tool, tool+markerSuffix)
 	}

@@ -96,7 +96,7 @@ func TestAutomaticResourcesAreNotInputs(t *testing.T) {
 
 func TestSelectFiles(t *testing.T) {
 	var all []File
-	for _, entry := range strings.Fields(`README .gitmodules lib/a lib/b lib.txt sub= src/main.c src/doc.md web/.gitattributes
+	for entry := range strings.FieldsSeq(`README .gitmodules lib/a lib/b lib.txt sub= src/main.c src/doc.md web/.gitattributes
 		links/dir>../lib links/chain>file links/file>../README links/through>dir/a links/out>../../x links/abs>/lib
 		links/loop>loop root>.`) {
 		f := File{Path: entry, Mode: "100644"}
@@ -148,7 +148,7 @@ func TestArchiveDigest(t *testing.T) {
 			must(t, os.Chtimes(filepath.Join(dir, name), modified, modified))
 		}
 		var packed bytes.Buffer
-		_, err := archive.Pack(t.Context(), &packed, archive.PackOptions{Places: archive.Places{Root: dir},
+		_, err := archive.Pack(t.Context(), &packed, archive.PackOptions{Root: dir,
 			Subsets: []archive.Subset{{Name: "dist", Paths: []string{"app"}}, {Name: "logs", Paths: []string{"log"}}}})
 		must(t, err)
 		sum, err := ArchiveDigest(t.Context(), &packed, names, archive.Limits{})

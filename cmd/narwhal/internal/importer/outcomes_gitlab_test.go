@@ -26,7 +26,7 @@ func (j stagedJob) String() string {
 	}[j.kind], "when: "+j.kind)
 	text := fmt.Sprintf("%s:\n  stage: %[1]s\n  script: [make]\n  rules: [{%s}]\n", j.name, rule)
 	var needs []string
-	for _, need := range strings.Fields(strings.Trim(j.needs, "-")) {
+	for need := range strings.FieldsSeq(strings.Trim(j.needs, "-")) {
 		name, optional := strings.CutSuffix(need, "?")
 		needs = append(needs, fmt.Sprintf("{job: %s, optional: %t}", name, optional))
 	}
@@ -64,7 +64,7 @@ func runOnGitLab(jobs []stagedJob, tr trial) map[string]bool {
 		if j.needs != "" {
 			previous = nil
 		}
-		for _, need := range strings.Fields(strings.Trim(j.needs, "-")) {
+		for need := range strings.FieldsSeq(strings.Trim(j.needs, "-")) {
 			name, optional := strings.CutSuffix(need, "?")
 			if status[name] == "" && !optional {
 				return nil

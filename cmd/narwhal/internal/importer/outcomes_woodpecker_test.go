@@ -13,7 +13,7 @@ import (
 // workflowText returns a workflow of Woodpecker or a pipeline of Drone. Its kind is "absent" or a list of statuses.
 func workflowText(j stagedJob, drone bool) string {
 	var needs []string
-	for _, need := range strings.Fields(j.needs) {
+	for need := range strings.FieldsSeq(j.needs) {
 		if name, optional := strings.CutSuffix(need, "?"); optional {
 			need = "{name: " + name + ", optional: true}"
 		}
@@ -38,7 +38,7 @@ func runOnWoodpecker(jobs []stagedJob, tr trial) map[string]bool {
 	for _, j := range jobs {
 		present[j.name] = j.kind != "absent" || tr.pullRequest
 		allPassed, nonePassed := true, true
-		for _, need := range strings.Fields(j.needs) {
+		for need := range strings.FieldsSeq(j.needs) {
 			name, optional := strings.CutSuffix(need, "?")
 			if !present[name] {
 				present[j.name] = present[j.name] && optional
@@ -59,7 +59,7 @@ func runOnWoodpecker(jobs []stagedJob, tr trial) map[string]bool {
 func runOnDrone(jobs []stagedJob, tr trial) map[string]bool {
 	ran, after := map[string]bool{}, map[string][]string{}
 	for _, j := range jobs {
-		for _, need := range strings.Fields(j.needs) {
+		for need := range strings.FieldsSeq(j.needs) {
 			after[j.name] = append(after[j.name], after[need]...)
 		}
 		if j.kind == "absent" && !tr.pullRequest {

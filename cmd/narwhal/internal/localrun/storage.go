@@ -151,7 +151,7 @@ func (r *localRun) unpackJobArtifacts(ctx context.Context, job string, a fsm.Art
 		return err
 	}
 	sum, err := archive.Unpack(ctx, f, archive.UnpackOptions{
-		Places: archive.Places{Root: dir}, Subsets: a.Uploaded(), SkipOutsideLinks: true,
+		Root: dir, Subsets: a.Uploaded(), SkipOutsideLinks: true,
 	})
 	for _, link := range sum.Skipped {
 		r.out.Notef("%s: skipped %q: the symbolic link leads out of %s", job, link, dir)

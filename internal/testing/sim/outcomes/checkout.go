@@ -59,7 +59,7 @@ func (co *checkout) Changed(_ context.Context, c fsm.Commit) (paths []string, kn
 	if c.Event == fsm.EventPullRequest {
 		base = head.mergeBase(co.git.heads[ref{c.Repo, branchPrefix + c.Base}])
 	}
-	for _, dir := range strings.Split(directories, "") {
+	for dir := range strings.SplitSeq(directories, "") {
 		if head.diff(base)&dirOf(dir) != 0 {
 			paths = append(paths, dir+"/file")
 		}

@@ -236,7 +236,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
 		pipeline`,
 	"cmd/narwhal/internal/importer/draft":  "internal/workflow/expr pipeline",
-	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
+	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/shellparse internal/lib/textfile`,
 
 	// Jobs
 	"internal/job/engine": `internal/job/dockerproxy internal/job/engine/enginesocket internal/job/jobsocket
@@ -310,7 +310,7 @@ var mayImport = map[string]string{
 	"internal/job/coverage":   "fsm internal/job/reportformat internal/lib/textfile internal/lib/xmlfile",
 	"internal/job/statustext": "fsm",
 	"internal/job/detach":     "",
-	"internal/job/script":     "",
+	"internal/job/script":     `internal/lib/shellparse`,
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/job/keptcheckout
@@ -381,6 +381,7 @@ var mayImport = map[string]string{
 	"internal/lib/clock":                         "internal/lib/atomicfile",
 	"internal/lib/errmark":                       "",
 	"internal/lib/lazyregexp":                    "",
+	"internal/lib/shellparse":                    "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/refname":                       "",
 	"internal/lib/skipmarker":                    "",

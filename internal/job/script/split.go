@@ -7,6 +7,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/lib/shellparse"
 )
 
 // command is one entry, or several entries that form one shell construct.
@@ -30,7 +31,7 @@ func (c command) source() string {
 // whole line before it runs any of it, so a syntax error would suppress the marker and blame the previous command.
 func (c command) separator() string {
 	parser := syntax.NewParser(syntax.Variant(syntax.LangPOSIX))
-	if _, err := parser.Parse(strings.NewReader(c.source()), ""); err != nil {
+	if _, err := shellparse.Parse(parser, strings.NewReader(c.source())); err != nil {
 		return "\n"
 	}
 	return "; "
@@ -49,7 +50,7 @@ func split(entries []string) []command {
 	var commands []command
 	for len(entries) > 0 {
 		r := &entryReader{parser: syntax.NewParser(syntax.Variant(syntax.LangBash)), entries: entries}
-		_, err := r.parser.Parse(r, "")
+		_, err := shellparse.Parse(r.parser, r)
 		commands = append(commands, r.commands...)
 		for _, entry := range entries[r.start:r.next] {
 			commands = append(commands, command{text: entry, unterminated: err != nil && r.eof})

@@ -8,6 +8,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/lib/shellparse"
 )
 
 // ParseShell parses a script as bash.
@@ -16,7 +17,7 @@ func ParseShell(script string) (*syntax.File, error) {
 	if strings.Count(script, "(")+strings.Count(script, "{") > limit {
 		return nil, errors.New("the script is too complex")
 	}
-	return syntax.NewParser().Parse(strings.NewReader(script), "")
+	return shellparse.Parse(syntax.NewParser(), strings.NewReader(script))
 }
 
 // ShellText returns the text of a node of a parsed script.

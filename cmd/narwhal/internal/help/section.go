@@ -26,7 +26,7 @@ func AddSection(f *pflag.FlagSet, title string, define func(*pflag.FlagSet)) {
 	define(section.Flags)
 	section.Flags.VisitAll(func(flag *pflag.Flag) {
 		_ = section.Flags.SetAnnotation(flag.Name, sectionKey, []string{title}) // fails only for an unknown flag
-		f.AddFlag(forHelp(flag))
+		f.AddFlag(flag)
 	})
 }
 

@@ -1,8 +1,8 @@
 package copies
 
-// A message with much log data is a stream: a sequence of chunks in CBOR, each with its Data compressed as an S2 block.
-// The receiver writes one chunk while the sender compresses the next, and neither holds the encoded message. S2 is
-// several times as fast as zstd, so it costs little even on a fast network.
+// A message with much log data is a stream: a sequence of chunks in CBOR, each with its Data compressed as a MinLZ
+// block. The receiver writes one chunk while the sender compresses the next, and neither holds the encoded message.
+// MinLZ is several times as fast as zstd, so it costs little even on a fast network.
 
 import (
 	"bytes"
@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 )
 
 // streamType is the Content-Type of a stream. Older releases reject a stream with status 400, and store none of it.
@@ -39,8 +39,12 @@ func (e *streamEncoder) Read(p []byte) (int, error) {
 		chunk := e.chunks[0]
 		e.chunks = e.chunks[1:]
 
-		e.block = s2.Encode(e.block[:cap(e.block)], chunk.Data)
-		chunk.Data = e.block
+		block, err := minlz.Encode(e.block[:cap(e.block)], chunk.Data, minlz.LevelFastest)
+		if err != nil {
+			return 0, fmt.Errorf("compress log chunk: %w", err)
+		}
+
+		e.block, chunk.Data = block, block
 		if err := encoding.NewEncoder(&e.encoded).Encode(chunk); err != nil {
 			return 0, fmt.Errorf("encode log chunk: %w", err)
 		}
@@ -76,12 +80,12 @@ func readStream(r io.Reader, handle func(Chunk) error) error {
 
 // decompress decodes a block into buffer. It rejects a block that does not fit.
 func decompress(buffer, block []byte) ([]byte, error) {
-	size, err := s2.DecodedLen(block)
+	size, err := minlz.DecodedLen(block)
 	if err != nil {
 		return nil, err
 	}
 	if size > len(buffer) {
 		return nil, fmt.Errorf("a chunk has %d bytes; the limit is %d", size, len(buffer))
 	}
-	return s2.Decode(buffer, block)
+	return minlz.Decode(buffer, block)
 }

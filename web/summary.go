@@ -29,7 +29,7 @@ var summaryParser = sync.OnceValue(func() parser.Parser {
 			parser.NewParagraphParser())...),
 		parser.WithInlineParsers(inOrder(
 			parser.NewCodeSpanParser(), parser.NewLinkParser(), parser.NewAutoLinkParser(), parser.NewEmphasisParser())...),
-		parser.WithExtensions(extension.TableParser, extension.StrikethroughParser, newLinkifyParser()),
+		parser.WithExtensions(extension.NewTableParser(), extension.NewStrikethroughParser(), newLinkifyParser()),
 	)
 })
 
@@ -49,7 +49,7 @@ func newLinkifyParser() parser.Extension {
 // summaryRenderer aligns tables by an attribute, because the Content-Security-Policy forbids inline styles.
 var summaryRenderer = sync.OnceValue(func() html.Renderer {
 	table := extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))
-	return html.New(html.WithExtensions(table, extension.StrikethroughHTMLRenderer))
+	return html.New(html.WithExtensions(table, extension.NewStrikethroughHTMLRenderer()))
 })
 
 // maxSummaryDepth limits the nesting of blocks. A list and its item are two blocks.

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 
 	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/joblog"
@@ -139,7 +139,12 @@ func (idx *Index) extend(l joblog.Line) bool {
 // startLeaf compresses the full leaf and starts a new one.
 func (idx *Index) startLeaf() {
 	if idx.lines > 0 {
-		idx.open.data = bytes.Clone(s2.Encode(nil, idx.open.data)) // Encode allocates for the worst case
+		data, err := minlz.Encode(nil, idx.open.data, minlz.LevelFastest)
+		if err != nil {
+			panic(err) // leafBytes and joblog.MaxLine keep a leaf below minlz.MaxBlockSize
+		}
+
+		idx.open.data = bytes.Clone(data) // Encode allocates for the worst case
 		idx.compressedSize += len(idx.open.data)
 		idx.leaves = append(idx.leaves, idx.open)
 	}
@@ -284,7 +289,7 @@ func (idx *Index) leaf(i int) leaf {
 		return idx.open
 	}
 	l := idx.leaves[i]
-	data, err := s2.Decode(nil, l.data)
+	data, err := minlz.Decode(nil, l.data)
 	if err != nil {
 		panic(err) // startLeaf compressed it in this process
 	}

@@ -27,7 +27,8 @@ var ErrSecretsChanged = errors.New("the job's secrets have changed since it was 
 // Encrypt copies a checkpoint of a job with the given secrets from src to dst. It returns the key for Decrypt, which
 // must be kept as secret as the job's secrets.
 func Encrypt(dst io.Writer, src io.Reader, secrets map[string]string) (key string, err error) {
-	identity, err := age.GenerateX25519Identity()
+	// Workers of earlier releases read only this kind of key. Its public half is never stored or sent.
+	identity, err := age.GenerateX25519Identity() //nolint:staticcheck
 	if err != nil {
 		return "", fmt.Errorf("generate key: %w", err)
 	}

@@ -43,11 +43,11 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 		"move with alias": {edits: move(strings.ReplaceAll(record, "Record", "Event"))},
 		"move that loses a field and a method": {
 			move("type Event struct{}"),
-			[]string{
-				"fsm: Record.By: removed",
-				"fsm: Record.Text, method set of Record: removed",
-				"fsm: Record.Text, method set of *Record: removed",
-			},
+			[]string{"fsm: Record.By: removed", "fsm: Record.Text: removed"},
+		},
+		"move that makes a receiver a pointer": {
+			move(strings.NewReplacer("(Record)", "(*Event)", "Record", "Event").Replace(record)),
+			[]string{"fsm: Record.Text: removed"},
 		},
 		"rename without alias": {[]string{"Find", "Search"}, []string{"api: Find: removed"}},
 		"removed field":        {[]string{"By string", "At string"}, []string{"fsm: Record.By: removed"}},

@@ -159,7 +159,20 @@ func namedType(pkg *types.Package, name string) *types.Named {
 func isolate(name string, t *types.Named) *types.Package {
 	pkg := types.NewPackage(t.Obj().Pkg().Path(), t.Obj().Pkg().Name())
 	typeName := types.NewTypeName(token.NoPos, pkg, name, nil)
-	types.NewNamed(typeName, t.Underlying(), slices.Collect(t.Methods()))
+	named := types.NewNamed(typeName, t.Underlying(), nil)
 	pkg.Scope().Insert(typeName)
+
+	// apidiff takes a method with another receiver for an embedded one, and misses a change to a pointer receiver.
+	for method := range t.Methods() {
+		old := method.Signature()
+		var receiver types.Type = named
+		if _, ok := old.Recv().Type().(*types.Pointer); ok {
+			receiver = types.NewPointer(named)
+		}
+
+		signature := types.NewSignatureType(types.NewVar(token.NoPos, pkg, "", receiver), nil, nil,
+			old.Params(), old.Results(), old.Variadic())
+		named.AddMethod(types.NewFunc(token.NoPos, pkg, method.Name(), signature))
+	}
 	return pkg
 }

@@ -228,7 +228,8 @@ func (d *Docker) sweepJobObjects(ctx context.Context, keep func(fsm.AttemptRef) 
 
 // removeUnusedVolume removes a volume, unless a container uses it.
 func (d *Docker) removeUnusedVolume(ctx context.Context, name string) error {
-	if _, err := d.api.VolumeRemove(ctx, name, client.VolumeRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+	_, err := d.api.VolumeRemove(ctx, name, client.VolumeRemoveOptions{})
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
 	return nil

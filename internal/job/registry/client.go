@@ -37,6 +37,7 @@ type Client struct {
 	Transport *http.Transport
 
 	isInsecure func(host string) bool
+	aliases    sync.Map // the origin for each host name that alias has returned
 
 	mu      sync.Mutex
 	readers map[reader]*http.Client // authenticated for pulling
@@ -67,22 +68,30 @@ func NewClient(roots []byte, proxy httpproxy.Config, isInsecure func(host string
 // Close closes the idle connections.
 func (c *Client) Close() { c.Transport.CloseIdleConnections() }
 
-// RoundTrip rejects plain HTTP unless it is allowed for the host; the library would use it for any private address. A
-// download may be redirected anywhere without credentials, because its digest is checked.
+// RoundTrip rejects plain HTTP unless it is allowed for the host; the library would use it for any private address.
 func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme == "https" {
-		return c.Transport.RoundTrip(req)
-	}
-
-	download := req.Response != nil && req.Method == http.MethodGet && req.Header.Get("Authorization") == "" &&
-		strings.Contains(req.Response.Request.URL.Path, "/blobs/")
-	if !download && !c.isInsecure(req.URL.Host) {
+	req = c.resolveAlias(req)
+	if req.URL.Scheme != "https" && !isRedirectedDownload(req) && !c.isInsecure(req.URL.Host) {
 		if req.Body != nil {
 			_ = req.Body.Close()
 		}
 		return nil, errPlainHTTP
 	}
-	return c.Transport.RoundTrip(recordPeer(req))
+
+	resp, err := c.Transport.RoundTrip(recordPeer(req))
+	if err != nil {
+		return nil, err
+	}
+
+	c.addAliases(resp)
+	return resp, nil
+}
+
+// isRedirectedDownload reports whether req follows the redirect for a blob, without credentials. Such a request may go
+// anywhere, because the blob's digest is checked.
+func isRedirectedDownload(req *http.Request) bool {
+	return req.Response != nil && req.Method == http.MethodGet && req.Header.Get("Authorization") == "" &&
+		strings.Contains(req.Response.Request.URL.Path, "/blobs/")
 }
 
 // Registry returns the library's name for the registry at host.

@@ -12,7 +12,7 @@ import (
 
 type peerKey struct{}
 
-// recordPeer returns a request that stores the address of its server for Route.
+// recordPeer returns a request that stores the address of its server for peerOf.
 func recordPeer(req *http.Request) *http.Request {
 	peer := new(atomic.Pointer[string])
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
@@ -43,7 +43,11 @@ func identify(resp *http.Response) (proof string, ok bool) {
 		chain := resp.TLS.VerifiedChains[0]
 		return string(tlstrust.FingerprintOf(chain[len(chain)-1].Raw)), true
 	}
+	return peerOf(resp)
+}
 
+// peerOf returns the address that recordPeer has stored for a response.
+func peerOf(resp *http.Response) (address string, ok bool) {
 	peer, ok := resp.Request.Context().Value(peerKey{}).(*atomic.Pointer[string])
 	if !ok || peer.Load() == nil {
 		return "", false

@@ -5,11 +5,9 @@ package executor
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	_ "embed" // for engineRecipe
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +21,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/codepr/narwhal/executor/internal/imagestore"
+	"github.com/codepr/narwhal/internal/lib/enginestream"
 )
 
 //go:embed engine.Dockerfile
@@ -162,26 +161,21 @@ func (d *Docker) buildEngineImage(ctx context.Context, base string) error {
 // readBuildResult reads the messages of a build. Its error has the last line of output, which usually is the cause.
 func readBuildResult(body io.Reader) error {
 	var last string
-	for messages := json.NewDecoder(body); ; {
-		var message struct {
-			Stream      string
-			Error       string // deprecated since API 1.48
-			ErrorDetail struct{ Message string }
-		}
-		switch err := messages.Decode(&message); {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return fmt.Errorf("build the engine's image: %w", err)
-		case message.Error != "" || message.ErrorDetail.Message != "":
-			return fmt.Errorf("build the engine's image: %s", cmp.Or(last, message.Error, message.ErrorDetail.Message))
-		}
-
-		for line := range strings.Lines(strings.NewReplacer("\x1b[91m", "", "\x1b[0m", "").Replace(message.Stream)) {
+	uncolor := strings.NewReplacer("\x1b[91m", "", "\x1b[0m", "")
+	err := enginestream.Read(body, func(m enginestream.Message) {
+		for line := range strings.Lines(uncolor.Replace(m.Output)) {
 			line = strings.TrimSpace(line)
 			if line != "" && !strings.Contains(strings.ToLower(line), "intermediate container") {
 				last = line
 			}
 		}
+	})
+
+	if _, failed := errors.AsType[enginestream.Error](err); failed && last != "" {
+		err = errors.New(last)
 	}
+	if err != nil {
+		return fmt.Errorf("build the engine's image: %w", err)
+	}
+	return nil
 }

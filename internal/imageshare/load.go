@@ -3,7 +3,6 @@ package imageshare
 import (
 	"archive/tar"
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/lib/enginestream"
 )
 
 // maxInspected limits the local images that are searched for layers which need no copy. The newest come first.
@@ -190,19 +190,8 @@ func loadArchive(ctx context.Context, engine *client.Client, archive io.Reader) 
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	isJSON := string(first) == "{" // the client does not report the content type
-
-	for messages := json.NewDecoder(body); isJSON && messages.More(); {
-		var message struct {
-			Error       string // deprecated since API 1.48
-			ErrorDetail struct{ Message string }
-		}
-		if err := messages.Decode(&message); err != nil {
-			return err
-		}
-		if text := cmp.Or(message.Error, message.ErrorDetail.Message); text != "" {
-			return errors.New(text)
-		}
+	if string(first) == "{" { // the client does not report the content type
+		return enginestream.Read(body, func(enginestream.Message) {})
 	}
 
 	_, err = io.Copy(io.Discard, body)

@@ -37,12 +37,12 @@ func (t lenientTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return resp, err
 	}
 
-	var edit func(any)
+	var edit jsonEdit
 	switch {
 	case networksRoute.MatchString(req.URL.Path):
-		edit = keepOnlySubnets
+		edit = eachElement(member("IPAM", member("Config", eachElement(keepOnlySubnet))))
 	case containerRoute.MatchString(req.URL.Path):
-		edit = dropInvalidPorts
+		edit = dropContainerPorts
 	default:
 		return resp, nil
 	}
@@ -52,61 +52,80 @@ func (t lenientTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 
-	body = editResponse(body, edit)
+	body = edit(body)
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	resp.ContentLength = int64(len(body))
 	return resp, nil
 }
 
-// editResponse calls edit with a JSON value, or with each element of an array. It returns invalid JSON unchanged.
-func editResponse(body []byte, edit func(any)) []byte {
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.UseNumber()
+// jsonEdit returns a changed JSON value. If the value is invalid or has an unexpected type, it returns it unchanged.
+type jsonEdit func(json.RawMessage) json.RawMessage
 
-	var value any
-	if decoder.Decode(&value) != nil {
-		return body
-	}
+// member returns an edit of one member of an object.
+func member(name string, edit jsonEdit) jsonEdit {
+	return func(value json.RawMessage) json.RawMessage {
+		var object map[string]json.RawMessage
+		if json.Unmarshal(value, &object) != nil || object[name] == nil {
+			return value
+		}
 
-	elements, isArray := value.([]any)
-	if !isArray {
-		elements = []any{value}
-	}
-	for _, element := range elements {
-		edit(element)
-	}
+		edited := edit(object[name])
+		if bytes.Equal(edited, object[name]) {
+			return value
+		}
 
-	edited, _ := json.Marshal(value) // decoded values always encode
-	return edited
-}
-
-// keepOnlySubnets reduces a network's address ranges to their valid subnets. The executor reads nothing else from them,
-// and Docker 20.10 reports an IPv6 gateway with a prefix length.
-func keepOnlySubnets(description any) {
-	ranges, _ := objectAt(description, "IPAM")["Config"].([]any)
-	for i, config := range ranges {
-		text, _ := objectAt(config)["Subnet"].(string)
-		subnet, _ := netip.ParsePrefix(text) // the zero value means no subnet
-		ranges[i] = network.IPAMConfig{Subnet: subnet}
+		object[name] = edited
+		value, _ = json.Marshal(object) // valid JSON always encodes
+		return value
 	}
 }
 
-// dropInvalidPorts removes ports such as "8000-8010/tcp", which a container can inherit from its image.
-func dropInvalidPorts(description any) {
-	isInvalid := func(port string, _ any) bool {
+// eachElement returns an edit of each element of an array. It edits a value that is not an array as one element.
+func eachElement(edit jsonEdit) jsonEdit {
+	return func(value json.RawMessage) json.RawMessage {
+		var elements []json.RawMessage
+		if json.Unmarshal(value, &elements) != nil {
+			return edit(value)
+		}
+
+		for i, element := range elements {
+			elements[i] = edit(element)
+		}
+		value, _ = json.Marshal(elements) // valid JSON always encodes
+		return value
+	}
+}
+
+// keepOnlySubnet reduces an address range of a network to its subnet, if that is valid. The executor reads nothing else
+// from it, and Docker 20.10 reports an IPv6 gateway with a prefix length.
+func keepOnlySubnet(value json.RawMessage) json.RawMessage {
+	var config struct{ Subnet string }
+	if json.Unmarshal(value, &config) != nil {
+		return value
+	}
+
+	subnet, _ := netip.ParsePrefix(config.Subnet)               // the zero value means no subnet
+	value, _ = json.Marshal(network.IPAMConfig{Subnet: subnet}) // a prefix always encodes
+	return value
+}
+
+// dropContainerPorts removes the invalid ports from the description of a container.
+func dropContainerPorts(value json.RawMessage) json.RawMessage {
+	value = member("Config", member("ExposedPorts", dropInvalidPorts))(value)
+	return member("NetworkSettings", member("Ports", dropInvalidPorts))(value)
+}
+
+// dropInvalidPorts removes keys such as "8000-8010/tcp", which a container can inherit from its image.
+func dropInvalidPorts(value json.RawMessage) json.RawMessage {
+	var ports map[string]json.RawMessage
+	if json.Unmarshal(value, &ports) != nil {
+		return value
+	}
+
+	maps.DeleteFunc(ports, func(port string, _ json.RawMessage) bool {
 		_, err := network.ParsePort(port)
 		return err != nil
-	}
-
-	maps.DeleteFunc(objectAt(description, "Config", "ExposedPorts"), isInvalid)
-	maps.DeleteFunc(objectAt(description, "NetworkSettings", "Ports"), isInvalid)
-}
-
-// objectAt returns the object at a path of keys in a decoded JSON value, or nil if there is none.
-func objectAt(value any, keys ...string) map[string]any {
-	object, _ := value.(map[string]any)
-	for _, key := range keys {
-		object, _ = object[key].(map[string]any)
-	}
-	return object
+	})
+	value, _ = json.Marshal(ports) // valid JSON always encodes
+	return value
 }

@@ -9,12 +9,15 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/jobsocket"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/workflow/steps"
 )
 
 const (
@@ -71,7 +74,9 @@ func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, 
 	}
 	// Remove the socket before any step runs, so that no step can connect to it.
 	defer closeFn()
-	_, _ = json.Marshal(Task{}) // package json then has the fields of the spec's types before the job waits for them
+
+	prepareProcess()
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
@@ -89,6 +94,16 @@ func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, 
 			return task, err
 		}
 	}
+}
+
+// prepareProcess does work that would otherwise delay the job's first step.
+func prepareProcess() {
+	// Package json examines a struct type when it first meets a value of that type.
+	_, _ = json.Marshal(Task{Steps: []Step{{}}, Workflow: &steps.Job{}})
+	_, _ = json.Marshal(Record{Result: &fsm.StepResult{}, Outcome: &fsm.Outcome{}})
+
+	// The initialization of the binary's packages nearly fills the heap up to its first collection.
+	runtime.GC()
 }
 
 // handleBegin serves one connection. It returns a nil task if the request is incomplete: a narwhal that died while

@@ -65,10 +65,15 @@ func (h *execHost) attributeOOM(cmd *trackedCommand, res exitResult) exitResult 
 	tracker.mu.Lock()
 	defer tracker.mu.Unlock()
 	delete(tracker.running, cmd)
-	peak, kills := h.memory()
-	if res.cause != fsm.CauseFailure || kills <= cmd.kills {
+	if res.cause != fsm.CauseFailure {
 		return res
 	}
+
+	peak, kills := h.memory()
+	if kills <= cmd.kills {
+		return res
+	}
+
 	switch {
 	case !cmd.shared, res.exitCode == 128+int(syscall.SIGKILL), res.usage.peak > h.task.MemoryBytes/2 && h.task.MemoryBytes > 0:
 		// The command is the victim if it ran alone, if it died of SIGKILL, or if its largest process used more than

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // slack is how far the peak can be below the limit after an OOM kill: the refused allocation is not counted.
@@ -29,14 +30,15 @@ func Read(dir string) Counters {
 		return strings.TrimSpace(string(data))
 	}
 
-	var c Counters
-	events, peak := read("memory.events"), read("memory.peak")
-	c.v2 = events != ""
+	events := read("memory.events")
+	peakFile := "memory.peak"
+	c := Counters{v2: events != ""}
 	if !c.v2 {
-		events, peak = read("memory.oom_control"), read("memory.max_usage_in_bytes")
+		events = read("memory.oom_control")
+		peakFile = "memory.max_usage_in_bytes"
 	}
 
-	c.Peak, _ = strconv.ParseInt(peak, 10, 64)
+	c.Peak, _ = strconv.ParseInt(read(peakFile), 10, 64)
 	for line := range strings.SplitSeq(events, "\n") {
 		switch key, value, _ := strings.Cut(line, " "); key {
 		case "oom_kill":
@@ -49,12 +51,15 @@ func Read(dir string) Counters {
 }
 
 // Container returns the counters of the container that this process runs in.
-func Container() Counters {
-	if c := Read("/sys/fs/cgroup"); c.v2 {
-		return c
+func Container() Counters { return Read(containerDir()) }
+
+// containerDir is found once, because each step reads the counters.
+var containerDir = sync.OnceValue(func() string {
+	if _, err := os.Stat("/sys/fs/cgroup/memory.events"); err == nil {
+		return "/sys/fs/cgroup"
 	}
-	return Read("/sys/fs/cgroup/memory")
-}
+	return "/sys/fs/cgroup/memory"
+})
 
 // Reached reports whether the peak has reached a limit.
 func (c Counters) Reached(limit int64) bool { return c.Peak >= limit-slack }

@@ -269,7 +269,7 @@ var mayImport = map[string]string{
 		internal/workflow/runnertools
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache
-		internal/job/engine internal/job/engine/enginesocket executor/internal/emptyimage internal/lib/enginestream`,
+		internal/job/engine internal/job/engine/enginesocket executor/internal/emptyimage internal/lib/engineclient`,
 	"supervise": `internal/job/views
 		archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
@@ -288,7 +288,7 @@ var mayImport = map[string]string{
 	"executor/internal/netns":      "executor/internal/emptyimage executor/internal/label",
 	"executor/internal/emptyimage": "",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile
-		internal/lib/enginestream internal/lib/errmark pipeline`,
+		internal/lib/engineclient internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `executor/internal/netns fsm internal/lib/atomicfile internal/lib/backoff pipeline
 		supervise`,
 	"runner/internal/failure": "fsm internal/lib/diskusage",
@@ -305,7 +305,7 @@ var mayImport = map[string]string{
 		internal/workflow/results/channel`,
 	"internal/job/pullcache":  "internal/job/registry internal/lib/diskusage internal/lib/tlstrust",
 	"internal/job/registry":   "internal/lib/tlstrust",
-	"internal/imageshare":     "fsm internal/lib/backoff internal/lib/enginestream",
+	"internal/imageshare":     "fsm internal/lib/backoff internal/lib/engineclient",
 	"internal/job/checkpoint": "",
 	"internal/job/coverage":   "fsm internal/job/reportformat internal/lib/textfile internal/lib/xmlfile",
 	"internal/job/statustext": "fsm",
@@ -395,10 +395,10 @@ var mayImport = map[string]string{
 	"internal/lib/display":                       "",
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor internal/job/registry",
 	"internal/job/failedstart":                   "",
-	"internal/job/dockerproxy":                   "",
+	"internal/job/dockerproxy":                   "internal/lib/engineclient",
 	"checkout/internal/gitproto":                 "",
 	"internal/lib/cgroupmem":                     "",
-	"internal/lib/enginestream":                  "",
+	"internal/lib/engineclient":                  "internal/lib/tlstrust",
 	"internal/lib/diskusage":                     `internal/lib/backoff`,
 	"internal/lib/bootstraptoken":                "",
 	"internal/lib/gitversion":                    "",

@@ -17,13 +17,14 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // Check examines the builder on the engine at host, which is empty for the default socket. It pulls nothing. If the
 // image is present, it runs `buildah --version` in a container without mounts or a network, and removes that. The
 // container belongs to the given node, whose Sweep removes it after a crash.
 func (c BuilderConfig) Check(ctx context.Context, host, cluster string, node fsm.NodeID) (imagebuild.Setup, error) {
-	api, err := connect(host, nil, defaultResponseTimeout)
+	api, err := engineclient.Connect(host, nil, defaultResponseTimeout)
 	if err != nil {
 		return imagebuild.Setup{}, err
 	}
@@ -64,7 +65,7 @@ func withProbeGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // buildahVersion returns the output of `buildah --version` in an image.
-func buildahVersion(ctx context.Context, api *engineConn, image string, scope label.Scope) (string, error) {
+func buildahVersion(ctx context.Context, api *engineclient.Conn, image string, scope label.Scope) (string, error) {
 	config := &container.Config{
 		Image: image, Entrypoint: []string{"buildah", "--version"}, User: "0:0", NetworkDisabled: true,
 		Labels: scope.Labels(label.RoleProbe),

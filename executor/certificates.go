@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -113,7 +114,7 @@ func (d *Docker) omitFilesInVolumes(ctx context.Context, id string, access *pipe
 
 // containerLinks resolves the symbolic links in the paths of a container.
 type containerLinks struct {
-	api      *engineConn
+	api      *engineclient.Conn
 	id       string
 	resolved map[string]string
 	err      error // the first failure

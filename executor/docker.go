@@ -25,6 +25,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/internal/job/views"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -95,8 +96,8 @@ type Docker struct {
 	cfg    DockerConfig
 	log    *slog.Logger
 	scope  label.Scope
-	api    *engineConn
-	puller *engineConn        // has no response timeout: a pull's headers arrive only after the registry responds
+	api    *engineclient.Conn
+	puller *engineclient.Conn // has no response timeout: a pull's headers arrive only after the registry responds
 	sharer *imageshare.Sharer // nil if cfg.Peers is nil
 	engine func(context.Context) (Engine, error)
 
@@ -164,11 +165,11 @@ func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 }
 
 func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*Docker, error) {
-	api, err := connect(cfg.Host, cfg.Tracer, cfg.Answer)
+	api, err := engineclient.Connect(cfg.Host, cfg.Tracer, cfg.Answer)
 	if err != nil {
 		return nil, err
 	}
-	puller, err := connect(cfg.Host, cfg.Tracer, 0)
+	puller, err := engineclient.Connect(cfg.Host, cfg.Tracer, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,12 @@ import (
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 	"github.com/moby/moby/client/pkg/versions"
+
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
+
+// defaultResponseTimeout is more than a working engine needs, even with a very busy disk.
+const defaultResponseTimeout = 5 * time.Minute
 
 // Engine describes the host's Docker engine.
 type Engine struct {
@@ -56,7 +61,7 @@ func (e *Engine) hasKernelBefore(major, minor int) bool {
 // Detect returns the engine at host, or an error that explains why it cannot be used. An empty host means the
 // default socket.
 func Detect(ctx context.Context, host string) (Engine, error) {
-	api, err := connect(host, nil, defaultResponseTimeout)
+	api, err := engineclient.Connect(host, nil, defaultResponseTimeout)
 	if err != nil {
 		return Engine{}, err
 	}
@@ -64,7 +69,7 @@ func Detect(ctx context.Context, host string) (Engine, error) {
 	return queryEngine(ctx, api)
 }
 
-func queryEngine(ctx context.Context, api *engineConn) (Engine, error) {
+func queryEngine(ctx context.Context, api *engineclient.Conn) (Engine, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	result, err := api.Info(ctx, client.InfoOptions{})

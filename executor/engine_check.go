@@ -12,6 +12,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
+
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // EngineWarnings is a bit set of the limits and isolation features that an engine or the process executor does not
@@ -63,7 +65,7 @@ func (w EngineWarnings) Texts() (texts []string) {
 // CheckEngine examines the engine at host (empty for the default socket). It returns an error if the engine cannot
 // mount binary or dataDir, in which case no job can run. It needs no image and starts no container.
 func CheckEngine(ctx context.Context, host, binary, dataDir string) (EngineWarnings, error) {
-	api, err := connect(host, nil, defaultResponseTimeout)
+	api, err := engineclient.Connect(host, nil, defaultResponseTimeout)
 	if err != nil {
 		return 0, err
 	}
@@ -93,7 +95,7 @@ func limitWarnings(info system.Info) (w EngineWarnings) {
 	return w
 }
 
-func isolationWarnings(ctx context.Context, api *engineConn) EngineWarnings {
+func isolationWarnings(ctx context.Context, api *engineclient.Conn) EngineWarnings {
 	if podman, _ := isPodman(ctx, api); podman {
 		return NoIsolationPodman
 	}
@@ -105,7 +107,7 @@ func isolationWarnings(ctx context.Context, api *engineConn) EngineWarnings {
 
 // checkMounts asks the engine to create a container with bind mounts, from an image that does not exist. Docker
 // validates the mounts before the image, so the error shows whether the engine can access the mount sources.
-func checkMounts(ctx context.Context, api *engineConn, binary, dataDir string) error {
+func checkMounts(ctx context.Context, api *engineclient.Conn, binary, dataDir string) error {
 	// Mount a new temporary file. An engine on another machine may have a directory with the same path as dataDir,
 	// but cannot have this file.
 	source := dataDir

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -55,7 +56,7 @@ func (root hostTree) node(t *testing.T, entries ...string) *Docker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Docker{api: &engineConn{Client: api}, cfg: DockerConfig{Allow: &allow, Binary: string(root) + "/opt/bin/narwhal"}}
+	return &Docker{api: &engineclient.Conn{Client: api}, cfg: DockerConfig{Allow: &allow, Binary: string(root) + "/opt/bin/narwhal"}}
 }
 
 // resolve returns the sources of the job's volumes, or the cause with which d refuses them.

@@ -14,13 +14,14 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 // This file handles the differences of Podman's Docker-compatible API. `make test-podman` tests it.
 
 // isPodman reads a header of the ping response, which the client omits. Podman takes seconds to report its version.
-func isPodman(ctx context.Context, api *engineConn) (bool, error) {
+func isPodman(ctx context.Context, api *engineclient.Conn) (bool, error) {
 	host, isTCP := strings.CutPrefix(api.DaemonHost(), "tcp://")
 	if !isTCP {
 		host = client.DummyHost
@@ -29,7 +30,7 @@ func isPodman(ctx context.Context, api *engineConn) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	resp, err := api.transport.RoundTrip(req)
+	resp, err := api.Transport.RoundTrip(req)
 	if err != nil {
 		return false, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/emptyimage"
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/engine"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // The first version of Linux with ID-mapped mounts.
@@ -40,7 +41,7 @@ func (e *Engine) checkPrivateEngine() error {
 // sidecar in an empty image creates an engine's namespaces, mounts and routes, and exits. Dir must be on the file system
 // of the workspaces.
 func (c DockerConfig) CheckPrivateEngine(ctx context.Context) error {
-	api, err := connect(c.Host, nil, defaultResponseTimeout)
+	api, err := engineclient.Connect(c.Host, nil, defaultResponseTimeout)
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func (c DockerConfig) CheckPrivateEngine(ctx context.Context) error {
 	return err
 }
 
-func (c DockerConfig) probeEngine(ctx context.Context, api *engineConn) error {
+func (c DockerConfig) probeEngine(ctx context.Context, api *engineclient.Conn) error {
 	libraries, err := libraryMounts(c.Binary)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/codepr/narwhal/executor/internal/imagestore"
-	"github.com/codepr/narwhal/internal/lib/enginestream"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 //go:embed engine.Dockerfile
@@ -162,7 +162,7 @@ func (d *Docker) buildEngineImage(ctx context.Context, base string) error {
 func readBuildResult(body io.Reader) error {
 	var last string
 	uncolor := strings.NewReplacer("\x1b[91m", "", "\x1b[0m", "")
-	err := enginestream.Read(body, func(m enginestream.Message) {
+	err := engineclient.ReadMessages(body, func(m engineclient.Message) {
 		for line := range strings.Lines(uncolor.Replace(m.Output)) {
 			line = strings.TrimSpace(line)
 			if line != "" && !strings.Contains(strings.ToLower(line), "intermediate container") {
@@ -171,7 +171,7 @@ func readBuildResult(body io.Reader) error {
 		}
 	})
 
-	if _, failed := errors.AsType[enginestream.Error](err); failed && last != "" {
+	if _, failed := errors.AsType[engineclient.Error](err); failed && last != "" {
 		err = errors.New(last)
 	}
 	if err != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -229,7 +230,7 @@ func confineSidecar(job *container.HostConfig) (*container.HostConfig, error) {
 }
 
 // runSidecar starts the container, sends its configuration, and returns the result of the engine's start.
-func runSidecar(ctx context.Context, api *engineConn, id string, config *engine.Config) error {
+func runSidecar(ctx context.Context, api *engineclient.Conn, id string, config *engine.Config) error {
 	stream, err := api.ContainerAttach(ctx, id, client.ContainerAttachOptions{
 		Stream: true, Stdin: true, Stdout: true, Stderr: true,
 	})

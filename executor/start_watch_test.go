@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // busyEngine serves the events of an engine that starts containers until a given time.
@@ -34,7 +35,7 @@ func withEngineBusyFor(t *testing.T, d time.Duration) *Docker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Docker{api: &engineConn{Client: api}, log: slog.New(slog.DiscardHandler)}
+	return &Docker{api: &engineclient.Conn{Client: api}, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestBusyEngineGetsMoreTime(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
-	"github.com/codepr/narwhal/internal/lib/enginestream"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // maxInspected limits the local images that are searched for layers which need no copy. The newest come first.
@@ -191,7 +191,7 @@ func loadArchive(ctx context.Context, engine *client.Client, archive io.Reader) 
 		return err
 	}
 	if string(first) == "{" { // the client does not report the content type
-		return enginestream.Read(body, func(enginestream.Message) {})
+		return engineclient.ReadMessages(body, func(engineclient.Message) {})
 	}
 
 	_, err = io.Copy(io.Discard, body)

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/internal/lib/display"
-	"github.com/codepr/narwhal/internal/lib/enginestream"
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // pullTimeout limits the duration of one pull.
@@ -25,9 +25,9 @@ func (s *Store) pull(
 	}
 	defer func() { _ = stream.Close() }()
 
-	layers := make(map[string]enginestream.Progress)
+	layers := make(map[string]engineclient.Progress)
 	lastReport := time.Now()
-	return enginestream.Read(stream, func(m enginestream.Message) {
+	return engineclient.ReadMessages(stream, func(m engineclient.Message) {
 		if m.Status == "Downloading" && m.Progress.Total > 0 {
 			layers[m.Layer] = m.Progress
 		}
@@ -40,8 +40,8 @@ func (s *Store) pull(
 	})
 }
 
-func progress(layers map[string]enginestream.Progress) string {
-	var sum enginestream.Progress
+func progress(layers map[string]engineclient.Progress) string {
+	var sum engineclient.Progress
 	for _, l := range layers {
 		sum.Current += l.Current
 		sum.Total += l.Total

@@ -16,6 +16,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
+
+	"github.com/codepr/narwhal/internal/lib/engineclient"
 )
 
 // engineAPI is the part of the engine's API that the proxy calls itself.
@@ -28,10 +30,10 @@ type engineAPI interface {
 	running(ctx context.Context, label string) ([]container.Summary, error)
 }
 
-type engineClient struct{ api *client.Client }
+type engineClient struct{ api *engineclient.Conn }
 
 func newEngineClient(socket string) (engineClient, error) {
-	api, err := client.New(client.WithHost("unix://" + socket))
+	api, err := engineclient.Connect("unix://"+socket, nil, 0)
 	return engineClient{api}, err
 }
 

@@ -1,4 +1,4 @@
-package enginestream
+package engineclient
 
 import (
 	"errors"
@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 )
 
-func TestRead(t *testing.T) {
+func TestReadMessages(t *testing.T) {
 	const progress = `{"status":"Downloading","id":"a1","progressDetail":{"current":1,"total":2}}` + "\r\n"
 	want := []Message{{Status: "Downloading", Layer: "a1", Progress: Progress{Current: 1, Total: 2}}}
 	reset := errors.New("connection reset")
@@ -27,7 +27,8 @@ func TestRead(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var got []Message
-			err := Read(io.MultiReader(strings.NewReader(progress), test.rest), func(m Message) { got = append(got, m) })
+			response := io.MultiReader(strings.NewReader(progress), test.rest)
+			err := ReadMessages(response, func(m Message) { got = append(got, m) })
 
 			if !errors.Is(err, test.want) {
 				t.Errorf("error = %v, want %v", err, test.want)

@@ -1,6 +1,7 @@
-// Package enginestream reads the messages with which a Docker engine responds to a pull, a load or a build. The engine
-// sends a successful status first, so only these messages tell whether the operation has failed.
-package enginestream
+package engineclient
+
+// This file reads the messages with which the engine responds to a pull, a load or a build. It sends a successful status
+// first, so only these messages tell whether the operation has failed.
 
 import (
 	"cmp"
@@ -30,9 +31,9 @@ type Error string
 // Error implements error.
 func (e Error) Error() string { return string(e) }
 
-// Read calls onMessage for each message. It returns an Error if the engine reports a failure, and another error if the
-// response is invalid or incomplete.
-func Read(response io.Reader, onMessage func(Message)) error {
+// ReadMessages calls onMessage for each message. It returns an Error if the engine reports a failure, and another error
+// if the response is invalid or incomplete.
+func ReadMessages(response io.Reader, onMessage func(Message)) error {
 	decoder := json.NewDecoder(response)
 	for {
 		// The client's own type lacks "error", which older engines can send alone.

@@ -1,6 +1,8 @@
-package executor
-
-// This file creates the engine's client.
+// Package engineclient connects to a Docker engine, or to Podman.
+//
+// Invariant: an invalid address or port in a response never fails a call. The engine also lists containers and networks
+// that are not narwhal's. Start reading at Connect.
+package engineclient
 
 import (
 	"cmp"
@@ -15,19 +17,16 @@ import (
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
-// defaultResponseTimeout is more than a working engine needs, even with a very busy disk.
-const defaultResponseTimeout = 5 * time.Minute
-
-// engineConn is an engine client and its transport, which the client does not expose.
-type engineConn struct {
+// Conn is an engine client and its transport, which the client does not expose.
+type Conn struct {
 	*client.Client
-	transport *http.Transport
+	Transport *http.Transport
 }
 
-// connect returns an engine client, which traces its calls if tracer is not nil. If the response headers do not
+// Connect returns an engine client, which traces its calls if tracer is not nil. If the response headers do not
 // arrive within responseTimeout, a call fails like a connection error; 0 means no timeout. Streamed bodies, such as
 // events, are not limited.
-func connect(host string, tracer trace.TracerProvider, responseTimeout time.Duration) (*engineConn, error) {
+func Connect(host string, tracer trace.TracerProvider, responseTimeout time.Duration) (*Conn, error) {
 	host = cmp.Or(host, client.DefaultDockerHost)
 	address, err := client.ParseHostURL(host)
 	if err != nil {
@@ -53,11 +52,11 @@ func connect(host string, tracer trace.TracerProvider, responseTimeout time.Dura
 	if err != nil {
 		return nil, fmt.Errorf("connect to Docker engine: %w", err)
 	}
-	return &engineConn{Client: api, transport: transport}, nil
+	return &Conn{Client: api, Transport: transport}, nil
 }
 
 // Close closes the idle connections.
-func (c *engineConn) Close() error {
-	c.transport.CloseIdleConnections()
+func (c *Conn) Close() error {
+	c.Transport.CloseIdleConnections()
 	return nil
 }

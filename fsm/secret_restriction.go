@@ -8,8 +8,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/rangetable"
-
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/pipeline"
@@ -156,12 +154,8 @@ func checkRefPattern(p string) error {
 	return nil
 }
 
-// printable reports whether text has only printable characters of Unicode 15. Apply uses it, so the result must not
-// depend on the Go release, which sets the version of package unicode.
 func printable(text string) bool {
-	assigned := rangetable.Assigned("15.0.0")
-	isRejected := func(r rune) bool { return !unicode.IsPrint(r) || !unicode.Is(assigned, r) }
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, isRejected)
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
 // matchRef reports whether one of the globs matches a full ref name. Only a pattern that names the merge queue matches

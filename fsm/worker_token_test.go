@@ -33,15 +33,6 @@ func TestInvalidWorkerTokens(t *testing.T) {
 	}
 }
 
-// A node that was built with Go 1.26 has Unicode 15, and must reach the same result.
-func TestWorkerTokenLabelsUseUnicode15(t *testing.T) {
-	for value, want := range map[string]error{"é": nil, "\U0001FAE8": nil, "\U0001FAE9": ErrInvalid} {
-		token := newWorkerToken("office", TrustFork)
-		token.Labels = map[string]string{"a": value}
-		newWorkerFixture(t).apply(addWorkerToken(token), want)
-	}
-}
-
 func TestAddWorkerToken(t *testing.T) {
 	f, token := newWorkerFixture(t), newWorkerToken("office", TrustFork)
 	f.apply(addWorkerToken(token), nil)

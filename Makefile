@@ -35,7 +35,7 @@ export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=$(NARWHAL_TAGS))
 VERSION := $(or $(shell git describe --tags --always --dirty 2>/dev/null),dev)
 LINT_VERSION := v2.16.0
 LINT := $(NARWHAL_CACHE)/bin/golangci-lint-$(LINT_VERSION)
-NFPM_VERSION := v2.49.2
+NFPM_VERSION := v2.49.1
 NFPM := $(NARWHAL_CACHE)/bin/nfpm-$(NFPM_VERSION)
 SCRIPTS := $(wildcard scripts/*.sh scripts/package/*.sh) .ci/run
 TIERS := go run ./internal/testing/tiers

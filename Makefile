@@ -119,7 +119,7 @@ test-builder:
 unit: test-images test-builder
 	$(TIERS) all unit norace compat
 
-# CONTRIBUTING.md describes the directory. The cases are not part of this repository.
+# internal/workflow/conformance_test.go describes the directory. The cases are not part of this repository.
 conformance:
 	@[ -d '$(DATA)' ] || { echo "usage: make conformance DATA=DIR, where DIR has expressions/ and workflow-parser/" >&2; exit 2; }
 	WORKFLOW_DATA="$$(cd '$(DATA)' && pwd)" go test -count=1 -v -tags=$(NARWHAL_TAGS),conformance -run '^TestConformance$$' \

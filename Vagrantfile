@@ -1,10 +1,22 @@
 # Four machines on a private network: a RabbitMQ broker and three narwhal nodes. Each is provisioned by
-# scripts/provision.sh, as real hosts are. CONTRIBUTING.md describes the providers and the NARWHAL_ variables.
+# scripts/provision.sh, as real hosts are.
 #
 #   vagrant up      prints the cluster's URL; needs Go and rsync on the host, which builds the binary
 #   vagrant ssh node1 -c 'sudo narwhal status'
 #
 #   scripts/images.sh vagrant && vagrant up --provider docker      containers instead of virtual machines
+#
+# With VirtualBox and libvirt, each node has 2 GB and the broker 1 GB, and jobs run in Docker. With the Docker provider, the
+# machines are containers that boot systemd, with CAP_SYS_ADMIN, and jobs run as processes. Its host needs Go, and Debian
+# to build the image. `make test-full` runs that provider. No test runs the other two.
+#
+# Use the same variables for each vagrant command. Their defaults are below.
+#
+#   NARWHAL_BOX            the box, which must be Debian or Ubuntu
+#   NARWHAL_BOX_URL        the URL or path of the box's file or metadata, instead of HashiCorp's registry
+#   NARWHAL_VAGRANT_IMAGE  the Docker provider's image
+#   NARWHAL_VAGRANT_NET    the private /24 network
+#   NARWHAL_BINARY         a static Linux binary to install; the host then needs no Go
 require "fileutils"
 require "net/ssh"
 require "securerandom"

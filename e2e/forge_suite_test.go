@@ -82,7 +82,7 @@ func TestForgeScenarios(t *testing.T) {
 func driveRealForge(t *testing.T) forgetest.Driver {
 	address, token := os.Getenv("FORGE_URL"), os.Getenv("FORGE_TOKEN")
 	if address == "" || token == "" {
-		t.Fatal("set FORGE_URL and FORGE_TOKEN; see CONTRIBUTING.md")
+		t.Fatal("set FORGE_URL and FORGE_TOKEN; see e2e/README.md")
 	}
 	for _, variable := range os.Environ() {
 		if name, value, _ := strings.Cut(variable, "="); strings.Contains(value, token) { // also make's MAKEFLAGS

@@ -70,6 +70,10 @@ func (c parserCase) excuse() string {
 }
 
 // TestConformance reads GitHub's parser cases from the directory that `make conformance` names.
+//
+// DATA has two copies from actions/languageservices, commit 4043eda: expressions/ of expressions/testdata, and
+// workflow-parser/ of workflow-parser/testdata/reader. Package expr gives the expected value or kind of error for all 1,020
+// expression cases. All 108 valid workflows are read, and 78 of the 87 invalid ones are rejected; excuse explains the rest.
 func TestConformance(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(os.Getenv("WORKFLOW_DATA"), "workflow-parser", "*.yml"))
 	if err != nil || len(files) == 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/release"
 )
 
-// script is a file in testdata/scripts. CONTRIBUTING.md describes the format.
+// script is a file in testdata/scripts. README.md describes the format.
 type script struct {
 	steps []scriptStep
 	files map[string]string

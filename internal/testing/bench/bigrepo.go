@@ -24,6 +24,8 @@ import (
 // "narwhal push" then changes one line. first_push_kib counts the first upload, with headers, to a cluster that has a
 // mirror. push_kib is the most that a later one sent, and push_ratio compares its time to a webhook build on the same node.
 // Last, cold_full is repeated with a connected forge, whose API the plan reads instead of fetching.
+//
+// The repository is empty when it is added, so no mirror is started before a cold build.
 func bigRepo(ctx context.Context, b *bench, f *forge) error {
 	r, err := newLargeRepo(ctx, b, f)
 	if err != nil {

@@ -30,6 +30,8 @@ type goBuild struct {
 // buildCache compares jobs that build narwhal with the build cache and with a GOCACHE that stays on the host: first
 // with both empty, and then ROUNDS times after a change of one line, each time on a node that has just joined. Last,
 // it repeats those rounds on one node with the Docker executor.
+//
+// The times are those of the jobs after their checkout. A new node fetches and unpacks the packages within that time.
 func buildCache(ctx context.Context, b *bench) error {
 	g, err := newGoBuild(ctx, b)
 	if err != nil {

@@ -48,6 +48,9 @@ func writeSourceTree(dir string, n, size int) error {
 
 // checkouts compares a checkout of 1,700 files from a warm mirror with three ways to do the same with git, in
 // alternating runs. It then does the same for a step that uses actions/checkout.
+//
+// The three ways are git archive, git worktree and git clone --shared. The step also packs its own objects, so its baseline
+// is git fetch --depth=1 from the mirror and git checkout.
 func checkouts(ctx context.Context, b *bench) error {
 	const files = 1700
 	n := envInt("N", 15)

@@ -76,6 +76,8 @@ func steps(ctx context.Context, b *bench) error {
 //
 // It then measures jobs with services, and bursts, on the cluster with the default settings. Last, it measures jobs
 // that cannot reuse each other's network namespaces.
+//
+// A job is timed until its result. narwhal removes its containers after that, but before the next run.
 func containers(ctx context.Context, warm *bench) (err error) {
 	n := envInt("N", 40)
 	docker, err := client.New(client.FromEnv)

@@ -20,6 +20,9 @@ import (
 // With many repositories, each gets its next commit when the previous one has its status, and the baseline has as many
 // clients. A node with a clone makes three requests for a new commit and starts one process, which checks the pack. The
 // baseline makes two requests, because it updates no branches and tags, but its git fetch starts five processes.
+//
+// Last, the forge is connected, and three repositories that differ only in "clone" take turns. The forge is on loopback,
+// has no rate limit, and starts git for each request that reads a repository.
 func fresh(ctx context.Context, b *bench, f *forge) error {
 	if err := freshLatency(ctx, b, f); err != nil {
 		return err

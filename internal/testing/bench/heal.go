@@ -33,6 +33,9 @@ type healResult struct {
 // heal applies each fault once while commits are pushed. A host stays broken until these builds have ended, and an
 // outage ends with the pushes. A build's time runs from its push, the fault or the outage's end, whichever is last,
 // until the forge has its status. FAULTS selects faults by name.
+//
+// The faults affect three nodes, a worker, a pool or one of their servers. A commit with five jobs is pushed every 2 s.
+// It requires root.
 func heal(ctx context.Context, b *bench) (err error) {
 	site := &healSite{bench: b}
 	defer func() { err = errors.Join(err, site.close()) }()

@@ -25,6 +25,8 @@ import (
 // historyScale measures three nodes with BUILDS finished builds in 200 repositories: their memory, the latency of lists
 // and pages over REQUESTS requests each, the time to restart, and the throughput relative to an empty cluster in
 // ROUNDS rounds of N builds.
+//
+// The requests have random arguments, and bypass the response cache.
 func historyScale(ctx context.Context, b *bench) error {
 	// The generated repositories have no remotes, so catch-up would only start git processes that fail.
 	builds, args := envInt("BUILDS", 1_000_000), []string{"--rate-limit", "0", "--catch-up=false"}

@@ -23,7 +23,8 @@ const clockTicks = 100
 // anon_mb is the part of the resident memory that belongs to the node alone. The rest is pages of files, mostly of the
 // binary, which all narwhal processes on a host share and the kernel can evict.
 //
-// An idle leader sends about 40 small messages a second, mostly Raft heartbeats.
+// An idle leader sends about 40 small messages a second, mostly Raft heartbeats. --heartbeat 1s halves its CPU use,
+// and doubles the time to replace a leader that hangs.
 func idle(ctx context.Context, b *bench) error {
 	const settle = 15 * time.Second // let the voters settle and the caches fill
 	usage, err := b.idleUsage(ctx, settle, time.Duration(envInt("SECONDS", 30))*time.Second)

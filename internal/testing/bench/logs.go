@@ -59,6 +59,8 @@ func (b *bench) waitRunning(ctx context.Context, build fsm.BuildID) error {
 
 // logs measures the latency of following a log from another node, the memory that 1 GB of output costs a node, and
 // the time that 100 MB of output costs a job.
+//
+// The baseline copies the 100 MB to a file in the workspace, which is on the log's file system.
 func logs(ctx context.Context, b *bench) error {
 	if err := b.followLatency(ctx); err != nil {
 		return err

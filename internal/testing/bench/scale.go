@@ -30,6 +30,10 @@ const (
 
 // scale queues JOBS jobs on three voters that only plan, and connects WORKERS simulated workers with room for one job
 // each. Once the first jobs end, it measures for SECONDS. It then kills the leader.
+//
+// The workers share one process, and use the real tunnels and stream. Each holds a job for 30 to 90 s, and then sends a
+// 3 kB log and the result; there is no checkout. That fixes the rate at about 17 jobs a second, so jobs_per_s is not a
+// capacity. The memory is the leader's peak since its start.
 func scale(ctx context.Context, b *bench) error {
 	workers, jobs := envInt("WORKERS", 1000), envInt("JOBS", 10_000)
 	window := time.Duration(envInt("SECONDS", 90)) * time.Second

@@ -42,6 +42,15 @@ type typicalBench struct {
 
 // typical measures the work that most workflows have in common. PARTS selects the parts. Each has N rounds, which
 // alternate with its baseline. The scheduler chooses the nodes.
+//
+// A part reports its first warm round as PART_first_ms, and then the medians of its N rounds. A round starts when the three
+// Docker nodes are idle, and checks that its work was done. The first run generates its inputs in $NARWHAL_CACHE, which
+// takes some minutes. A server on Docker's bridge supplies Go and the modules, so no job uses the internet.
+//
+// The benchmark has small actions of its own, with the requests and commands of the real ones. ACTIONS names a directory
+// with real ones: cache, setup-go, upload-artifact and download-artifact, and for their matchers setup-node and
+// setup-python. Any of them may be missing. With CLIENT=1, the part artifact names a version that narwhal does not perform
+// itself.
 func typical(ctx context.Context, b *bench, f *forge) error {
 	parts := strings.Split(cmp.Or(os.Getenv("PARTS"), allTypicalParts), ",")
 	for _, name := range parts {

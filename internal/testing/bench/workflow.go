@@ -21,6 +21,9 @@ const workflowHeader = "on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n  
 
 // workflows compares a workflow with the same job in narwhal.yml, and a JavaScript action with node alone. The workflows
 // have a cluster of their own, so that each cluster keeps one warm container.
+//
+// For the action, each of ROUNDS jobs runs ACTIONS empty actions, and a shell loop that starts node as often. That
+// baseline includes the shell's fork.
 func workflows(ctx context.Context, native *bench) (err error) {
 	b := &bench{dir: native.dir}
 	if b.repo, err = testcluster.NewRepository(filepath.Join(b.dir, "workflows"), "bench/workflows"); err != nil {

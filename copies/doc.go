@@ -8,7 +8,8 @@
 //
 // Invariants: a replica is a prefix of its log, except for holes after a power loss. It is checked for those when it
 // is synced and when it is sealed. The original file is deleted only after the state lists the holders of the sealed
-// log. If a log's node dies, the node with the replica seals it.
+// log. If a log's node dies, the node with the replica seals it. If the node then returns with a longer log, that one
+// replaces it.
 //
 // Start reading at Replicator.Run. ReplicaStore is the receiving side.
 package copies

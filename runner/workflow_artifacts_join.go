@@ -19,6 +19,9 @@ import (
 )
 
 // uploadJoiner validates and counts the archives that a job with uploads has left, while it copies them into one.
+//
+// The uploads then share one reference and one copy in storage. Each is a part with its own zstd frames, so a download
+// unpacks only that part. The whole must stay one valid tar.zst, because workers of 211aa235 read it as such.
 type uploadJoiner struct {
 	task      executor.Task
 	remaining int64 // bytes of archives that the limit still allows

@@ -5,6 +5,11 @@
 //     socket, the ports, DNS and pulls.
 //   - Daemon is the first process of a user namespace, with mount, network and PID namespaces of its own. It runs dockerd.
 //
+// The job keeps its own network namespace, so the engine can start late, and its failure does not cost the job its
+// network. A veth pair and NAT connect the two; unlike with slirp4netns, no process copies the packets. The engine's
+// processes join the cgroup of the job's container, so one limit covers both. Pulls pass a proxy, because a mirror
+// setting would cover only Docker Hub.
+//
 // Invariant: the job controls nothing that runs outside that user namespace, in which no user is the host's root or
 // another job's user. All mounts exist only in the sidecar, so the host has nothing to clean up.
 //

@@ -1,6 +1,9 @@
 package views
 
 // This file replaces the root of a job's container with an overlay, in the mounter.
+//
+// One overlay covers the whole root, because rename and hard links do not work between two mounts, such as /tmp and
+// /root. It is mounted before the first step, because a running process would keep using the files below it.
 
 import (
 	"errors"

@@ -1,6 +1,8 @@
 package packstore
 
 // This file provides the large entries of Go as files, because the go command cannot read them in another way.
+// The other tools download their entries over HTTP, so a file would not save them the copy. A job that writes a pack
+// creates no tree of it, because the next job may run on another node.
 
 import (
 	"bufio"

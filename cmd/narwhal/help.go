@@ -25,6 +25,16 @@ var commandGroups = []struct {
 	{"Other commands", []string{"completion", "help", "version"}},
 }
 
+// whichCommand separates the commands that are easy to confuse. docs/cli.md shows it as a table, with a new column at
+// each run of spaces.
+const whichCommand = `  To                                                   Use
+  build your working tree here, without a cluster      narwhal run
+  build your working tree on the cluster               narwhal push
+  build a branch or tag of the remote on the cluster   narwhal start
+  create or join a cluster, serve its API, run jobs    narwhal node
+  only run jobs, without the cluster's keys            narwhal worker
+  only pass webhooks on to RabbitMQ                    narwhal agent`
+
 // completionExamples shows how to install the completion script of each shell.
 var completionExamples = map[string]string{
 	"bash":       "# Add to ~/.bashrc (requires the bash-completion package)\nsource <(narwhal completion bash)",

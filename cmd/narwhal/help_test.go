@@ -69,6 +69,19 @@ func TestHelpShowsEveryFlag(t *testing.T) {
 	}
 }
 
+func TestNodeHelpStartsWithCommonFlags(t *testing.T) {
+	_, flags, _ := strings.Cut(helpOf(t, "node"), "\nCommon flags:\n")
+	common, _, _ := strings.Cut(flags, "\n\n")
+
+	var got []string
+	for _, m := range regexp.MustCompile(`(?m)^ +--([\w-]+)`).FindAllStringSubmatch(common, -1) {
+		got = append(got, m[1])
+	}
+	if len(got) != 10 || !slices.Contains(got, "join") {
+		t.Errorf("the common flags are %q, want ten that include join", got)
+	}
+}
+
 func TestCommandDescriptions(t *testing.T) {
 	summary := regexp.MustCompile(`^[A-Z].{5,63}[^.]$`)
 	for _, cmd := range visibleCommands(newRoot()) {

@@ -63,10 +63,12 @@ func newRoot(args ...string) *cobra.Command {
 every node accepts webhooks, serves the API and the web UI, runs jobs, and can
 be elected leader.
 
-A repository defines its pipeline in narwhal.yml. Commands refer to a build by
-its number, such as 42, and to a job by its build and position, such as 42.1.`,
-		Example: `# Create a pipeline and run it on this machine
-narwhal init
+It runs a repository's GitHub Actions workflows, or its narwhal.yml. Commands
+refer to a build by its number, such as 42, and to a job by its build and
+position, such as 42.1.
+
+` + whichCommand,
+		Example: `# Run a project's workflows or narwhal.yml on this machine
 narwhal run
 
 # Start a cluster; the node prints the command that adds the next one

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/internal/node"
 )
 
@@ -55,6 +56,7 @@ narwhal node --webhook-secret-file webhook-secret --cpu 4 --memory 8Gi`,
 		},
 	}
 	cfg.register(cmd.Flags())
+	help.SetCommonFlags(cmd, "data-dir", "name", "listen", "url", "tls", "join", "token-file", "cpu", "memory", "label")
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func TestCLIReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := string(intro) + newReference(t).String()
+	want := strings.Replace(string(intro), "WHICH_COMMAND\n", markdownTable(whichCommand), 1) + newReference(t).String()
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -212,6 +212,21 @@ var literal = regexp.MustCompile(`"[^"]+"|'\{\{.*\}\}'|--[a-z][a-z-]*(=\w+)?|\b[
 func markdown(text string) string {
 	text = strings.NewReplacer("\n\n", "\n\n", "\n", " ").Replace(text)
 	return literal.ReplaceAllStringFunc(text, func(s string) string { return code(strings.Trim(s, `"`)) })
+}
+
+// markdownTable converts a table of two columns, of which the second has commands.
+func markdownTable(text string) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		purpose, command, _ := strings.Cut(strings.TrimSpace(line), "  ")
+		command = strings.TrimSpace(command)
+		if b.Len() == 0 {
+			fmt.Fprintf(&b, "| %s | %s |\n|---|---|\n", purpose, command)
+		} else {
+			fmt.Fprintf(&b, "| %s | [%s](#%s) |\n", purpose, code(command), anchor(command))
+		}
+	}
+	return b.String()
 }
 
 func code(text string) string {

@@ -43,7 +43,7 @@ func writeUsage(out io.Writer, cmd *cobra.Command) error {
 			b.WriteString(strings.TrimRight("  "+line, " ") + "\n")
 		}
 	}
-	for _, s := range Sections(cmd.Flags()) {
+	for _, s := range usageSections(cmd) {
 		fmt.Fprintf(&b, "\n%s:\n%s", s.Title, s.Flags.FlagUsagesWrapped(terminalWidth(out)))
 	}
 	if cmd.HasAvailableSubCommands() {

@@ -38,7 +38,7 @@ func manPage(cmd *cobra.Command) string {
 		roff(strings.ToUpper(pageName(cmd))), roff(cmd.Root().Name()+" "+cmd.Root().Version))
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(pageName(cmd)), roff(cmd.Short))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.nf\n%s\n.fi\n", roff(strings.Join(Synopsis(cmd), "\n")))
-	fmt.Fprintf(&b, ".SH DESCRIPTION\n%s\n", strings.ReplaceAll(roff(Description(cmd)), "\n\n", "\n.PP\n"))
+	fmt.Fprintf(&b, ".SH DESCRIPTION\n%s\n", manParagraphs(Description(cmd)))
 	if cmd.HasAvailableSubCommands() {
 		b.WriteString(".SH COMMANDS\n")
 	}
@@ -58,6 +58,17 @@ func manPage(cmd *cobra.Command) string {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(pageName(cmd.Parent())))
 	}
 	return b.String()
+}
+
+// manParagraphs returns the paragraphs of text. An indented one is a table, and keeps its lines.
+func manParagraphs(text string) string {
+	paragraphs := strings.Split(roff(text), "\n\n")
+	for i, p := range paragraphs {
+		if strings.HasPrefix(p, " ") {
+			paragraphs[i] = ".nf\n" + p + "\n.fi"
+		}
+	}
+	return strings.Join(paragraphs, "\n.PP\n")
 }
 
 // manFlag returns a flag's entry. It reuses the text of --help, which includes the default value.

@@ -12,7 +12,9 @@ import (
 func TestWriteManPages(t *testing.T) {
 	run := func(*cobra.Command, []string) {}
 	root := &cobra.Command{Use: "tool", Version: "v1"}
-	sub := &cobra.Command{Use: "copy FILE…", Short: "Copy", Long: "Reads\n.env files.", Example: `echo '\n'`, Run: run}
+	sub := &cobra.Command{
+		Use: "copy FILE…", Short: "Copy", Long: "Reads\n.env files.\n\n  a  b\n  c  d", Example: `echo '\n'`, Run: run,
+	}
 	sub.Flags().StringP("to", "t", "out", "target `directory`")
 	root.AddCommand(sub, &cobra.Command{Use: "internal", Hidden: true, Run: run})
 	dir := t.TempDir()
@@ -28,7 +30,7 @@ func TestWriteManPages(t *testing.T) {
 	}
 	for _, want := range []string{
 		`tool\-copy \- Copy`, `tool copy [flags] FILE\[u2026]`, `\&.env files.`, `echo \(aq\en\(aq`,
-		`\fB\-t, \-\-to directory\fR`, `target directory (default "out")`,
+		`\fB\-t, \-\-to directory\fR`, `target directory (default "out")`, ".nf\n  a  b\n  c  d\n.fi",
 	} {
 		if !strings.Contains(string(page), "\n"+want+"\n") {
 			t.Errorf("the page lacks the line %s:\n%s", want, page)

@@ -2,6 +2,7 @@ package help
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -9,6 +10,9 @@ import (
 
 // sectionKey is the flag annotation that holds the title of the flag's section.
 const sectionKey = "narwhal_help_section"
+
+// commonKey is the command annotation that holds the names of its common flags, separated by spaces.
+const commonKey = "narwhal_help_common"
 
 // DefaultTitle is the title of the flags that were not added with AddSection.
 const DefaultTitle = "Flags"
@@ -50,6 +54,43 @@ func Sections(f *pflag.FlagSet) []Section {
 		}
 	})
 	return slices.DeleteFunc(sections, func(s Section) bool { return !s.Flags.HasFlags() })
+}
+
+// SetCommonFlags makes cmd's --help list the named flags first. The manual keeps them in their sections.
+func SetCommonFlags(cmd *cobra.Command, names ...string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = make(map[string]string)
+	}
+	cmd.Annotations[commonKey] = strings.Join(names, " ")
+}
+
+// usageSections returns the sections of cmd's --help. If cmd has common flags, they join the default section.
+func usageSections(cmd *cobra.Command) []Section {
+	sections := Sections(cmd.Flags())
+	names := strings.Fields(cmd.Annotations[commonKey])
+	if len(names) == 0 {
+		return sections
+	}
+
+	common := newSection("Common flags")
+	for _, name := range names {
+		common.Flags.AddFlag(forHelp(cmd.Flag(name)))
+	}
+
+	shown := []Section{common}
+	for _, s := range sections {
+		rest := common
+		if s.Title != DefaultTitle {
+			rest = newSection(s.Title)
+			shown = append(shown, rest)
+		}
+		s.Flags.VisitAll(func(flag *pflag.Flag) {
+			if !slices.Contains(names, flag.Name) {
+				rest.Flags.AddFlag(flag)
+			}
+		})
+	}
+	return shown
 }
 
 // forHelp returns a flag as help shows it. pflag would add "[=true|false]" to each flag of the type "bool".

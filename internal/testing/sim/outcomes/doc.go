@@ -21,4 +21,42 @@
 //
 // Start reading at check (check.go), checkWorkflows (workflow_check.go), checkTrust (trust_world.go) or checkProperties
 // (property_world.go).
+//
+// # Rules that the manual leaves out
+//
+// Results of builds:
+//   - The result of an ended build also leaves out the dependents of a rejected job that is not blocking.
+//   - If a trigger waits for a build that awaits approval, that build's result decides. With failed, errored or
+//     canceled, the trigger ends with that status. Otherwise it counts like a job at a manual step.
+//   - A build with a job at a manual step keeps its concurrency group. A rejected step fails its job, and a
+//     cancellation makes the result canceled.
+//   - If one required dependency is skipped and another does not pass, the first to end decides whether the job is
+//     skipped or canceled.
+//   - A retry of jobs in an unfinished build runs them again in the same build.
+//   - A canceled workflow does not pass, even if all its jobs that still ran have passed. A build that starts no
+//     workflow and has no narwhal.yml is skipped.
+//
+// Results of branches:
+//   - A badge stays red until a later push has passed or dropped each failed job, or a retry passes that no longer has
+//     it.
+//   - Pass rates count passed, failed and errored builds, without dispatched and scheduled workflows.
+//
+// Path filters:
+//   - A failure in a scheduled or manual build also makes the next push run the job.
+//   - A dependent that is held, or whose failure is allowed, makes a job run only if its own filter matched.
+//   - A new workflow gets the changes for which removed jobs have not passed.
+//   - If a new branch lacks the commit that last ended a failure on the default branch, it is compared with that too.
+//   - The copies of a parallel job share their changes.
+//   - If "if" has skipped a job for a change, its dependencies or its workflow run again once that condition holds.
+//     That push skips the deployments that have no changes, and what requires them, except in the chain of "needs" of a
+//     deployment that "if" had skipped. Environments, triggers, and remote or nested calls count as deployments.
+//   - A retry sees at least the changes that the original build saw.
+//   - Closing a pull request sees each change that has selected one of its jobs.
+//
+// Schedules:
+//   - Each due time creates one build, whose plan job looks up the branch. The file there replaces the branch's
+//     schedules.
+//   - If the branch, the file or the schedule is gone, the build is canceled with the cause "skipped". A missing branch
+//     loses all its schedules.
+//   - If the file is invalid or the remote does not respond, the build is errored and the schedules are unchanged.
 package outcomes

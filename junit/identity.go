@@ -42,6 +42,8 @@ type testState struct {
 	time         time.Duration // of the longest pass
 	failed       bool
 	failingHosts int // hosts on which it has failed, and has not passed afterwards
+
+	lastPassIn suiteElement // see revokePass
 }
 
 // add returns the state of the test of which c is a run.

@@ -107,3 +107,48 @@ func TestColorsAreRemovedBeforeMasking(t *testing.T) {
 		}
 	}
 }
+
+// pytest-rerunfailures writes each failed run but the last as a test without a result.
+func TestRerunsOfPytest(t *testing.T) {
+	pytest := func(content string) string { return in("name", "pytest", content) }
+
+	for name, c := range map[string]struct {
+		report                string
+		passed, failed, flaky int
+	}{
+		"the last run passes": {pytest(passingCase + otherCase + passingCase + passingCase), 2, 0, 1},
+		"all runs fail":       {pytest(passingCase + passingCase + failingCase), 0, 1, 0},
+		"two sessions":        {pytest(passingCase) + pytest(passingCase), 2, 0, 0},
+		"another tool":        {in("name", "go", passingCase+passingCase), 2, 0, 0},
+	} {
+		if r := summarize(c.report); r.Passed != c.passed || r.Failed != c.failed || len(r.Flaky) != c.flaky {
+			t.Errorf("%s: %d passed, %d failed, flaky tests %+v", name, r.Passed, r.Failed, r.Flaky)
+		}
+	}
+}
+
+// These tools allow one name for several tests, and report only the last run of each.
+func TestSameNameIsAnotherTest(t *testing.T) {
+	for _, tool := range []string{"jest tests", "vitest tests", "Mocha Tests", "rspec"} {
+		var r junit.Reports
+		r.Add("a.xml", strings.NewReader(in("name", tool, in("name", "cart", failingCase+passingCase))))
+
+		if sum := r.Report(); sum.Failed != 1 || sum.Passed != 1 || len(sum.Flaky) != 0 {
+			t.Errorf("%s: %+v", tool, sum)
+		}
+	}
+}
+
+func TestMergedReportCountsNothingTwice(t *testing.T) {
+	first, second := in("timestamp", "12:00:01", failingCase+otherCase), in("time", "1.5", otherCase+otherCase)
+
+	for _, reports := range [][]string{{first, second, first + second}, {first + second, second, first}} {
+		if r := summarize(reports...); r.Passed != 3 || len(r.Failures) != 1 {
+			t.Errorf("%q: %d passed, failures %+v", reports, r.Passed, r.Failures)
+		}
+	}
+
+	if r := summarize(first, in("timestamp", "12:00:09", failingCase+otherCase)); r.Passed != 2 || r.Failed != 2 {
+		t.Errorf("with a later run: %d passed, %d failed", r.Passed, r.Failed)
+	}
+}

@@ -50,12 +50,20 @@ type testCase struct {
 
 	scope, host string // see identity.go
 	state       *testState
+
+	// See repeats.go.
+	repetition  repetition
+	suiteNumber int
+	suiteRun    string
 }
 
 // suite describes the enclosing suites. An inner suite's attributes replace those of an outer one.
 type suite struct {
 	name, file, host string
 	scopeFile, path  string // the parts of a scope: the file, and the names of all enclosing suites
+	number           int    // within the report
+	run              string // the timestamp, or else the duration, which differ between two runs of the suite
+	repetition       repetition
 }
 
 // parser parses one report.
@@ -64,6 +72,7 @@ type parser struct {
 	secrets *mask.Set
 	emit    func(testCase) error // called for each test
 	suite   suite
+	suites  int // the number of suites so far
 	depth   int
 }
 
@@ -122,10 +131,13 @@ func (p *parser) readSuite(start xml.StartElement) error {
 		return fmt.Errorf("elements are nested more than %d levels deep", MaxDepth)
 	}
 	defer func() { p.depth-- }()
+	defer func(outer suite) { p.suite = outer }(p.suite)
+
+	p.suite.repetition = cmp.Or(repetitionOf(xmlfile.Attr(start, "name")), p.suite.repetition)
 	if start.Name.Local == "testsuite" {
-		defer func(outer suite) { p.suite = outer }(p.suite)
 		p.enterSuite(start)
 	}
+
 	for {
 		token, err := p.token()
 		if err != nil {
@@ -192,12 +204,17 @@ func (p *parser) skip() error {
 
 func (p *parser) enterSuite(start xml.StartElement) {
 	outer, name := p.suite, p.attr(start, "name")
+	p.suites++
 	p.suite = suite{
 		name:      cmp.Or(name, outer.name),
 		file:      cmp.Or(xmlfile.Attr(start, "file"), outer.file),
 		host:      cmp.Or(shorten(oneLine(p.attr(start, "hostname"))), outer.host),
 		scopeFile: cmp.Or(scopeName(p.attr(start, "file")), outer.scopeFile),
 		path:      joinScope(outer.path, scopeName(name)),
+
+		number:     p.suites,
+		run:        shorten(cmp.Or(xmlfile.Attr(start, "timestamp"), xmlfile.Attr(start, "time"), outer.run)),
+		repetition: outer.repetition,
 	}
 }
 
@@ -213,6 +230,10 @@ func (p *parser) newTest(start xml.StartElement, name string) testCase {
 		outerSuite: p.suite.name,
 		scope:      joinScope(scope...),
 		host:       p.suite.host,
+
+		repetition:  p.suite.repetition,
+		suiteNumber: p.suite.number,
+		suiteRun:    p.suite.run,
 	}
 }
 

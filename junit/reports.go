@@ -34,7 +34,8 @@ type Reports struct {
 	index             testIndex
 	reruns            reruns
 	failures, slowest []testCase
-	previous          testCase // in the current report
+	previous          testCase      // in the current report
+	firstReport       map[runID]int // see isCopy
 
 	sum    fsm.TestReport // without its lists of tests
 	broken int
@@ -97,12 +98,11 @@ func (r *Reports) read(in io.Reader, limit int64) error {
 }
 
 func (r *Reports) addTest(c testCase) error {
-	if r.tests++; r.tests > MaxTests {
+	if r.tests >= MaxTests {
 		return errTooManyTests
 	}
-	if r.RecordDurations {
-		r.durations.add(&c)
-	}
+
+	original := c
 	suite, name := oneLine(c.Suite), oneLine(c.Name)
 	c.Suite, c.Name = display.Truncate(suite, maxName), display.Truncate(name, maxName)
 	c.exactName = c.Suite == suite && c.Name == name && name != ""
@@ -111,6 +111,14 @@ func (r *Reports) addTest(c testCase) error {
 	}
 	c.Text = display.Truncate(c.Text, fsm.MaxFailureText)
 	c.state = r.index.add(&c)
+	if r.isCopy(&c) {
+		return nil
+	}
+
+	r.tests++
+	if r.RecordDurations {
+		r.durations.add(&original)
+	}
 
 	r.sum.Time += c.Time
 	previous := r.previous
@@ -120,6 +128,7 @@ func (r *Reports) addTest(c testCase) error {
 		return nil
 	}
 
+	r.revokePass(&c)
 	switch c.result {
 	case skipped:
 		r.sum.Skipped++

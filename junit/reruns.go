@@ -1,7 +1,9 @@
 package junit
 
 import (
+	"cmp"
 	"hash/maphash"
+	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -50,7 +52,9 @@ func (r *reruns) addPass(c testCase) {
 			r.list(c)
 		}
 	case failedIn == r.report():
-		r.addRerun(c)
+		if c.repetition != repeatsAreTests {
+			r.addRerun(c)
+		}
 	case len(r.laterPasses) < fsm.MaxFailures:
 		r.laterPasses = append(r.laterPasses, c)
 	}
@@ -77,7 +81,11 @@ func (r *reruns) addRerun(c testCase) {
 }
 
 func (r *reruns) list(c testCase) {
-	if len(r.flaky) < fsm.MaxFlaky {
+	i := slices.IndexFunc(r.flaky, func(other testCase) bool { return other.state == c.state && other.host == c.host })
+	switch {
+	case i >= 0 && c.exactName:
+		r.flaky[i].Text = cmp.Or(r.flaky[i].Text, c.Text)
+	case len(r.flaky) < fsm.MaxFlaky:
 		r.flaky = append(r.flaky, c)
 	}
 }

@@ -74,10 +74,22 @@ func (r *run) saveDetectedReports(ctx context.Context) {
 }
 
 func (r *run) packDetected(ctx context.Context, kind, file string, reports []reportfinder.Report) {
+	reports, omitted := reportfinder.WithinLimits(reports)
+	if len(omitted) > 0 {
+		r.log.Printf("omitted %s above the limit of %s or %d files for all: %s", display.Count(len(omitted), kind),
+			display.Bytes(reportfinder.Limits.Bytes), reportfinder.Limits.Entries, reportNames(omitted))
+	}
 	if len(reports) == 0 {
 		return
 	}
 
+	r.log.Printf("found %s: %s", display.Count(len(reports), kind), reportNames(reports))
+	if err := writeReports(ctx, filepath.Join(r.dir, OutDir, file), reports); err != nil {
+		r.log.Printf("cannot save the %ss: %v", kind, err)
+	}
+}
+
+func reportNames(reports []reportfinder.Report) string {
 	var names []string
 	for _, report := range reports[:min(len(reports), maxListedReports)] {
 		names = append(names, report.Name)
@@ -85,11 +97,7 @@ func (r *run) packDetected(ctx context.Context, kind, file string, reports []rep
 	if len(reports) > len(names) {
 		names = append(names, display.Ellipsis)
 	}
-	r.log.Printf("found %s: %s", display.Count(len(reports), kind), strings.Join(names, ", "))
-
-	if err := writeReports(ctx, filepath.Join(r.dir, OutDir, file), reports); err != nil {
-		r.log.Printf("cannot save the %ss: %v", kind, err)
-	}
+	return strings.Join(names, ", ")
 }
 
 // writeReports creates an archive. It does not wait for the disk: if the host crashes, the attempt is lost anyway.

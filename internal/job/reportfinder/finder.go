@@ -111,7 +111,7 @@ func withSizeOf(reports, files []Report) []Report {
 func withIDs(ctx context.Context, files []Report) (read []Report) {
 	for _, file := range files {
 		size := file.size
-		if size > Limits.Bytes { // Pack rejects it unread
+		if size > Limits.Bytes { // WithinLimits omits it
 			size = 0
 		}
 
@@ -138,6 +138,21 @@ func (r *Report) read(ctx context.Context, use func(io.Reader) error) error {
 		return err
 	}
 	return errors.Join(use(io.LimitReader(content, r.size)), content.Close())
+}
+
+// WithinLimits separates the reports that fit in one archive from the others. Earlier reports take priority.
+func WithinLimits(reports []Report) (kept, omitted []Report) {
+	left := Limits.Bytes
+	for _, r := range reports {
+		if r.size > left || len(kept) == Limits.Entries {
+			omitted = append(omitted, r)
+			continue
+		}
+
+		left -= r.size
+		kept = append(kept, r)
+	}
+	return kept, omitted
 }
 
 // Pack writes an archive of reports. After an error, the caller must discard the output.

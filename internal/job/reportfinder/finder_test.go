@@ -198,3 +198,13 @@ func cpuTime(b *testing.B) time.Duration {
 	}
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
+
+func TestLargeReportDiscardsNoOther(t *testing.T) {
+	f := start(t, "")
+	shell(t, f.workspace, "report a.xml; truncate -s 257M a.xml; report b.xml")
+
+	kept, omitted := WithinLimits(expectReports(t, f, "a.xml b.xml"))
+	if err := Pack(t.Context(), io.Discard, kept); err != nil || len(kept) != 1 || len(omitted) != 1 {
+		t.Errorf("kept %d reports and omitted %d; error: %v", len(kept), len(omitted), err)
+	}
+}

@@ -277,3 +277,20 @@ func TestDownloadIsFromTheListedBuild(t *testing.T) {
 		t.Errorf("the list lacks the job's own changes: %s", got.Body)
 	}
 }
+
+func TestOtherBuildsDoNotHideABranch(t *testing.T) {
+	fx := newFixture(t)
+	fx.pass(fx.start(push("acme/api", "main"), credential.Read), fsm.Outcome{})
+	for i := range maxSearchedBuilds {
+		fx.must(fsm.Command{AddBuild: &fsm.AddBuild{
+			Key: fmt.Sprint("other ", i), Commit: push("acme/api", "topic"), Acknowledged: true,
+		}})
+	}
+	j := fx.start(push("acme/api", "topic"), credential.Read)
+
+	var list github.WorkflowRuns
+	response := fx.serve(j, "GET runs?branch=main", channel.APIRequest{})
+	if err := json.Unmarshal(response.Body, &list); err != nil || list.GetTotalCount() != 1 {
+		t.Errorf("got %s, %v; want the run of main", response.Body, err)
+	}
+}

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
-// maxSearchedBuilds limits the builds behind a list. GitHub returns as many runs for a search.
+// maxSearchedBuilds limits the builds of one query. GitHub returns as many runs for a search.
 const maxSearchedBuilds = 1000
 
 // pipelineFile is the File of the run that the jobs outside workflows form.
@@ -179,12 +179,11 @@ func (c *call) serveJob(id uint64, rest string) error {
 	return cmp.Or(c.checkRead(), errorf(http.StatusNotFound, "%s has no job %d", c.job.Repo, id))
 }
 
-// recentRuns yields the latest attempt of each run in the builds that match q, newest build first.
-func (c *call) recentRuns(q history.Query) iter.Seq[run] {
-	q.Repo = c.job.Repo
+// recentRuns yields the latest attempt of each run in the builds that match a query, newest build first for each query.
+func (c *call) recentRuns(queries ...history.Query) iter.Seq[run] {
 	return func(yield func(run) bool) {
-		seen, builds := make(map[jobspec.RunID]bool), 0
-		for b := range c.view.Builds(q) {
+		seen := make(map[jobspec.RunID]bool)
+		for b := range c.recentBuilds(queries) {
 			for _, r := range c.runsOf(b) {
 				if r.Reused || seen[r.ID] {
 					continue
@@ -195,13 +194,43 @@ func (c *call) recentRuns(q history.Query) iter.Seq[run] {
 					return
 				}
 			}
+		}
+	}
+}
 
-			builds++
-			if builds == maxSearchedBuilds {
-				return
+// recentBuilds yields up to maxSearchedBuilds of the repository for each query.
+func (c *call) recentBuilds(queries []history.Query) iter.Seq[*fsm.Build] {
+	return func(yield func(*fsm.Build) bool) {
+		for _, q := range queries {
+			q.Repo = c.job.Repo
+			builds := 0
+			for b := range c.view.Builds(q) {
+				if !yield(b) {
+					return
+				}
+
+				builds++
+				if builds == maxSearchedBuilds {
+					break
+				}
 			}
 		}
 	}
+}
+
+// listQueries returns the queries for a list of runs. A branch or a tag has its own, so that the builds of other refs
+// cannot hide its runs.
+func (c *call) listQueries(file string) []history.Query {
+	all := history.Query{Workflow: file, SHA: c.query.Get("head_sha")}
+	name := c.query.Get("branch")
+	if name == "" {
+		return []history.Query{all}
+	}
+
+	branch, tag := all, all
+	branch.Branch = name
+	tag.Ref = "refs/tags/" + name
+	return []history.Query{all, branch, tag}
 }
 
 // mayList reports whether a search may find a run. A less trusted build could otherwise choose its result.
@@ -222,7 +251,7 @@ func (c *call) listRuns(file string) error {
 	}
 
 	var runs []run
-	for r := range c.recentRuns(history.Query{Workflow: file, SHA: c.query.Get("head_sha")}) {
+	for r := range c.recentRuns(c.listQueries(file)...) {
 		if file != "" && path.Base(r.File) != file || !matches(r) {
 			continue
 		}

@@ -22,6 +22,10 @@ const (
 	settingVaultSecrets = "vault-secrets"
 )
 
+// pipelineClaim is the path in the claims of a job outside workflows. It is fixed, so that no setting can give such a job
+// the path of a workflow that a cloud trusts.
+const pipelineClaim = "narwhal.yml"
+
 // issuesTokens reports whether the cluster is an OIDC issuer.
 func (p policy) issuesTokens() bool {
 	_, ok := p.settings.Get(nameKey("", settingIssuer))
@@ -91,6 +95,9 @@ func (p policy) claims(b *Build, j *Job) *credential.Claims {
 		claims.Workflow = w.File
 		addRunClaims(claims, b, w)
 		addSourceClaims(claims, b, w)
+	} else if claims.Ref != "" { // azure/login warns without the claim
+		claims.JobWorkflowRef = jobspec.Source{Repo: r.Name, Path: pipelineClaim, Ref: claims.Ref}.String()
+		claims.JobWorkflowSHA = claims.SHA
 	}
 
 	switch {

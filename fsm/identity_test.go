@@ -77,6 +77,7 @@ func TestClaimsOfADeployment(t *testing.T) {
 		Ref: mainRef, RefType: "branch", SHA: "a", Event: "push", Environment: "production", Trust: "protected",
 		Job: "deploy", JobID: "1.1", Build: "1", Attempt: "1",
 		RefProtected: "true", Actor: ByCluster, Runner: "self-hosted",
+		JobWorkflowRef: "acme/api/narwhal.yml@refs/heads/main", JobWorkflowSHA: "a",
 	}
 	if got := env.JobGrant(env.first(b.ID)).Identity; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

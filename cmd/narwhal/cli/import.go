@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func importCommand() *cobra.Command {
@@ -46,7 +47,7 @@ narwhal import --format gitlab ci/main.yml`,
 		if err != nil {
 			return err
 		}
-		var result draft.Result
+		var result conversion
 		if len(args) == 0 {
 			result, err = importRepository(".", formats)
 		} else {
@@ -64,6 +65,12 @@ narwhal import --format gitlab ci/main.yml`,
 	return cmd
 }
 
+// conversion is the result of an import, with the directory of its repository.
+type conversion struct {
+	draft.Result
+	dir string
+}
+
 // importFormats returns the format that --format names, or all formats if it is empty.
 func importFormats(name string) ([]importer.Format, error) {
 	formats := slices.DeleteFunc(importer.Formats(), func(f importer.Format) bool { return name != "" && f.Name != name })
@@ -79,43 +86,45 @@ func formatsIn(repo fs.FS, formats []importer.Format) []importer.Format {
 }
 
 // importRepository converts the CI files of the repository in dir. They must have one of formats.
-func importRepository(dir string, formats []importer.Format) (_ draft.Result, err error) {
+func importRepository(dir string, formats []importer.Format) (_ conversion, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return draft.Result{}, err
+		return conversion{}, err
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
 	found := formatsIn(root.FS(), formats)
 	if len(found) == 0 {
-		return draft.Result{}, errors.New("no CI files found; run this command in the root of the repository, or name a file")
+		return conversion{}, errors.New("no CI files found; run this command in the root of the repository, or name a file")
 	}
 	if len(found) > 1 {
 		var choices []string
 		for _, f := range found {
 			choices = append(choices, "`narwhal import --format "+f.Name+"`")
 		}
-		return draft.Result{}, fmt.Errorf("the repository has files of several CI systems; choose one with %s",
+		return conversion{}, fmt.Errorf("the repository has files of several CI systems; choose one with %s",
 			strings.Join(choices, " or "))
 	}
 	var files []source.File
 	for _, name := range found[0].Find(root.FS()) {
 		file, err := source.Open(root.FS(), name)
 		if err != nil {
-			return draft.Result{}, err
+			return conversion{}, err
 		}
 		files = append(files, file)
 	}
-	return found[0].Convert(root.FS(), files)
+
+	result, err := found[0].Convert(root.FS(), files)
+	return conversion{result, dir}, err
 }
 
 // importFiles converts the named files. If there are several formats, it detects the one that the files have.
-func importFiles(stdin io.Reader, names []string, formats []importer.Format) (_ draft.Result, err error) {
+func importFiles(stdin io.Reader, names []string, formats []importer.Format) (_ conversion, err error) {
 	var files []source.File
 	format := formats[0]
 	for i, name := range names {
 		file, err := readImportFile(stdin, name)
 		if err != nil {
-			return draft.Result{}, err
+			return conversion{}, err
 		}
 		files = append(files, file)
 		if len(formats) == 1 {
@@ -123,10 +132,10 @@ func importFiles(stdin io.Reader, names []string, formats []importer.Format) (_ 
 		}
 		detected, err := importer.Detect(file)
 		if err != nil {
-			return draft.Result{}, err
+			return conversion{}, err
 		}
 		if i > 0 && detected.Name != format.Name {
-			return draft.Result{}, fmt.Errorf("%s is for %s, but %s is for %s; import them separately",
+			return conversion{}, fmt.Errorf("%s is for %s, but %s is for %s; import them separately",
 				names[0], format.Title, name, detected.Title)
 		}
 		format = detected
@@ -137,10 +146,12 @@ func importFiles(stdin io.Reader, names []string, formats []importer.Format) (_ 
 	}
 	root, err := os.OpenRoot(filepath.FromSlash(dir))
 	if err != nil {
-		return draft.Result{}, err
+		return conversion{}, err
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	return format.Convert(root.FS(), files)
+
+	result, err := format.Convert(root.FS(), files)
+	return conversion{result, root.Name()}, err
 }
 
 func readImportFile(stdin io.Reader, name string) (source.File, error) {
@@ -159,7 +170,7 @@ func readImportFile(stdin io.Reader, name string) (source.File, error) {
 }
 
 // reportRunnable names the workflows that need no conversion.
-func reportRunnable(stderr io.Writer, result draft.Result) {
+func reportRunnable(stderr io.Writer, result conversion) {
 	for _, name := range result.Runnable {
 		fmt.Fprintln(stderr, terminal.PlainLines("narwhal: "+name+" can run as it is, without a conversion"))
 	}
@@ -168,14 +179,22 @@ func reportRunnable(stderr io.Writer, result draft.Result) {
 	}
 }
 
-// reportImport prints the notes and problems of a conversion. It returns an error if there are problems.
-func reportImport(stderr io.Writer, result draft.Result) error {
+// reportImport prints the notes and problems of a conversion. It returns an error if there are problems, or if
+// `narwhal lint` rejects the output.
+func reportImport(stderr io.Writer, result conversion) error {
 	for _, note := range result.Notes {
 		fmt.Fprintln(stderr, terminal.PlainLines(fmt.Sprint(note)))
 	}
 	for _, problem := range result.Problems {
 		fmt.Fprintln(stderr, terminal.PlainLines(problem.Error()))
 	}
+
+	if err := lintConversion(result); err != nil {
+		fmt.Fprintln(stderr, terminal.PlainLines(err.Error()))
+		return exit.Error{Code: exit.Failed, Err: errors.New("the conversion is incomplete, and `narwhal lint` rejects " +
+			"the output; correct the errors above, and resolve each TODO in the output")}
+	}
+
 	if n := len(result.Problems); n > 0 {
 		return exit.Error{Code: exit.Failed, Err: fmt.Errorf(
 			"the conversion is incomplete (%s); the affected jobs fail until you resolve each TODO in the output",
@@ -183,4 +202,13 @@ func reportImport(stderr io.Writer, result draft.Result) error {
 	}
 	fmt.Fprintln(stderr, "narwhal: the conversion is complete")
 	return nil
+}
+
+// lintConversion returns the errors that `narwhal lint` finds in the output, once that is the repository's pipeline.
+func lintConversion(result conversion) error {
+	output := &pipeline.Source{
+		Files: []pipeline.Document{{Path: FileNames[0], Data: result.YAML}}, Tree: repoRoot(result.dir),
+	}
+	_, err := checkPipeline(output, nil, nil)
+	return err
 }

@@ -19,6 +19,8 @@ func TestImportAndInit(t *testing.T) {
 		incomplete = "test:\n  script: [make check]\n  release: {tag_name: v1}\n"
 		workflow   = "{on: push, jobs: {a: {runs-on: ubuntu-latest, steps: [{run: make}]}}}"
 		drone      = "kind: pipeline\nsteps: [{name: a, image: alpine, commands: [make drone]}]\n"
+
+		localAction = "{on: push, jobs: {a: {runs-on: ubuntu-latest, steps: [{uses: ./a}]}}}"
 	)
 	type files = map[string]string
 	for name, test := range map[string]struct {
@@ -38,6 +40,10 @@ func TestImportAndInit(t *testing.T) {
 		"not YAML":   {importCommand, "", files{".drone.yml": "a: [\n"}, 2, "", ""},
 		"include": {importCommand, "app/.gitlab-ci.yml",
 			files{"app/.gitlab-ci.yml": "include: /ci.yml\n", "app/ci.yml": complete}, 0, "make check", ""},
+		"lint rejects": {importCommand, "", files{".github/workflows/ci.yml": localAction, "a/action.yml": "runs: 1"},
+			1, "uses: ./a", "`narwhal lint` rejects"},
+		"init, lint rejects": {initCommand, "--import", files{".github/workflows/ci.yml": localAction, "a/action.yml": "runs: 1"},
+			1, "uses: ./a", "`narwhal lint` rejects"},
 		"init offers":  {initCommand, "", files{".drone.yml": drone, "go.mod": ""}, 0, "go test", "narwhal import --format drone"},
 		"init imports": {initCommand, "--import", files{".drone.yml": drone}, 0, "make drone", "complete"},
 		"init refuses": {initCommand, "", files{".drone.yml": drone}, 1, "", "narwhal import --format drone"},

@@ -100,10 +100,7 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		}
 		if err == nil {
 			source.OpenRepo = localsource.Clones(clones).Opener(cmd.Context())
-			file, err = source.Read(pipeline.Options{}, withVariablesOf(values, variables))
-		}
-		if err == nil && source.Tree != nil {
-			err = checkActions(source.Tree, file, values)
+			file, err = checkPipeline(source, values, withVariablesOf(values, variables))
 		}
 		if expand {
 			return printExpanded(cmd.OutOrStdout(), cmd.ErrOrStderr(), file, err)
@@ -127,14 +124,19 @@ func withVariablesOf(values lint.Settings, variables map[string]string) map[stri
 	return variables
 }
 
-// checkActions returns the errors in the actions that a pipeline uses, and adds their warnings to the file's.
-func checkActions(tree pipeline.Tree, file *pipeline.File, values lint.Settings) error {
-	errs, warnings, err := lint.CheckPipeline(tree, file, values)
+// checkPipeline reads a pipeline, and checks it and the actions that it uses.
+func checkPipeline(source *pipeline.Source, values lint.Settings, variables map[string]string) (*pipeline.File, error) {
+	file, err := source.Read(pipeline.Options{}, variables)
+	if err != nil || source.Tree == nil {
+		return file, err
+	}
+
+	errs, warnings, err := lint.CheckPipeline(source.Tree, file, values)
 	file.Warnings = append(file.Warnings, warnings...)
 	if err == nil && len(errs) > 0 {
-		return errs
+		return file, errs
 	}
-	return err
+	return file, err
 }
 
 // ReadLimited reads at most limit bytes of a file.

@@ -6,7 +6,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-# These tests cannot pass on Podman 4.3. docs/docker.md lists the differences that users see.
+# These tests cannot pass on Podman 4.3. docs/docker.md has the main differences for users.
 skip=(
   # It ignores enable_icc=false, and checks the image before the mounts.
   TestJobsCannotReachEachOther TestCheckEngineFindsInvisibleMounts

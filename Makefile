@@ -6,6 +6,7 @@
 #   make test        the gate: unit tests, simulation, compatibility guards and the main end-to-end tests
 #   make test-full   everything: the gate, all other tests, chaos, provisioning, packages, Vagrant and the demo
 #   make test-vm     the .deb on Debian 13 in QEMU; TEST=overlay2/reboot selects scenarios
+#   make test-release three local nodes build the release of a scratch tag, and this host must build the same files
 #   make test-podman the executor's tests on Podman
 #   make test-forge  the forge scenarios on the Gitea or Forgejo at FORGE_URL, on loopback, with its admin's FORGE_TOKEN
 #   make test-one PKG=./e2e TEST=TestBuild    one test; SEED=… repeats a seed
@@ -42,8 +43,8 @@ TIERS := go run ./internal/testing/tiers
 GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
 .PHONY: build test test-full test-rest test-one unit sim e2e chaos chaos-services provision-test check fmt vet lint shell layout
-.PHONY: quick test-vm test-podman test-forge conformance
-.PHONY: dist install-test vagrant demo self-build screenshots bench images test-images test-builder deps clean
+.PHONY: quick test-release test-vm test-podman test-forge conformance
+.PHONY: dist nfpm install-test vagrant demo self-build screenshots bench images test-images test-builder deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
 .NOTPARALLEL:
@@ -67,6 +68,11 @@ install-test: test-images
 	scripts/install_test.sh compose bin/dist
 	scripts/install_test.sh go
 
+test-release: build
+	scripts/deps.sh registry zip
+	scripts/images.sh busybox engine release
+	NARWHAL_BINARY=bin/narwhal scripts/release_test.sh $(DIST_TARGETS)
+
 test-vm:
 	scripts/vm.sh image
 	$(MAKE) dist DIST_TARGETS=linux/amd64 DIST_DIR=bin/dist
@@ -80,6 +86,10 @@ test-podman: test-images test-builder
 test-forge:
 	scripts/deps.sh git git-lfs
 	go test -count=1 -vet=off -timeout 0 -v ./e2e -run '^TestForgeScenarios$$/real/$(TEST)' -real-forge
+
+# Prints the path of nfpm, for scripts/images.sh.
+nfpm: $(NFPM)
+	@echo '$(NFPM)'
 
 $(NFPM):
 	mkdir -p $(dir $@)

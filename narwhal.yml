@@ -16,6 +16,17 @@ jobs:
         command: go test ./fsm ./pipeline ./sched ./replica
       - name: logs
         command: go test ./joblog ./link
+  # Needs the image from `scripts/images.sh release`, and the capability engine to build the container image.
+  release:
+    when: {event: tag, tag: "v*"}
+    needs: [vet, unit]
+    image: narwhal/release:local
+    timeout: 1h
+    resources: {cpu: 1, memory: 6Gi}
+    steps:
+      - name: dist
+        command: make dist VERSION="$NARWHAL_TAG" NFPM=/usr/local/bin/nfpm
+    artifacts: {paths: [dist]}
   nights:
     when: {event: schedule}
     timeout: 2h

@@ -22,7 +22,7 @@
 #   build-tools  ccache, Gradle and Bazel, for the tests of the compiler cache
 #   qemu, podman for `make test-vm` and `make test-podman`; Podman's system services stay off
 #   dbus         the system bus, if systemd runs; a node that is not root needs it to limit its jobs
-#   docker-compose, gh, shellcheck, vagrant, zstd   the Debian packages
+#   docker-compose, gh, shellcheck, vagrant, zip, zstd   the Debian packages
 set -eu
 
 say() { printf 'deps: %s\n' "$*" >&2; }
@@ -223,7 +223,7 @@ for want in "$@"; do
     https) https_deps 9>&- ;;
     build-tools) build_tools_deps 9>&- ;;
     git | cc | busybox | dbus | network | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs) "${want}_deps" 9>&- ;;
-    debootstrap | curl | jq | gh | git-lfs | docker-compose | shellcheck | vagrant | zstd) program_deps "$want" 9>&- ;;
+    debootstrap | curl | jq | gh | git-lfs | docker-compose | shellcheck | vagrant | zip | zstd) program_deps "$want" 9>&- ;;
     *) die "unknown argument $want; see the list at the top of $0" ;;
   esac
 done

@@ -14,6 +14,8 @@
 #   darwin/ARCH          a .tar.gz with the client
 #   windows/ARCH         a .zip with the client
 #   image                the image for this host's architecture, as a file for `docker load`, and compose.yaml
+#
+# Each binary gets a .modules.txt with its Go version, its build settings and the modules that it links.
 set -euo pipefail
 umask 022
 
@@ -56,7 +58,10 @@ stage() {
   [ ! -d "$staged" ] || return 0
   say "building $1/$2"
   mkdir "$staged"
-  GOOS=$1 GOARCH=$2 CGO_ENABLED=0 go build -ldflags "-s -w -X main.version=$VERSION" -o "$staged/" ./cmd/narwhal
+  # The binary must not depend on the checkout's path or on its untracked files.
+  GOOS=$1 GOARCH=$2 CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" \
+    -o "$staged/" ./cmd/narwhal
+  (cd "$staged" && go version -m narwhal*) >"$out/$name.modules.txt"
   GOOS=$1 GOARCH=$2 CGO_ENABLED=0 scripts/licenses.sh >"$staged/THIRD_PARTY_LICENSES"
   cp LICENSE "$staged/"
   if [ "$1" = linux ]; then

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [runner] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
+# usage: scripts/images.sh [busybox] [node] [debian] [buildah] [runner] [engine] [toolchain] [go] [release] [all] [bookworm] [trixie] [vagrant]
 #
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
@@ -13,6 +13,7 @@
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
 #   narwhal/go:local       (go) the Debian image, this machine's Go, the modules of go.mod and a warm
 #                          build cache: go vet and go test of this repository run in it with no network
+#   narwhal/release:local  (release) that image with zip, the docker client and nfpm, for `make dist` in a job
 #   narwhal/host:SUITE     (bookworm, trixie) a bare Debian 12 or 13 that boots systemd, for the provisioning test
 #   narwhal/vagrant:local  (vagrant) the Debian 12 host with sshd, git and RabbitMQ, for Vagrant's Docker provider
 #
@@ -144,26 +145,31 @@ debian_image() {
   say "built $image"
 }
 
-# debian_with IMAGE PACKAGES builds the Debian image with more packages.
-debian_with() {
-  debian_image
-  local image=$1 content proxy="" prepare="
+# with_packages IMAGE BASE PACKAGES adds Debian's packages to the image BASE.
+with_packages() {
+  local image=$1 base=$2 content proxy="" prepare="
   apt-get -qq update
-  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install $2 >/dev/null
+  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install $3 >/dev/null
   rm -rf /var/cache/apt/* /var/lib/apt/lists/*"
-  content=$(echo "$(debian_content) $prepare" | digest)
+  content=$(echo "$(label_of "$base") $prepare" | digest)
   [ "$(label_of "$image")" != "$content" ] || return 0
   eval "$(apt-config shell proxy Acquire::http::Proxy)"
   # The engine may have no NAT; see engine_flags in deps.sh.
   holder=$(http_proxy=${proxy:-${http_proxy:-}} docker create --network host --env http_proxy \
-    narwhal/debian:local sh -euc "$prepare")
+    "$base" sh -euc "$prepare")
   docker start --attach "$holder" >&2 || die "could not install the packages of $image"
   commit "$image" "$content" 'CMD ["/bin/bash"]' 'ENV http_proxy='
 }
 
-buildah_image() { debian_with narwhal/buildah:test buildah; }
+buildah_image() {
+  debian_image
+  with_packages narwhal/buildah:test narwhal/debian:local buildah
+}
 
-runner_image() { debian_with narwhal/runner:test 'curl zstd'; }
+runner_image() {
+  debian_image
+  with_packages narwhal/runner:test narwhal/debian:local 'curl zstd'
+}
 
 # prepare_client runs in the container.
 prepare_client='
@@ -299,23 +305,38 @@ go_image() {
   version=$(go env GOVERSION)
   base=narwhal/go:${version#go}
   toolchain=$(echo "recipe 1 $version $(debian_content)" | digest)
-  content=$({ echo "recipe 1 $toolchain"; cat "$tree/go.mod" "$tree/go.sum"; } | digest)
+  content=$({ echo "recipe 2 $toolchain"; cat "$tree/go.mod" "$tree/go.sum"; } | digest)
   [ "$(label_of "$image")" != "$content" ] || return 0
   debian_image
   add_go "$base" narwhal/debian:local "$toolchain"
   scratch
   say "adding the modules of go.mod and a warm build cache, about two minutes"
   fetch_modules "$work/cache"
-  holder=$(docker create --network none --volume "$tree:/narwhal/src:ro" --workdir /narwhal/src "$base" sh -uc "$warm_up")
+  # These are the Makefile's flags, so that make and plain go commands share the build cache.
+  holder=$(docker create --network none --volume "$tree:/narwhal/src:ro" --workdir /narwhal/src \
+    --env 'GOFLAGS=-buildvcs=false -trimpath -tags=disable_grpc_modules' "$base" sh -uc "$warm_up")
   tar -C "$work/cache" --owner=0 --group=0 --transform 's,^\.,./go/pkg/mod,' -c . | docker cp - "$holder:/"
   docker start --attach "$holder" >&2 || die "could not fill the build cache"
   commit "$image" "$content" 'CMD ["/bin/bash"]' 'WORKDIR /narwhal/src'
 }
 
+release_image() {
+  go_image
+  local image=narwhal/release:local base=narwhal/release:packages nfpm content
+  with_packages "$base" narwhal/go:local 'docker.io zip'
+  nfpm=$(make --silent --no-print-directory -C "$tree" nfpm)
+  content=$(echo "$(label_of "$base") ${nfpm##*/}" | digest)
+  [ "$(label_of "$image")" != "$content" ] || return 0
+
+  holder=$(docker create "$base")
+  docker cp "$nfpm" "$holder:/usr/local/bin/nfpm"
+  commit "$image" "$content"
+}
+
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | node | debian | buildah | runner | engine | toolchain | go | vagrant) "${want}_image" ;;
+    busybox | node | debian | buildah | runner | engine | toolchain | go | release | vagrant) "${want}_image" ;;
     bookworm | trixie) host_image "$want" ;;
     all)
       busybox_image
@@ -324,6 +345,6 @@ for want in "$@"; do
       toolchain_image
       go_image
       ;;
-    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [runner] [engine] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [node] [debian] [buildah] [runner] [engine] [toolchain] [go] [release] [all] [bookworm] [trixie] [vagrant]" ;;
   esac
 done

@@ -13,13 +13,6 @@ set -eu
 
 node="" cluster="" images=()
 
-# remove_jobs removes the containers and networks that the cluster created on this host's engine.
-remove_jobs() {
-  [ -n "$cluster" ] || return 0
-  docker ps -aq --filter "label=narwhal.cluster=$cluster" | xargs -r docker rm -f -v
-  docker network ls -q --filter "label=narwhal.cluster=$cluster" | xargs -r docker network rm
-}
-
 clean_up() {
   local status=$?
   set +e
@@ -28,7 +21,7 @@ clean_up() {
     remove_host
     [ -z "$node" ] || { kill "$node"; wait "$node"; }
     [ "$mode" != compose ] || compose down
-    remove_jobs
+    remove_jobs "$cluster"
     [ ${#images[@]} = 0 ] || docker rmi "${images[@]}"
   } >/dev/null 2>&1
   rm -rf "$work"

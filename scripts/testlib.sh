@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# The common start of the *_test.sh scripts. It limits the run to 15 minutes, and sets tree to the checkout and work to
-# a temporary directory. The caller removes that directory.
+# The common start of the *_test.sh scripts. It limits the run to $time_limit or 15 minutes, and sets tree to the checkout
+# and work to a temporary directory. The caller removes that directory.
 
 say() { printf '%s: %s\n' "$(basename "$0" .sh)" "$*" >&2; }
 die() { say "FAILED: $*"; exit 1; }
 
 if [ -z "${NARWHAL_TEST_LIMITED:-}" ]; then
-  NARWHAL_TEST_LIMITED=1 exec timeout --foreground --kill-after=30 900 "$0" "$@"
+  NARWHAL_TEST_LIMITED=1 exec timeout --foreground --kill-after=30 "${time_limit:-15m}" "$0" "$@"
 fi
 
 tree=$(cd "$(dirname "$0")/.." && pwd)
@@ -34,6 +34,13 @@ copy_binary() {
     cp "$NARWHAL_BINARY" "$work/bin/narwhal"
   fi
   chmod -R a+rX "$work"
+}
+
+# remove_jobs CLUSTER removes the containers and networks that a cluster created on this host's engine.
+remove_jobs() {
+  [ -n "$1" ] || return 0
+  docker ps -aq --filter "label=narwhal.cluster=$1" | xargs -r docker rm -f -v
+  docker network ls -q --filter "label=narwhal.cluster=$1" | xargs -r docker network rm
 }
 
 host="" # the container that boot_host started

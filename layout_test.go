@@ -310,7 +310,7 @@ var mayImport = map[string]string{
 	"internal/job/coverage":   "fsm internal/job/reportformat internal/lib/textfile internal/lib/xmlfile",
 	"internal/job/statustext": "fsm",
 	"internal/job/detach":     "",
-	"internal/job/script":     `internal/lib/shellparse`,
+	"internal/job/script":     `internal/job/workflowcmd internal/lib/shellparse`,
 	"internal/job/testlist":   "",
 	"internal/job/testresult": "fsm",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/job/keptcheckout

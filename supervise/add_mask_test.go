@@ -68,3 +68,18 @@ func TestAddMaskAboveTheLimitFailsTheStep(t *testing.T) {
 	j := newJob(t, `printf '::add-mask::%0200000d\n' 1`, `echo later`)
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "masks more than")
 }
+
+func TestLiteralMaskIsHiddenInTheEcho(t *testing.T) {
+	for _, command := range []string{
+		`echo "::add-mask::hunter22"`, `echo '::add-mask::hunter22'`, `t=hunter22; echo ::add-mask::hunter22`,
+	} {
+		j := newJob(t, command+"; false")
+		j.task.Steps[0].Name = "step-1" // so the command is its title
+		j.wantTokenHidden(j.run(t.Context()))
+		j.wantInLog("; false")
+
+		w := newWorkflowJob(t, "\nsteps:\n- run: |\n    "+command+"; false")
+		w.wantTokenHidden(w.run(t.Context()))
+		w.expectLogged("; false")
+	}
+}

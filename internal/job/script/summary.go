@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/job/workflowcmd"
 )
 
 // maxSummary is the length of a summary in characters. A forge status has 140, which must also hold the job's name,
@@ -14,7 +16,7 @@ const maxSummary = 60
 // shortened or more lines follow. The caller must mask secrets first, because a shortened secret cannot be masked.
 func Summary(text string) string {
 	var first []rune
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(workflowcmd.HideLiteralMasks(text)) {
 		switch line = strings.TrimSpace(line); {
 		case line == "" || line[0] == '#':
 		case first == nil:
@@ -36,7 +38,7 @@ func Summary(text string) string {
 // mask secrets first.
 func Describe(text string) string {
 	var first string
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(workflowcmd.HideLiteralMasks(text)) {
 		switch summary := Summary(line); {
 		case summary == "":
 		case first == "":

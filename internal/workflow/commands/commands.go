@@ -12,9 +12,6 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// MaskCommand precedes a value to mask.
-const MaskCommand = "::add-mask::"
-
 // Job holds the state of the commands that outlasts a step.
 type Job struct {
 	Workspace string
@@ -165,8 +162,8 @@ func (j *Job) maskData(c workflowcmd.Command) error {
 
 // hideTracedMask removes the value from a line in which `set -x` shows an add-mask command.
 func hideTracedMask(line string) string {
-	if before, _, found := strings.Cut(line, MaskCommand); found && strings.HasPrefix(line, "+") {
-		return before + MaskCommand + mask.Stars
+	if before, _, found := strings.Cut(line, workflowcmd.AddMask); found && strings.HasPrefix(line, "+") {
+		return before + workflowcmd.AddMask + mask.Stars
 	}
 	return line
 }

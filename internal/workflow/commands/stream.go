@@ -44,7 +44,7 @@ type Stream struct {
 
 	mode    lineMode
 	line    []byte // the unfinished line, or its start
-	tail    []byte // the end of a passing line, which may start MaskCommand
+	tail    []byte // the end of a passing line, which may start workflowcmd.AddMask
 	filter  workflowcmd.Filter
 	matches matchState
 
@@ -149,7 +149,7 @@ func (s *Stream) plainLines(p []byte) (n int) {
 
 		line := p[n : n+end]
 		mayBeCommand := classify(line) == holding && line[0] != '+'
-		if mayBeCommand || bytes.Contains(line, []byte(MaskCommand)) {
+		if mayBeCommand || bytes.Contains(line, []byte(workflowcmd.AddMask)) {
 			return n
 		}
 		n += end + 1
@@ -224,12 +224,12 @@ func (s *Stream) extend(text []byte, limit int) {
 // unfinished line there does not hide the command.
 func (s *Stream) pass(text []byte) {
 	s.tail = append(s.tail, text...)
-	_, value, found := bytes.Cut(s.tail, []byte(MaskCommand))
+	_, value, found := bytes.Cut(s.tail, []byte(workflowcmd.AddMask))
 	s.Log.Write(text[:len(text)-len(value)])
 	if found {
-		s.mode, s.line = masking, append(append(s.line[:0], MaskCommand...), value...)
+		s.mode, s.line = masking, append(append(s.line[:0], workflowcmd.AddMask...), value...)
 	}
-	s.tail = append(s.tail[:0], s.tail[max(len(s.tail)-len(MaskCommand), 0):]...)
+	s.tail = append(s.tail[:0], s.tail[max(len(s.tail)-len(workflowcmd.AddMask), 0):]...)
 }
 
 // endLine processes the current line. ending is its line feed, if it has one.
@@ -272,7 +272,7 @@ func (s *Stream) startLine() {
 
 // hasInnerMask reports whether a held line that is not a trace has an add-mask after other text.
 func hasInnerMask(line []byte) bool {
-	return bytes.Index(bytes.TrimSpace(line), []byte(MaskCommand)) > 0 && line[0] != '+'
+	return bytes.Index(bytes.TrimSpace(line), []byte(workflowcmd.AddMask)) > 0 && line[0] != '+'
 }
 
 func (s *Stream) println(line string) { s.Log.Write([]byte(line + "\n")) }
@@ -288,7 +288,7 @@ func (s *Stream) Flush() {
 // Command ends the unfinished line, and echoes the next command of a step.
 func (s *Stream) Command(text string) {
 	s.Flush()
-	s.Log.Command(text)
+	s.Log.Command(workflowcmd.HideLiteralMasks(text))
 }
 
 // Close ends the stream.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/workflow/commands"
+	"github.com/codepr/narwhal/internal/job/workflowcmd"
 )
 
 // scriptPlaceholder stands for the script's path in the command of a shell.
@@ -73,7 +73,7 @@ func (r *runner) runScript(ctx context.Context, c *call) Result {
 
 // addsMask reports whether a step's script uses add-mask. The log shows such a script without the values of its
 // expressions, because they are not masked yet.
-func (s *step) addsMask() bool { return strings.Contains(s.Run, commands.MaskCommand) }
+func (s *step) addsMask() bool { return strings.Contains(s.Run, workflowcmd.AddMask) }
 
 // setting evaluates a key of a step that has a default in defaults.run. The defaults do not apply in an action.
 func (r *runner) setting(c *call, template, key string) (string, error) {

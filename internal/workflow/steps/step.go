@@ -219,6 +219,7 @@ func (r *runner) stepLog() commands.Log {
 // echo shows the command of a step, once. The log's last command of a step counts as the one that failed, so the
 // commands after a failure in a composite action are written as output.
 func (r *runner) echo(c *call, command string) {
+	command = workflowcmd.HideLiteralMasks(command)
 	switch {
 	case c.echoed:
 	case r.nestedFailure:

@@ -53,6 +53,10 @@ func (r *run) firstForgeToken(ctx context.Context) {
 	if response.Warning != "" {
 		r.warnf("%s", response.Warning)
 	}
+	if r.lacksRegistryToken() { // no warning, because many jobs log in only on some refs
+		r.log.Printf("the job lists the permission packages, but %s", credential.RegistryAdvice)
+	}
+
 	secrets := map[string]string{credential.ForgeTokenName: response.Value}
 	maps.Copy(secrets, r.task.SecretValues)
 	r.task.SecretValues = secrets
@@ -61,6 +65,13 @@ func (r *run) firstForgeToken(ctx context.Context) {
 // listsPermissions reports whether the job's file asks for access to the forge.
 func (r *run) listsPermissions() bool {
 	return len(r.task.Credentials.ForgePermissions().Listed()) > 0
+}
+
+// lacksRegistryToken reports whether the job asks for access to packages, and has no personal token for that.
+func (r *run) lacksRegistryToken() bool {
+	secrets := r.task.SecretValues
+	asks := r.task.Credentials.ForgePermissions()[credential.PackagesScope] > credential.None
+	return asks && secrets[credential.RegistryPassword] == "" && secrets[credential.PackagesToken] == ""
 }
 
 func (r *run) requestForgeToken(ctx context.Context) (credential.Response, error) {

@@ -1,6 +1,8 @@
 package supervise_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -73,4 +75,65 @@ steps:
 	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
 
 	j.expectPrinted("app", "app", "person", "app", "app")
+}
+
+// loginClient stands for docker, and prints the end of the password that it gets.
+const loginClient = `#!/bin/sh
+for word; do
+	case $previous in -p | --password) password=$word ;; esac
+	case $word in --password-stdin) password=$(cat) ;; --password=*) password=$word ;; esac
+	previous=$word
+done
+echo "= $1 $# ${password##*-}"; exit "${CODE:-0}"`
+
+// newLoginJob returns a job with a stored token for the registry, whose PATH has loginClient.
+func newLoginJob(t *testing.T, keys string) workflowJob {
+	j, bin := newWorkflowJob(t, keys), t.TempDir()
+	if err := os.WriteFile(filepath.Join(bin, "docker"), []byte(loginClient), 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	j.task.Env = []string{"PATH=" + bin + ":/usr/bin:/bin"}
+	j.task.SecretValues = map[string]string{credential.RegistryPassword: "ghp_token-person"}
+	return j
+}
+
+func TestLoginInScriptFile(t *testing.T) {
+	j := newLoginJob(t, `
+steps:
+  - run: sh login.sh
+    env: {TOKEN: "${{ github.token }}"}
+  - run: echo "= $(command -v docker | grep -c _login) $(ls $RUNNER_TEMP | grep -c _login)"`)
+	j.task.Workflow.Docker.NoEngine = "none" // this adds another script before docker
+	j.addFiles(j.task.Dir, "login.sh", `
+		printenv TOKEN | docker login ghcr.io -u ann --password-stdin
+		docker login -u 'a b' -p "$TOKEN" https://GHCR.io/acme
+		docker login --password="$TOKEN" ghcr.io
+		printenv TOKEN | docker login --password-stdin ghcr.io.example
+		printenv TOKEN | docker login -u ghcr.io --password-stdin other.example
+		echo its-own | CODE=3 docker login --password-stdin ghcr.io || echo "= code $?"
+		docker run -p "$TOKEN" ghcr.io/acme/tool login`)
+	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
+
+	j.expectPrinted("login 5 person", "login 6 person", "login 3 person", "login 3 app", "login 5 app",
+		"login 3 own", "code 3", "run 5 app", "0 0")
+}
+
+func TestLoginWithoutTheAppsToken(t *testing.T) {
+	j := newLoginJob(t, "\nsteps: [{run: 'echo \"${{ github.token }}\" | docker login ghcr.io --password-stdin'}]")
+	j.run(t.Context())
+	j.expectPrinted("login 3 person")
+}
+
+func TestAdviceForPackagesEndsWithAStoredToken(t *testing.T) {
+	for name, wantAdvice := range map[string]bool{"OTHER": true, credential.RegistryPassword: false} {
+		j := newWorkflowJob(t, "\nsteps: [{run: 'true'}]")
+		j.task.Credentials = &credential.Spec{Permissions: credential.Permissions{credential.PackagesScope: credential.Read}}
+		j.task.SecretValues = map[string]string{name: "ghp_token-person"}
+		j.runWithForgeTokens(forgeTokens...)
+
+		if log := j.wholeLog(); strings.Contains(log, "narwhal registry set") != wantAdvice {
+			t.Errorf("with the secret %s, the log is:\n%s", name, log)
+		}
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/filter"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -99,9 +98,6 @@ func (r *report) filterConflicts(on *node) {
 
 // unsupportedSettings warns about the keys that a workflow and a job have in common.
 func (r *report) unsupportedSettings(n *node) {
-	if packages := n.get("permissions", "packages"); credential.ParseLevel(packages.text()) > credential.None {
-		r.warnf(packages.keyPos, "packages: %s", credential.RegistryAdvice)
-	}
 	if queue := n.get("concurrency", "queue"); queue != nil && queue.text() != "single" {
 		r.warnf(queue.keyPos, `queue: only "single" is supported, so a new waiting run replaces the one that is waiting`)
 	}

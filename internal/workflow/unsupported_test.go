@@ -32,8 +32,7 @@ var unsupportedCases = []struct {
 	{file: strings.Replace(inJob("strategy: {matrix: {include: [{t: {os: macos-15}}]}}"), "x", "${{ matrix.t.os }}", 1), warning: "6:44 macOS"},
 	{file: strings.Replace(inJob(), "x", "${{ vars.A == 'macos' && 'a' || 'windows-2025' }}", 1), warning: "4:14 Windows"},
 	{file: inJob("permissions: {contents: write}")},
-	{file: inJob("permissions: {packages: write}"), warning: "6:19 registry"},
-	{file: inJob("permissions: {packages: read}"), warning: "6:19 registry"},
+	{file: inJob("permissions: {packages: write}")}, // only the job knows whether it has a personal token
 	{file: inJob("concurrency: {group: a, queue: max}"), warning: "6:29 single"},
 	{file: inJob("if: ${{ 1 }} && ${{ 0 }}"), warning: "6:9 always true"},
 	{file: inJob("if: success('b')"), err: "6:5 needs.JOB.result", inJob: true},

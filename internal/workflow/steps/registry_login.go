@@ -48,12 +48,16 @@ func (r *runner) loginToken(address string) string {
 		return token
 	}
 
-	server := hostname(r.contexts.Get("github", "server_url").String())
-	registries := []string{credential.GitHubRegistry, server, "containers." + server, "docker." + server}
-	if host == "" || !slices.Contains(registries, host) {
+	if host == "" || !slices.Contains(r.loginHosts(), host) {
 		return ""
 	}
 	return r.Secrets[credential.PackagesToken]
+}
+
+// loginHosts returns the hosts that the forge's registry can have.
+func (r *runner) loginHosts() []string {
+	server := hostname(r.contexts.Get("github", "server_url").String())
+	return []string{credential.GitHubRegistry, server, "containers." + server, "docker." + server}
 }
 
 // loginPassword returns the password with which a step logs in to a registry, given the one that it has passed.
@@ -70,7 +74,7 @@ func (r *runner) loginPassword(c *call, address, password string) string {
 
 	isAppToken := strings.HasPrefix(password, "ghs_")
 	if isAppToken && hostname(address) == credential.GitHubRegistry {
-		r.Host.Logf("warning: %s; the job must list packages in its permissions", credential.RegistryAdvice)
+		r.Host.Warnf("%s; the job must list packages in its permissions", credential.RegistryAdvice)
 	}
 	return password
 }

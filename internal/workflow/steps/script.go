@@ -55,6 +55,8 @@ func (r *runner) runScript(ctx context.Context, c *call) Result {
 	if c.addsMask() {
 		p.Command = c.Run
 	}
+
+	defer r.wrapRegistryClients(c, code, env)()
 	code = r.withLoginCommands(c, code, env)
 	if last := len(sh.args) - 1; sh.readsFromMemory && sh.args[last] == scriptPlaceholder {
 		p.Argv, p.Script = append(p.Argv, sh.args[:last]...), code+"\n"

@@ -1,0 +1,62 @@
+#!/bin/sh
+# Stands for a client of registries, such as docker. In a login with the job's token, it passes the personal token of
+# that registry instead. The link "tokens" beside it leads to a file whose first line is the job's token. Each other line
+# has a host and its personal token.
+
+# program prints the path of the real client.
+program() { PATH=${PATH##*"${0%/*}":} command -v "${0##*/}"; }
+
+# host prints the registry of a login, or nothing for another command.
+host() {
+	is_login= address= previous=
+	for word; do
+		case $previous in
+		-u | --user | --username | -p | --pass | --password) ;;
+		*)
+			case $word in
+			-*) ;;
+			login) is_login=true ;;
+			*) address=${is_login:+${word#*://}} ;;
+			esac
+			;;
+		esac
+		previous=$word
+	done
+	printf %s "${address%%[:/]*}" | tr A-Z a-z
+}
+
+case " $* " in
+*" login "*) [ -r "${0%/*}/tokens" ] || exec "$(program)" "$@" ;;
+*) exec "$(program)" "$@" ;;
+esac
+
+registry=$(host "$@")
+{
+	read -r job_token
+	while read -r entry personal_token && [ "$entry" != "$registry" ]; do :; done
+} <"${0%/*}/tokens"
+[ -n "$personal_token" ] || exec "$(program)" "$@"
+
+# password prints the password to use in place of its argument.
+password() {
+	if [ "$1" = "$job_token" ]; then
+		echo "narwhal: the login to $registry uses the stored personal token instead of GITHUB_TOKEN" >&2
+		set -- "$personal_token"
+	fi
+	printf %s "$1"
+}
+
+reads_input= last_word=
+for word; do
+	shift
+	case "$last_word $word" in
+	"-p "* | "--pass "* | "--password "*) word=$(password "$word") ;;
+	*" --password="*) word=--password=$(password "${word#*=}") ;;
+	*" --password-stdin" | *" --pass-stdin") reads_input=true ;;
+	esac
+	set -- "$@" "$word"
+	last_word=$word
+done
+
+[ -n "$reads_input" ] || exec "$(program)" "$@"
+password "$(cat)" | "$(program)" "$@"

@@ -26,6 +26,8 @@ type buildCache struct {
 	goProgram string                  // the value of GOCACHEPROG, or empty
 	usage     []buildcache.ToolUsage  // set after the last step
 	mounted   atomic.Int32            // packs
+
+	actionsSccache cacheserver.SccacheDaemon // for an sccache that uses the cache service of actions
 }
 
 // serveBuildCache prepares the job's build cache. If the job lists no tools, only the cache service of actions opens it.
@@ -124,14 +126,21 @@ func (r *run) createBuildCacheDir() (string, error) {
 	return dir, goprog.Prepare(dir, lookupEnv(r.task.Env, "NARWHAL_JOB_NAME"))
 }
 
-// buildCacheEnv returns the variables that direct the tools of a process to the build cache. layers has its other
-// variables, as for mergeEnv.
-func (r *run) buildCacheEnv(layers ...[]string) []string {
+// runtimeTokenVariable reaches a script only if an action has exported it for a tool such as sccache.
+const runtimeTokenVariable = "ACTIONS_RUNTIME_TOKEN"
+
+// toolsEnv returns the variables that configure the tools of a process. layers has its other variables, as for mergeEnv.
+func (r *run) toolsEnv(layers ...[]string) []string {
 	own := slices.Concat(layers...)
+	return append(r.hostToolsEnv(own), r.buildCacheEnv(own)...)
+}
+
+// buildCacheEnv returns the variables that direct the tools of a process with the variables own to the build cache.
+func (r *run) buildCacheEnv(own []string) []string {
 	getenv := func(name string) string { return lookupEnv(own, name) }
 
 	if r.buildCache.server == nil {
-		if getenv("ACTIONS_RUNTIME_TOKEN") != "" { // an action has exported it for a tool such as sccache
+		if getenv(runtimeTokenVariable) != "" {
 			return loopback.BypassProxy(getenv)
 		}
 		return nil

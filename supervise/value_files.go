@@ -141,7 +141,7 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 	withValues.Env = r.withToolPath(i, slices.Concat(r.inheritedEnv(i), step.Env, fileEnv))
 	r.forgeToken.replaceIn(withValues.Env)
 	if step.Plugin == nil && step.Build == nil && step.Runtime.Source() == "" { // for a source, workflowHost adds them
-		withValues.Env = append(withValues.Env, r.buildCacheEnv(r.host.env, withValues.Env, secrets)...)
+		withValues.Env = append(withValues.Env, r.toolsEnv(r.host.env, withValues.Env, secrets)...)
 	}
 	res := runner.runOnce(ctx, i, &withValues, secrets)
 	testLists, err := files.splitReport()

@@ -81,7 +81,7 @@ func (h *workflowHost) runProcess(ctx context.Context, p steps.Process, files va
 	}
 
 	split := newSplitWatcher(append(slices.Clip(p.Argv), "-c"), p.Script, p.Dir, p.Env)
-	env := mergeEnv(p.Env, r.buildCacheEnv(p.Env), r.tools.prepare(p), r.task.Marks)
+	env := mergeEnv(p.Env, r.toolsEnv(p.Env), r.tools.prepare(p), r.task.Marks)
 	missing := &missingCommands{host: r.host, env: env}
 	out, err := openOutput(watchedSink{p.Output, split.tee(missing.tee(p.Output.Write))})
 	if err != nil {

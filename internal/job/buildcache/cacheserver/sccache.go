@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/internal/job/loopback"
 )
@@ -35,8 +36,8 @@ func newSccache(e endpoint) (tool, error) {
 		}
 		mux.ServeHTTP(w, r)
 	})
-	port := sccachePort()
-	return tool{handler, func(getenv func(string) string) []string { return sccacheEnv(e, port, getenv) }}, nil
+	daemon := new(SccacheDaemon)
+	return tool{handler, func(getenv func(string) string) []string { return sccacheEnv(e, daemon, getenv) }}, nil
 }
 
 // describeFile serves PROPFIND of an entry. Some versions of sccache 0.7 send it before each GET.
@@ -71,21 +72,33 @@ var sccacheBackends = []string{
 	"SCCACHE_REDIS_CLUSTER_ENDPOINTS", "SCCACHE_REDIS_ENDPOINT", "SCCACHE_WEBDAV_ENDPOINT",
 }
 
-func sccacheEnv(e endpoint, port int, getenv func(string) string) []string {
+func sccacheEnv(e endpoint, daemon *SccacheDaemon, getenv func(string) string) []string {
 	usesActionsCache := slices.Contains([]string{"true", "on", "1"}, strings.ToLower(getenv("SCCACHE_GHA_ENABLED")))
 	if usesActionsCache || anySet(getenv, sccacheBackends...) {
 		return nil
 	}
 	env := []string{"SCCACHE_WEBDAV_ENDPOINT=" + e.url, "SCCACHE_WEBDAV_TOKEN=" + e.token}
-	if !anySet(getenv, "SCCACHE_SERVER_PORT", "SCCACHE_SERVER_UDS") {
-		env = append(env, "SCCACHE_SERVER_PORT="+strconv.Itoa(port))
-	}
-	return env
+	return append(env, daemon.Env(getenv)...)
 }
 
-// sccachePort returns a port for the job's own sccache daemon. On the default port, jobs of the process executor would
-// share one daemon, and with it the token and the scope of the job that started it. The port is above the range that
-// Linux assigns by itself, so it stays free until sccache starts.
+// SccacheDaemon is the address of a job's own sccache daemon. On the default port, jobs of the process executor would
+// share one daemon, and with it the token and the scope of the job that started it. The zero value is ready for use.
+type SccacheDaemon struct {
+	choose sync.Once
+	port   int
+}
+
+// Env returns the variable that selects the daemon, unless the process has selected one.
+func (d *SccacheDaemon) Env(getenv func(string) string) []string {
+	if anySet(getenv, "SCCACHE_SERVER_PORT", "SCCACHE_SERVER_UDS") {
+		return nil
+	}
+
+	d.choose.Do(func() { d.port = sccachePort() })
+	return []string{"SCCACHE_SERVER_PORT=" + strconv.Itoa(d.port)}
+}
+
+// sccachePort returns a port above the range that Linux assigns by itself, so that it stays free until sccache starts.
 func sccachePort() (port int) {
 	const first, last, attempts = 61000, 65535, 20
 	for range attempts {

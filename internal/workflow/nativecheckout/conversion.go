@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 const conversionKeys = `^(core\.(autocrlf|eol|symlinks|attributesfile)|filter\..*\.(smudge|process))$`
@@ -28,6 +29,26 @@ func (c *stepCheckout) convertsFiles(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// convertOtherThanLFS has the job's git write the files again, except those of LFS. It only removes the files of
+// submodules, because adoptSubmodules writes them.
+func (c *stepCheckout) convertOtherThanLFS(ctx context.Context) error {
+	const others = ":(exclude,attr:filter=lfs)"
+	names, err := c.git(ctx, "ls-files", "-z", "--", ".", others)
+	if err != nil || names == "" {
+		return err
+	}
+
+	for name := range strings.SplitSeq(strings.TrimSuffix(names, "\x00"), "\x00") {
+		_ = syscall.Unlink(filepath.Join(c.dir, name)) // it fails for a submodule, and outside a sparse checkout
+	}
+	if _, err := c.git(ctx, "checkout", "--quiet", "--", ".", others); err != nil || !c.submodules {
+		return err
+	}
+
+	_, err = c.git(ctx, c.recursive("foreach", "git ls-files -z | xargs -0 rm -f 2>/dev/null || true")...)
+	return err
 }
 
 // neutralValues has the common values of keys that change no file.

@@ -38,3 +38,19 @@ func TestFilesFollowTheConfigurationOfTheJob(t *testing.T) {
 		})
 	}
 }
+
+func TestFilesFollowTheConfigurationWithoutGitLFS(t *testing.T) {
+	needs.Packages(t, "git-lfs") // for the node
+	const inputs = "lfs=true submodules=recursive"
+	j := newJob(t)
+	j.onRemote(submoduleHistory)
+	j.setEvent("push")
+	j.stage(inputs)
+
+	bin := t.TempDir()
+	j.sh(bin, "printf '#!/bin/sh\\nexit 1' >git-lfs; chmod +x git-lfs; git config --global core.autocrlf true")
+	j.env = append(j.env, "PATH="+bin+":/usr/bin:/bin")
+
+	j.run(inputs)
+	j.want("cat a/one lib/lib-one x.bin | tr '\r' ^", "one^ lib-one^ "+lfsContent)
+}

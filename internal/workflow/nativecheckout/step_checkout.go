@@ -177,6 +177,7 @@ func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
 	moves := c.staged != nil && (hasMore || !c.reused && len(c.sparse) == 0)
 
 	args := []string{"checkout", "--quiet", "--force"}
+	lacksLFS := false
 	if c.lfs {
 		_, err := c.git(ctx, "lfs", "install", "--local")
 		if err != nil && !moves {
@@ -184,7 +185,7 @@ func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
 		}
 		if err != nil { // git would replace the node's LFS files with their pointers
 			args = args[:2]
-			converts = false
+			lacksLFS = true
 		}
 	}
 
@@ -193,7 +194,7 @@ func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
 			return err
 		}
 	}
-	if moves && converts { // the job's git writes them again
+	if moves && converts && !lacksLFS { // the job's git writes them again
 		if err := c.removeTrackedFiles(ctx); err != nil {
 			return err
 		}
@@ -207,6 +208,11 @@ func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
 	}
 	if _, err := c.git(ctx, append(args, t.start, "--")...); err != nil {
 		return err
+	}
+	if converts && lacksLFS {
+		if err := c.convertOtherThanLFS(ctx); err != nil {
+			return fmt.Errorf("apply the configuration of the job's git: %w", err)
+		}
 	}
 
 	switch {

@@ -22,6 +22,8 @@ func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
+	case err != nil && !isRepository(m.dir): // the next fetch replaces it
+		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("look up commit %s: %w", shortSHA(sha), err)
 	case o.kind != "commit":

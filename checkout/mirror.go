@@ -178,7 +178,7 @@ func (s *Mirrors) scan() error {
 				return fmt.Errorf("open mirrors: %w", err)
 			}
 			// An interrupted fetch may have left a large temporary pack.
-			if err := errors.Join(m.clearLeftovers(), m.clearShallowLeftovers()); err != nil {
+			if err := errors.Join(m.clearLeftovers(), m.clearShallowLeftovers(), deleteBrokenRefs(dir)); err != nil {
 				s.log.Warn("cannot remove leftover files from mirror", "repo", l.Repo, "error", err)
 			}
 			s.mirrors[e.Name()] = m
@@ -213,10 +213,13 @@ func readLabel(dir string) (l label, ok bool) {
 
 // isRepository reports whether git would recognize dir as a repository.
 func isRepository(dir string) bool {
-	head, err := os.ReadFile(filepath.Join(dir, "HEAD"))
-	if err != nil || !strings.HasPrefix(string(head), "ref: refs/") {
-		return false
+	for name, prefix := range map[string]string{"HEAD": "ref: refs/", "config": "[core]"} {
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil || !strings.HasPrefix(string(data), prefix) {
+			return false
+		}
 	}
+
 	for _, name := range []string{"objects/pack", "refs"} {
 		if info, err := os.Lstat(filepath.Join(dir, name)); err != nil || !info.IsDir() {
 			return false

@@ -62,6 +62,29 @@ func readRefs(gitDir string) (map[string]string, error) {
 	return refs, err
 }
 
+// deleteBrokenRefs deletes the files of refs that a power loss has left without their contents, because git before 2.36
+// does not sync them. They would fail every fetch from the mirror. The next fetch into it creates them again.
+func deleteBrokenRefs(gitDir string) error {
+	packed := filepath.Join(gitDir, "packed-refs")
+	if data, _ := os.ReadFile(packed); slices.Contains(data, 0) { // git reports an unreadable file
+		if err := os.Remove(packed); err != nil {
+			return err
+		}
+	}
+
+	return filepath.WalkDir(filepath.Join(gitDir, "refs"), func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+
+		data, err := os.ReadFile(path)
+		if err != nil || checkSHA(strings.TrimSpace(string(data))) == nil {
+			return err
+		}
+		return os.Remove(path)
+	})
+}
+
 // clonedRefs returns the mirror's branches and tags, sorted, under the names that they have in a clone. The result
 // is cached until the next fetch.
 func (m *mirror) clonedRefs(ctx context.Context) ([]ref, error) {

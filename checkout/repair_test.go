@@ -84,3 +84,47 @@ func TestCorruptMirrorIsRepaired(t *testing.T) {
 		})
 	}
 }
+
+// Before 2.36, git does not sync refs, so a power loss can leave their files empty or full of zeros.
+func TestMirrorWithDamagedMetadata(t *testing.T) {
+	t.Parallel()
+	zeros := strings.Repeat("\x00", 41)
+	for name, test := range map[string]struct {
+		file, text string
+		restart    bool
+	}{
+		"empty branch":       {"refs/heads/main", "", true},
+		"zeros in a tag":     {"refs/tags/v1", zeros, true},
+		"zeros in all refs":  {"packed-refs", zeros, true},
+		"zeros in config":    {"config", zeros, true},
+		"config, no restart": {"config", zeros, false},
+		"HEAD, no restart":   {"HEAD", "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOrigin(t)
+			c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+			o.git("tag", "v1", c.SHA)
+			node := open(t)
+			ensure(t, node, c)
+
+			m := mirrorOf(t, node, c)
+			m.stopReaders()
+			write(t, filepath.Join(m.dir, test.file), test.text, 0o644)
+			if test.restart {
+				node = open(t, func(cfg *Config) {
+					if err := os.CopyFS(cfg.Dir, os.DirFS(node.cfg.Dir)); err != nil {
+						t.Fatal(err)
+					}
+				})
+			}
+
+			c = o.commitAt(o.commit("refs/heads/main", files{"a": "2"}, c.SHA), "refs/heads/main")
+			for _, s := range []*Mirrors{node, openWorker(t, node, &c)} {
+				workspace := runJob(t, s, c, 2, Scope{})
+				wantGit(t, workspace, c.SHA, "rev-parse", "origin/main")
+				wantGit(t, workspace, "v1", "tag")
+			}
+		})
+	}
+}

@@ -324,7 +324,8 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
 		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
-	r.checkDiskAfter(&o)
+	r.awaitShutdownAfter(a, &o)
+	r.checkDiskAfter(a, &o)
 	r.addEngineHint(&o, &a.work)
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
 	if o.Reuse != nil && t.StartedEngine() {

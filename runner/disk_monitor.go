@@ -46,8 +46,9 @@ type diskMonitor struct {
 
 	lowSpace map[string]bool // paths that are full or above the high watermark; used only by check
 
-	mu   sync.Mutex
-	full map[string]bool // by path
+	mu    sync.Mutex
+	full  map[string]bool // by path
+	paths []string        // of the file systems at the last check
 }
 
 // Full reports whether any disk is full, in which case the node accepts no jobs.
@@ -57,16 +58,42 @@ func (d *diskMonitor) Full() bool {
 	return len(d.full) > 0
 }
 
+// maxExhaustedSpace limits the free space of an exhausted disk. There can be some, because a program that fails to write
+// often deletes its temporary files.
+const maxExhaustedSpace = 1 << 30
+
+// exhausted returns the usage of a disk that has almost no space or inodes left, so that writes may have failed.
+func (d *diskMonitor) exhausted() (usage diskusage.Usage, found bool) {
+	d.mu.Lock()
+	paths := d.paths
+	d.mu.Unlock()
+
+	for _, path := range paths {
+		usage, err := d.measure(path)
+		if err == nil && (usage.Size-usage.Used < min(usage.Size/100, maxExhaustedSpace) || usage.InodesAbove(99)) {
+			return usage, true
+		}
+	}
+	return diskusage.Usage{}, false
+}
+
 // check measures all disks and evicts data from those above the high watermark.
 func (d *diskMonitor) check(ctx context.Context) {
 	if !d.marks.enabled() {
 		return
 	}
+
+	var paths []string
 	for _, fsys := range d.filesystems(ctx) {
+		paths = append(paths, fsys.path)
 		if err := d.checkFilesystem(ctx, fsys); err != nil && ctx.Err() == nil {
 			d.log.Warn("disk space check failed", "path", fsys.path, "error", err)
 		}
 	}
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.paths = paths
 }
 
 func (d *diskMonitor) checkFilesystem(ctx context.Context, fsys filesystem) error {

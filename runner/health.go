@@ -123,8 +123,9 @@ func (r *Runner) probeDirectory() error {
 	return nil
 }
 
-// checkDiskAfter corrects the outcome of a job whose step may have failed because its workspace cannot be written.
-func (r *Runner) checkDiskAfter(o *fsm.Outcome) {
+// checkDiskAfter corrects the outcome of a job whose step may have failed because its workspace cannot be written. A
+// job whose own files take most of a full disk stays failed, because it would fill the next host too.
+func (r *Runner) checkDiskAfter(a *attempt, o *fsm.Outcome) {
 	if r.cfg.Probe == nil || o.Status != fsm.Failed {
 		return
 	}
@@ -132,6 +133,45 @@ func (r *Runner) checkDiskAfter(o *fsm.Outcome) {
 	if err := r.probeDirectory(); err != nil {
 		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
 		o.Message = appendMessage(o.Message, "the host "+err.Error())
+		return
+	}
+
+	usage, found := r.disk.exhausted()
+	if !found || o.Cause != fsm.CauseFailure {
+		return
+	}
+
+	o.Message = appendMessage(o.Message, fmt.Sprintf("the host's disk is full (%s)", formatUsage(usage)))
+	if own := dirSize(r.dir(a.ref)); own > usage.Size/2 {
+		o.Message += ", and the job's files take " + display.Bytes(own)
+		return
+	}
+	o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
+}
+
+// exitTerminated is the exit code of a step that SIGTERM has ended.
+const exitTerminated = 128 + int(unix.SIGTERM)
+
+// shutdownNoticeWait is how long narwhal may take from its own SIGTERM to stopping its attempts.
+const shutdownNoticeWait = 3 * time.Second
+
+// awaitShutdownAfter delays the outcome of a job that SIGTERM has ended. A service manager can send that signal to narwhal
+// and to the steps at once. The shutdown then decides the outcome, instead of the step that exited first.
+func (r *Runner) awaitShutdownAfter(a *attempt, o *fsm.Outcome) {
+	if o.Cause != fsm.CauseFailure || o.ExitCode != exitTerminated {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(a.ctx, shutdownNoticeWait)
+	defer cancel()
+	for backoff.Sleep(ctx, 50*time.Millisecond) {
+		r.mu.Lock()
+		stopping := a.state != running
+		r.mu.Unlock()
+
+		if stopping {
+			return
+		}
 	}
 }
 

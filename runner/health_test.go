@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
+	"github.com/codepr/narwhal/internal/lib/diskusage"
 )
 
 func withProbe(n *testNode, probe func() error) {
@@ -160,4 +161,60 @@ func TestFailureOnBrokenDiskIsNotTheCommits(t *testing.T) {
 		t.Errorf("outcome = %+v", o)
 	}
 	n.shutdown()
+}
+
+func TestFailureOnFullDisk(t *testing.T) {
+	const size = 100 << 20
+	for name, test := range map[string]struct {
+		usage diskusage.Usage
+		own   int // bytes in the job's workspace
+		want  fsm.Cause
+	}{
+		"no space":          {diskusage.Usage{Size: size, Used: size}, 0, fsm.CauseNodeLost},
+		"no inodes":         {diskusage.Usage{Size: size, Used: size / 2, Inodes: 1000, InodesUsed: 1000}, 0, fsm.CauseNodeLost},
+		"some space":        {diskusage.Usage{Size: size, Used: size / 100 * 98}, 0, fsm.CauseFailure},
+		"filled by the job": {diskusage.Usage{Size: 1 << 20, Used: 1 << 20}, 900 << 10, fsm.CauseFailure},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, a := newTestNode(t), ref(1, 1, 7)
+			withProbe(n, func() error { return nil })
+			n.start()
+			n.r.disk.measure = func(string) (diskusage.Usage, error) { return test.usage, nil }
+			n.leader.assign(job(a))
+			n.exec.awaitRun(t, a)
+
+			if err := os.WriteFile(filepath.Join(n.r.workspace(a), "big"), make([]byte, test.own), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			n.exec.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+
+			if o := n.leader.awaitOutcome(t, a); o.Cause != test.want {
+				t.Errorf("outcome = %+v, want the cause %s", o, test.want)
+			}
+			n.shutdown()
+		})
+	}
+}
+
+// A service manager can send SIGTERM to narwhal and to the steps at once. A step usually exits first.
+func TestStepKilledByTheShutdownIsNotTheCommits(t *testing.T) {
+	for shutsDown, want := range map[bool]fsm.Cause{true: fsm.CauseNodeLost, false: fsm.CauseFailure} {
+		synctest.Test(t, func(t *testing.T) {
+			n, a := newTestNode(t), ref(1, 1, 7)
+			n.start()
+			n.leader.assign(job(a))
+			n.exec.awaitRun(t, a)
+
+			n.exec.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 143})
+			time.Sleep(time.Second)
+			if shutsDown {
+				n.shutdown()
+			}
+
+			if o := n.leader.awaitOutcome(t, a); o.Cause != want {
+				t.Errorf("shutdown = %t: outcome = %+v, want the cause %s", shutsDown, o, want)
+			}
+			n.shutdown()
+		})
+	}
 }

@@ -134,6 +134,7 @@ func New(cfg Config) (*Runner, error) {
 	r.disk = &diskMonitor{
 		marks: cfg.Marks, filesystems: r.filesystems, measure: diskusage.Measure, running: r.Running, log: cfg.Log,
 		cooldownUntil: map[string]time.Time{}, lowSpace: map[string]bool{}, full: map[string]bool{},
+		paths: []string{cfg.Dir},
 	}
 	r.hang = &hangDetector{
 		timeout: cfg.Lost, log: cfg.Log, notify: cfg.Hangs,

@@ -127,7 +127,7 @@ func (r *Runner) logEvictionSource() EvictionSource {
 		logs, err := r.oldLogs(ctx, time.Now().Add(-minLogAge))
 		var list []Evictable
 		for _, l := range logs {
-			list = append(list, Evictable{Bytes: l.bytes, Used: l.modified})
+			list = append(list, Evictable{Bytes: l.bytes, Used: diskusage.EvictLast(l.modified)})
 		}
 		return list, err
 	}, Free: func(ctx context.Context, bytes int64) (freed int64, err error) {

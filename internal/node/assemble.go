@@ -212,7 +212,7 @@ func (n *node) openWorker() error {
 		Caches:     cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},
 		Bundles: &bundle.Store{Store: stores.Bundles.Store}, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
-			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
+			"archives": stores.EvictableArchives(), "bundles": stores.Bundles, "sealed logs": stores.EvictableLogs(),
 		},
 		Clock:        n.clock,
 		ImagePeers:   imagePeers{n.peers.WithoutHeaderTimeout()},

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/shirou/gopsutil/v4/disk"
 )
@@ -18,6 +19,10 @@ const (
 	InodesHigh = 95
 	InodesLow  = 90
 )
+
+// EvictLast returns the time of last use that the disk monitor gets for data that cannot be fetched or built again. Such
+// data keeps its order, and follows all other data.
+func EvictLast(used time.Time) time.Time { return used.AddDate(100, 0, 0) }
 
 // Usage describes a file system.
 type Usage struct {

@@ -71,25 +71,39 @@ func (w *Watcher) findPusher(
 type proposeFunc = func(context.Context, []fsm.Command) ([]fsm.Result, error)
 
 // WithBots wraps the proposals of the catch-up of branches, which builds a pull request's commit too. It sets the pusher
-// of the commits that a bot has pushed.
+// of the commits that a bot has pushed. If the forge fails, it still proposes the commands that need no response, and then
+// returns the error.
 func (w *Watcher) WithBots(propose proposeFunc) proposeFunc {
 	return func(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 		s, _ := w.Watch()
+		var ready []fsm.Command
+		var forgeErr error
 		for _, command := range commands {
-			if command.AddBuild == nil || s.Version() < stateversion.SafeDefaults {
-				continue
+			if needsPusher(s, command.AddBuild) {
+				if c := &command.AddBuild.Commit; forgeErr == nil {
+					_, c.Pusher, forgeErr = w.findPusher(ctx, s, c, c.Branch())
+				}
+				if forgeErr != nil {
+					continue
+				}
 			}
-
-			c := &command.AddBuild.Commit
-			if r, ok := s.Repo(c.Repo); ok && c.Branch() == r.ProtectedBranch { // its builds are no bot's
-				continue
-			}
-
-			var err error
-			if _, c.Pusher, err = w.findPusher(ctx, s, c, c.Branch()); err != nil {
-				return nil, err
-			}
+			ready = append(ready, command)
 		}
-		return propose(ctx, commands)
+
+		if len(ready) == 0 {
+			return nil, forgeErr
+		}
+		results, err := propose(ctx, ready)
+		return results, cmp.Or(err, forgeErr)
 	}
+}
+
+// needsPusher reports whether add, which may be nil, is for another branch than the default one.
+func needsPusher(s *fsm.State, add *fsm.AddBuild) bool {
+	if add == nil || add.Commit.Branch() == "" || s.Version() < stateversion.SafeDefaults {
+		return false
+	}
+
+	r, ok := s.Repo(add.Commit.Repo)
+	return !ok || add.Commit.Branch() != r.ProtectedBranch
 }

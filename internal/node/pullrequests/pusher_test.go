@@ -1,6 +1,7 @@
 package pullrequests
 
 import (
+	"context"
 	"net/http"
 	"testing"
 
@@ -69,6 +70,28 @@ func TestBuildWaitsForTheActivityLog(t *testing.T) {
 		fx.forge.FailPushLog(0)
 		if !fx.isBots(fx.wantBuilds("1 synchronize", pushed)[0]) {
 			t.Error("the build is not the bot's")
+		}
+	})
+}
+
+func TestDefaultBranchDoesNotWaitForTheActivityLog(t *testing.T) {
+	forEachForge(t, func(t *testing.T, fx *fixture) {
+		fx.must(fsm.Command{ObserveRepo: &fsm.ObserveRepo{Name: repo, CloneURL: fx.forge.CloneURL(repo), DefaultBranch: "main"}})
+		fx.forge.FailPushLog(http.StatusTooManyRequests)
+
+		var missed []fsm.Command
+		for _, ref := range []string{"refs/heads/topic", "refs/heads/main", "refs/heads/other"} {
+			missed = append(missed, fsm.Command{AddBuild: &fsm.AddBuild{Commit: fsm.Commit{Repo: repo, Ref: ref}}})
+		}
+
+		var proposed []fsm.Command
+		_, err := fx.WithBots(func(_ context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+			proposed = commands
+			return nil, nil
+		})(t.Context(), missed)
+
+		if err == nil || len(proposed) != 1 || proposed[0].AddBuild != missed[1].AddBuild {
+			t.Errorf("proposed %d builds, want only that of main; error: %v", len(proposed), err)
 		}
 	})
 }

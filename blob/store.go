@@ -135,6 +135,7 @@ func (s *Store) Put(ctx context.Context, r io.Reader, limit int64) (digest strin
 
 // put is like Put, but also checks the digest unless expected is empty.
 func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected string) (digest string, size int64, err error) {
+	_ = os.Mkdir(s.cfg.Dir, 0o700) // in case an operator has deleted it; CreateTemp reports a failure
 	f, err := os.CreateTemp(s.cfg.Dir, "new-")
 	if err != nil {
 		return "", 0, err

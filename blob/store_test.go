@@ -488,3 +488,16 @@ func TestOpenDeletesOnlyItsOwnPartialFiles(t *testing.T) {
 		t.Errorf("the partial file of another directory: %v", err)
 	}
 }
+
+// An operator may delete the directory to free space.
+func TestPutAfterTheDirectoryIsDeleted(t *testing.T) {
+	s, dir := open(t, blob.Config{})
+	put(t, s, "data")
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+
+	if !s.Has(put(t, s, "data")) {
+		t.Error("the blob was not stored")
+	}
+}

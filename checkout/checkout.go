@@ -139,12 +139,13 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 		return nil, err
 	}
 	removeCAFiles(cfg.Dir)
+	root := &rootDir{path: cfg.Dir, env: cfg.Env, log: log}
 	if cfg.Env, err = withSystemCAs(cfg.Env, cfg.Dir, log); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	s := &Mirrors{
 		cfg: cfg, log: log, lock: lock, mirrors: map[string]*mirror{},
-		git: newGit(program, home, cfg), pool: &readerPool{},
+		git: newGit(program, root, cfg), pool: &readerPool{},
 	}
 	if err := errors.Join(clearKeys(cfg.Dir), s.scan()); err != nil {
 		return nil, errors.Join(err, lock.Close())

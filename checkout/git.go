@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -87,6 +88,7 @@ func configParameters(extra [][2]string) string {
 // git runs the git command line. Its only state is the connections of direct fetches.
 type git struct {
 	program gitversion.Git
+	root    *rootDir
 	home    string // HOME; an empty directory
 	env     []string
 	allowed string // GIT_ALLOW_PROTOCOL
@@ -96,7 +98,8 @@ type git struct {
 	relay   func(ctx context.Context, url string, nodes []fsm.NodeID) (io.ReadWriteCloser, error)
 }
 
-func newGit(program gitversion.Git, home string, cfg Config) git {
+func newGit(program gitversion.Git, root *rootDir, cfg Config) git {
+	home := filepath.Join(root.path, homeDir)
 	env := append([]string{"PATH=/usr/local/bin:/usr/bin:/bin"}, cfg.Env...)
 	env = append(env,
 		// Git before 2.32 ignores GIT_CONFIG_GLOBAL and reads the user's configuration from here.
@@ -108,7 +111,7 @@ func newGit(program gitversion.Git, home string, cfg Config) git {
 		"GIT_SSH_VARIANT=ssh",
 	)
 	return git{
-		program: program, home: home, env: env, timeout: cfg.Timeout, creds: cfg.Credentials,
+		program: program, root: root, home: home, env: env, timeout: cfg.Timeout, creds: cfg.Credentials,
 		allowed: strings.Join(cfg.Protocols, ":"), http: &httpClients{}, relay: cfg.Relay,
 	}
 }
@@ -183,6 +186,10 @@ func (g git) command(inv invocation, args []string) (cmd *exec.Cmd, secrets []st
 
 // runOnce is like run, but does not follow redirects. The error is a *gitError or the context's error.
 func (g git) runOnce(ctx context.Context, inv invocation, args []string) error {
+	if err := g.root.restore(); err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	var cleanup func()

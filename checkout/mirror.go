@@ -268,7 +268,7 @@ func (m *mirror) createIfInvalid() error {
 func (m *mirror) create() error {
 	m.stopReaders()
 	m.imports.clear()
-	if err := os.RemoveAll(m.dir); err != nil {
+	if err := errors.Join(m.git.root.restore(), os.RemoveAll(m.dir)); err != nil {
 		return err
 	}
 	tmp, err := os.MkdirTemp(filepath.Dir(m.dir), ".new-")

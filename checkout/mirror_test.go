@@ -138,6 +138,30 @@ func TestMirrorIsDeleted(t *testing.T) {
 	}
 }
 
+// An operator may delete the whole directory to free space.
+func TestAllMirrorsAreDeleted(t *testing.T) {
+	t.Parallel()
+	o := newOrigin(t)
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	s := open(t)
+	ensure(t, s, c)
+
+	for name, use := range map[string]func() error{
+		"fetch": func() error { return s.Ensure(t.Context(), c) },
+		"list refs": func() error {
+			_, err := s.git.listRemote(t.Context(), c.CloneURL, 1<<20, nil)
+			return err
+		},
+	} {
+		if err := os.RemoveAll(s.cfg.Dir); err != nil {
+			t.Fatal(err)
+		}
+		if err := use(); err != nil || !exists(filepath.Join(s.cfg.Dir, keysDir)) {
+			t.Errorf("%s: the directory was not restored: %v", name, err)
+		}
+	}
+}
+
 func TestReadFile(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -49,6 +49,10 @@ const writebackUnit = 2 << 20
 func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data []byte) (size int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	if offset == 0 {
+		_ = os.Mkdir(s.dir, 0o700) // in case an operator has deleted it; OpenFile reports a failure
+	}
 	file, err := os.OpenFile(filepath.Join(s.dir, fileName(owner, ref)), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return 0, fmt.Errorf("write log replica: %w", err)

@@ -480,3 +480,17 @@ func TestReplicaStopsAtLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestAppendAfterTheDirectoryIsDeleted(t *testing.T) {
+	s, err := OpenReplicaStore(t.TempDir())
+	if err == nil {
+		err = os.Remove(s.dir)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if size, err := s.Append("n1", fsm.AttemptRef{N: 1}, 0, []byte("abc")); err != nil || size != 3 {
+		t.Errorf("the replica has %d bytes: %v", size, err)
+	}
+}

@@ -195,7 +195,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s.Start("old logs", n.storage.ExpireLogs)
 	s.Start("unneeded files", n.storage.SweepArchives)
 	s.Start("webhooks", n.runWebhooks)
-	s.Start("ballast", n.storage.KeepBallast)
+	s.Start("ballast", func(ctx context.Context) error { return storage.KeepBallast(ctx, n.cfg.DataDir, n.log) })
 	repairer := n.storage.NewLocalRepairer()
 	s.Start("scrub", repairer.Scrub)
 	s.Start("lost copies", repairer.RefetchMissing)

@@ -15,8 +15,8 @@ import (
 	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
-// The ballast is a file that reserves disk space for the node's next starts. A node must write files to start, and it
-// can evict data from a full disk only once it is running.
+// The ballast is a file that reserves disk space for the next starts of a node or worker. It must write files to start,
+// and can evict data from a full disk only once it is running.
 const (
 	ballastFile          = "ballast"
 	ballastBytes         = 8 << 20
@@ -57,16 +57,16 @@ func WriteUsingBallast(dir, path string, data []byte, log *slog.Logger) error {
 	return os.WriteFile(path, data, 0o600)
 }
 
-// KeepBallast allocates the ballast as soon as the disk has space for it, and then waits until ctx is done.
-func (s *Storage) KeepBallast(ctx context.Context) error {
+// KeepBallast allocates the ballast in dir as soon as the disk has space for it, and then waits until ctx is done.
+func KeepBallast(ctx context.Context, dir string, log *slog.Logger) error {
 	for ctx.Err() == nil {
-		err := AllocateBallast(s.dir)
+		err := AllocateBallast(dir)
 		if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EINTR) {
 			backoff.Sleep(ctx, ballastRetryInterval)
 			continue
 		}
 		if err != nil {
-			s.log.Warn("cannot reserve disk space for the next start", "error", err)
+			log.Warn("cannot reserve disk space for the next start", "error", err)
 		}
 		<-ctx.Done()
 	}

@@ -57,6 +57,10 @@ type process struct {
 
 // Run runs a worker until it has stopped after ctx is done, has run its only job, or is revoked.
 func Run(ctx context.Context, cfg Config) error {
+	if err := storage.ShrinkBallast(cfg.Dir, cfg.Log); err != nil {
+		return err
+	}
+
 	client, err := NewClient(cfg.ClientConfig)
 	if err != nil {
 		return err
@@ -90,6 +94,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer p.worker.Close()
 	var server sync.WaitGroup
 	server.Go(func() { p.serveNodes(background) })
+	server.Go(func() { _ = storage.KeepBallast(background, cfg.Dir, cfg.Log) }) // it logs its errors
 	err = p.run(ctx, leader.failed)
 	stopBackground()
 	server.Wait()

@@ -123,8 +123,8 @@ func (r *Runner) probeDirectory() error {
 	return nil
 }
 
-// checkDiskAfter corrects the outcome of a job whose step may have failed because its workspace cannot be written. A
-// job whose own files take most of a full disk stays failed, because it would fill the next host too.
+// checkDiskAfter corrects the outcome of a job whose step may have failed because of its host's disk. A job
+// whose own files take most of a full disk stays failed, because it would fill the next host too.
 func (r *Runner) checkDiskAfter(a *attempt, o *fsm.Outcome) {
 	if r.cfg.Probe == nil || o.Status != fsm.Failed {
 		return
@@ -133,6 +133,12 @@ func (r *Runner) checkDiskAfter(a *attempt, o *fsm.Outcome) {
 	if err := r.probeDirectory(); err != nil {
 		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
 		o.Message = appendMessage(o.Message, "the host "+err.Error())
+		return
+	}
+
+	if o.ExitCode == exitNotExecutable && r.forbidsPrograms() {
+		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
+		o.Message = appendMessage(o.Message, "the host's data directory is mounted with noexec; remove that option")
 		return
 	}
 
@@ -149,8 +155,18 @@ func (r *Runner) checkDiskAfter(a *attempt, o *fsm.Outcome) {
 	o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
 }
 
-// exitTerminated is the exit code of a step that SIGTERM has ended.
-const exitTerminated = 128 + int(unix.SIGTERM)
+// forbidsPrograms reports whether the data directory is mounted with noexec. That does not pause the host, because many
+// jobs run no program of their workspace.
+func (r *Runner) forbidsPrograms() bool {
+	probe := filepath.Join(r.cfg.Dir, "probe")
+	return os.Chmod(probe, 0o700) == nil && errors.Is(unix.Access(probe, unix.X_OK), unix.EACCES)
+}
+
+// Exit codes of a shell.
+const (
+	exitNotExecutable = 126
+	exitTerminated    = 128 + int(unix.SIGTERM)
+)
 
 // shutdownNoticeWait is how long narwhal may take from its own SIGTERM to stopping its attempts.
 const shutdownNoticeWait = 3 * time.Second

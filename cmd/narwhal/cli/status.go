@@ -93,6 +93,8 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			for _, host := range s.Paused {
 				terminal.Row(w, "paused", host)
 			}
+			pools, _ := r.client.Pools(ctx) // an earlier release has none, and not every role may list them
+			printPoolErrors(w, pools, s.UnconfirmedRestore)
 			printEngineWarnings(w, s.Members)
 			printComparison(w, s.Comparison)
 			if s.Disagreement != "" {
@@ -121,6 +123,17 @@ narwhal status --addr https://ci.example.com --token-file token`,
 		})
 		return cmp.Or(err, printErr)
 	}))
+}
+
+// printPoolErrors prints the errors of pools, except one that is already shown.
+func printPoolErrors(w io.Writer, pools []api.Pool, shown string) {
+	for _, p := range pools {
+		for _, message := range p.Errors {
+			if message != shown {
+				terminal.Row(w, "WARNING", fmt.Sprintf("pool %s: %s", p.Name, message))
+			}
+		}
+	}
 }
 
 // printComparison prints the state of the brokers, and the flags that differ between nodes.

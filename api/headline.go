@@ -13,7 +13,7 @@ type Headline struct {
 	Status    fsm.Status  `json:"status,omitempty" enum:"running,passed,failed,errored,canceled" doc:"Latest result, or running before the first one; absent if no build counts"`
 	Build     fsm.BuildID `json:"build,omitempty" doc:"Build that has the result"`
 	CreatedAt time.Time   `json:"created_at,omitzero" doc:"When that build was created"`
-	Running   bool        `json:"running,omitempty" doc:"True if that build or a newer one is queued or running"`
+	Running   bool        `json:"running,omitempty" doc:"True if a build of the branch is queued or running"`
 }
 
 // headlineOf returns the headline of a repository that has builds. It uses another branch only while the default

@@ -12,7 +12,7 @@ type BranchStatus struct {
 	Build *fsm.Build
 	// Result is the branch's status.
 	Result fsm.Status
-	// Running is true if Build or a newer build is queued or running.
+	// Running is true if a build of the branch is queued or running.
 	Running bool
 }
 
@@ -31,19 +31,48 @@ func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
 	}
 	for _, class := range []Class{ClassHead, ClassBadge} {
 		for _, ref := range refs {
-			for b := range v.Builds(Query{Repo: repo, Ref: ref, Class: class | classRan}) {
-				st.Running = st.Running || !b.Result().Terminal()
-				if result, ok := lastResult(b); ok {
-					st.Build, st.Result = v.branchResult(b, result)
-					break
-				}
-			}
+			q := Query{Repo: repo, Ref: ref, Class: class | classRan}
+			st.Running = v.isRunning(q)
+			st.Build, st.Result = v.newestResult(q)
 			if st != (BranchStatus{}) {
 				return st
 			}
 		}
 	}
 	return st
+}
+
+// isRunning reports whether a build that matches q is queued or running.
+func (v *View) isRunning(q Query) bool {
+	for b := range v.stateBuilds(q.Repo, 0) {
+		if !b.Result().Terminal() && q.Matches(b) {
+			return true
+		}
+	}
+	return false
+}
+
+// newestResult returns BranchStatus.Build and Result for the builds that match q. A cancellation does not replace a pass.
+// It is shown after a failure, because the canceled build may have repaired that.
+func (v *View) newestResult(q Query) (shown *fsm.Build, result fsm.Status) {
+	canceled := 0
+	for b := range v.Builds(q) {
+		own, ok := lastResult(b)
+		if !ok {
+			continue
+		}
+
+		from, status := v.branchResult(b, own)
+		if shown == nil || status == fsm.Passed {
+			shown, result = from, status
+		}
+
+		canceled++
+		if status != fsm.Canceled || canceled == maxStatusCandidates {
+			break
+		}
+	}
+	return shown, result
 }
 
 // branchResult returns BranchStatus.Build and Result for the branch's newest build with a result.

@@ -142,3 +142,28 @@ func TestSegmentWithoutResults(t *testing.T) {
 		t.Errorf("status of main = %+v, want build 2", st)
 	}
 }
+
+func TestCancellationKeepsPassOfBranch(t *testing.T) {
+	for _, earlier := range []fsm.Outcome{passed, failed} {
+		c := newTestCluster(t, 1)
+		first := c.run(push("acme/api", "main", 1), earlier)
+		for n := range 2 {
+			id := c.runPlan(push("acme/api", "main", 2+n), []pipeline.Job{testJob})
+			c.must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: "otter"}})
+		}
+
+		if st := c.view().BranchStatus("acme/api", "main"); st.Result != earlier.Status || st.Build.ID != first {
+			t.Errorf("main shows build %d as %s, want build %d as %s", st.Build.ID, st.Result, first, earlier.Status)
+		}
+	}
+}
+
+func TestBranchIsRunningWhileAnOlderBuildRuns(t *testing.T) {
+	c := newTestCluster(t, 1)
+	c.runPlan(push("acme/api", "main", 1), []pipeline.Job{testJob})
+	c.runPlan(push("acme/api", "main", 2), manualJobs, passed)
+
+	if st := c.view().BranchStatus("acme/api", "main"); !st.Running || st.Result != fsm.Passed {
+		t.Errorf("main is %s, running: %t", st.Result, st.Running)
+	}
+}

@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxStatusCandidates limits the builds that WorkflowStatus decodes for one query.
+// maxStatusCandidates limits the builds that are decoded for one status.
 const maxStatusCandidates = 200
 
 // WorkflowStatus returns the status of a workflow's file as its badge shows it: the result of its jobs on the newest

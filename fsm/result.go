@@ -172,6 +172,8 @@ func (r *jobRecord) weight() int {
 // replaces reports whether r counts instead of old, a result of the same job for the same commit and ref.
 func (r *jobRecord) replaces(old *jobRecord) bool {
 	switch {
+	case r.outdates(old), old.outdates(r):
+		return r.Status == Skipped
 	case r.weight() != old.weight():
 		return r.weight() > old.weight()
 	case !isRealResult(r.Status):
@@ -180,6 +182,13 @@ func (r *jobRecord) replaces(old *jobRecord) bool {
 		return r.hasFailed()
 	}
 	return cmp.Or(r.end().compare(old.end()), cmp.Compare(r.Job.Build, old.Job.Build)) >= 0
+}
+
+// outdates reports whether r is a skip that its build has decided after a later build for the same event had canceled
+// the job. The cause of that cancellation, such as a failed dependency, no longer counts.
+func (r *jobRecord) outdates(later *jobRecord) bool {
+	return r.Status == Skipped && later.Status == Canceled && r.Event == later.Event &&
+		r.Job.Build < later.Job.Build && r.end().compare(later.end()) > 0
 }
 
 // omits reports whether r is a pass for another event that has left out the work in which failure has failed.

@@ -155,3 +155,20 @@ func TestSkipDoesNotEndTheErrorOfAJobThatHasStarted(t *testing.T) {
 		t.Errorf("the branch is %s", status)
 	}
 }
+
+func TestBuildThatPassesBesideALaterFailureEndsItsCancellations(t *testing.T) {
+	handler := pipeline.Job{Name: "report", Needs: []string{"test"}, When: pipeline.When{On: pipeline.OnFailure}}
+	upload := pipeline.Job{Name: "upload", Needs: []string{"report"}}
+
+	forge, statuses := newDeployingForgeEnv(t)
+	env := forge.trustEnv
+	first, slow := env.plan(request(EventPush, mainRef, nil), atHead, runsTests, handler, upload)
+	second, fast := env.plan(env.retry(first, nil), atHead, runsTests, handler, upload)
+	env.run(fast.ID, Failed)
+	env.must(Command{CancelJob: &CancelJob{Job: JobID{Build: second.ID, Seq: 2}, By: "ann"}})
+	env.run(slow.ID, Passed)
+
+	if got := statuses()[""]; got != Passed {
+		t.Errorf("the status is %s", got)
+	}
+}

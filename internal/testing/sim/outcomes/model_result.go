@@ -107,18 +107,29 @@ func (b *build) update() {
 }
 
 // badge starts from a branch's newest build that has a result. Builds of older commits count only if there is no
-// other build.
+// other build. A cancellation does not replace a pass.
 func (m *model) badge(r ref) (result status) {
 	for _, withOld := range []bool{false, true} {
 		for _, b := range slices.Backward(m.builds) {
+			var shown status
 			switch {
 			case b.ref != r || b.activity != nil || b.offRef && b.event == manual || b.old && !withOld || b.result == skipped || b.unplanned == canceled:
 			case !b.result.open():
-				return m.branchResult(b, b.result)
+				shown = m.branchResult(b, b.result)
 			case b.lastResult != "" && b.lastResult != skipped:
-				return m.branchResult(b, b.lastResult)
-			default:
+				shown = m.branchResult(b, b.lastResult)
+			case result == "":
 				result = running
+			}
+
+			switch {
+			case shown == "":
+			case shown == canceled:
+				result = canceled
+			case shown == passed || result != canceled:
+				return shown
+			default:
+				return canceled
 			}
 		}
 		if result != "" {
@@ -193,6 +204,12 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 				follows := j.status == canceled && retry.id > b.id &&
 					(endedLater || retry.open() || retry.activeAt >= j.endedAt)
 				return (retries || follows) && retry.sharesResults(b) && retry.passesWithout(j.name)
+			})
+
+			isObsolete = isObsolete || j.status == canceled && slices.ContainsFunc(builds, func(earlier *build) bool {
+				skip := earlier.job(j.name)
+				return earlier.id < b.id && earlier.event == b.event && skip != nil && skip.status == skipped &&
+					skip.endedAt > j.endedAt
 			})
 
 			old := last[j.name]

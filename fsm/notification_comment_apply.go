@@ -12,9 +12,16 @@ func (tx *txn) notifyComment(forge *NotificationTarget, b *Build) {
 	if tx.version < stateversion.Outcomes || !c.isOfPullRequest() || !b.Result().Terminal() || b.Result() == Canceled {
 		return
 	}
-	if on, ok := tx.setting(c.Repo, settingComments); !ok || on.Value != "true" {
+
+	// GitLab shows only the statuses of the source project, to which the token cannot write if that is a fork.
+	isOn := tx.version >= stateversion.SafeDefaults && forge.Kind == KindGitLab && c.fromFork()
+	if setting, ok := tx.setting(c.Repo, settingComments); ok {
+		isOn = setting.Value == "true"
+	}
+	if !isOn {
 		return
 	}
+
 	if head := tx.pushesOf(c).newest(); head == nil || head.Commit.SHA != c.SHA {
 		return
 	}

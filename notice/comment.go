@@ -24,7 +24,8 @@ var commentPermissions = map[fsm.TargetKind]string{
 	fsm.KindGitHub: "Pull requests (read and write)", fsm.KindGitLab: "scope api", fsm.KindGitea: "issue (read and write)",
 }
 
-// setComment writes a build's result into the comment on its pull request. Only a failure adds the comment.
+// setComment writes a build's result into the comment on its pull request. Only a failure adds the comment, unless
+// the pull request shows no status: it is from a fork on GitLab.
 func (nt *Notifier) setComment(ctx context.Context, client forge.Client, project string, n *fsm.Notification) (int, error) {
 	s, _ := nt.cfg.Watch()
 	b, page := n.Build, nt.link(n.Build)
@@ -35,7 +36,9 @@ func (nt *Notifier) setComment(ctx context.Context, client forge.Client, project
 		r.failedJobs(s, b, page)
 		nt.addCauses(ctx, &r, s, b)
 	}
-	return http.StatusOK, forge.UpdateComment(ctx, client, project, b.Commit.PullRequest, r.text(maxComment), failed)
+
+	adds := failed || b.Commit.Fork && b.Commit.Forge == string(fsm.KindGitLab)
+	return http.StatusOK, forge.UpdateComment(ctx, client, project, b.Commit.PullRequest, r.text(maxComment), adds)
 }
 
 // addCauses adds the causes of the jobs that failed first.

@@ -21,12 +21,16 @@ func (fx *fixture) turnOnComments() {
 }
 
 // pushToPullRequest plans a build of pull request 7 for a SHA of one repeated digit, and returns its only job.
-func (fx *fixture) pushToPullRequest(cloneURL, digit string) fsm.JobID {
+func (fx *fixture) pushToPullRequest(cloneURL, digit string, changes ...func(*fsm.Commit)) fsm.JobID {
 	fx.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Incarnation: 1}}})
 	c := fsm.Commit{
 		Repo: "acme/api", CloneURL: cloneURL, SHA: strings.Repeat(digit, 40), Ref: "refs/pull/7/head",
 		Event: fsm.EventPullRequest, PullRequest: 7, Base: "main",
 	}
+	for _, change := range changes {
+		change(&c)
+	}
+
 	b := fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
 	fx.plan(b, pipeline.Job{Name: "test"})
 	return fsm.JobID{Build: b, Seq: 1}
@@ -66,6 +70,25 @@ func TestPullRequestComment(t *testing.T) {
 			fx.endJob(older, failedWith())
 			want("after a late result for an older commit", "builds/5) passed")
 		})
+	}
+}
+
+func TestMergeRequestOfAForkGetsItsResultAsAComment(t *testing.T) {
+	for kind, want := range map[string]int{"gitlab": 1, "gitea": 0} {
+		fx := newFixture(t)
+		f, url := fx.startForge(kind, "right")
+		fx.start(fx.notifier())
+
+		id := fx.pushToPullRequest(url, "1", func(c *fsm.Commit) {
+			c.Forge = kind
+			c.Fork = true
+		})
+		fx.endJob(id, fsm.Outcome{Status: fsm.Passed})
+		fx.waitForDelivery()
+
+		if got := f.Comments("acme/api", 7); len(got) != want {
+			t.Errorf("%s: the comments are %+v", kind, got)
+		}
 	}
 }
 

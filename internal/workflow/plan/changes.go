@@ -73,10 +73,7 @@ func (p *planner) isDue(w *workflow.Workflow, id string) bool {
 // postponed changes of the jobs that w no longer has.
 func (p *planner) pendingOf(w *workflow.Workflow, id string) (ofRemoved pipeline.Changes) {
 	for name, changes := range p.input.Work.Pending {
-		other, isOwn := strings.CutPrefix(name, p.pipeline+"/")
-		other = other[:strings.IndexAny(other+" ", " /")]
-
-		switch {
+		switch other, isOwn := p.jobID(name); {
 		case !isOwn:
 		case other == id:
 			return p.input.Work.Pending[p.pipeline+"/"+id]
@@ -85,6 +82,12 @@ func (p *planner) pendingOf(w *workflow.Workflow, id string) (ofRemoved pipeline
 		}
 	}
 	return ofRemoved
+}
+
+// jobID returns the entry of "jobs" that a job comes from. isOwn is false if that is not in the planner's workflow.
+func (p *planner) jobID(name string) (id string, isOwn bool) {
+	id, isOwn = strings.CutPrefix(name, p.pipeline+"/")
+	return id[:strings.IndexAny(id+" ", " /")], isOwn
 }
 
 // excludes reports whether the push cannot run a job, whatever the results of its dependencies.
@@ -119,6 +122,10 @@ func (p *planner) excludes(w *workflow.Workflow, id string) bool {
 func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pipeline.Changes) pipeline.Changes {
 	hasFilter := matched.All || len(matched.Paths) > 0
 	id := strings.TrimPrefix(job.Name, p.pipeline+"/")
+	if p.repeated[id] && !matched.Postponed { // see settledJobs
+		return pipeline.Changes{}
+	}
+
 	isPostponed := hasFilter && p.excludes(w, id)
 	if isPostponed && matched.Postponed { // otherwise two jobs with opposite conditions would start each other for ever
 		return p.pendingOf(w, id)

@@ -1,13 +1,15 @@
 package plan
 
-// This file keeps a workflow that starts only for postponed jobs from repeating its deployments.
+// This file keeps a workflow that starts only for postponed or failed jobs from repeating its deployments.
 
 import (
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/event"
 )
 
 // repeatedJobs returns the deployments outside the chain of each due deployment, and their dependents outside the chain
@@ -18,14 +20,8 @@ func (p *planner) repeatedJobs(w *workflow.Workflow) map[string]bool {
 	}
 
 	var due, dueDeployments, deployments []string
-	needs := make(map[string][]string)
-	dependents := make(map[string][]string)
+	needs, dependents := edgesOf(w)
 	for _, j := range w.Jobs {
-		needs[j.ID] = j.Needs
-		for _, need := range j.Needs {
-			dependents[need] = append(dependents[need], j.ID)
-		}
-
 		switch isDue, deploys := p.isDue(w, j.ID), p.mayDeploy(&j); {
 		case isDue && deploys:
 			dueDeployments = append(dueDeployments, j.ID)
@@ -48,6 +44,63 @@ func (p *planner) repeatedJobs(w *workflow.Workflow) map[string]bool {
 		repeated[id] = true
 	}
 	return repeated
+}
+
+// settledJobs returns the deployments of a started workflow that have no work, and their dependents. That requires a
+// push whose own changes do not match, and that no job in their chain of needs has pending changes.
+func (p *planner) settledJobs(w *workflow.Workflow) (map[string]bool, error) {
+	if p.input.Changed == nil || p.input.Work.Commit.Event != fsm.EventPush {
+		return nil, nil
+	}
+	if own, err := event.Match(w, p.input.Work, p.input.Changed); err != nil || own.Skip == "" {
+		return nil, err
+	}
+
+	var pending, deployments []string
+	for _, j := range w.Jobs {
+		if !p.isSettled(j.ID) {
+			pending = append(pending, j.ID)
+		} else if p.mayDeploy(&j) {
+			deployments = append(deployments, j.ID)
+		}
+	}
+
+	needs, dependents := edgesOf(w)
+	running := reachable(reachable(pending, dependents), needs)
+	isRunning := func(id string) bool { return slices.Contains(running, id) }
+
+	settled := make(map[string]bool)
+	for _, id := range reachable(slices.DeleteFunc(deployments, isRunning), dependents) {
+		settled[id] = true
+	}
+	return settled, nil
+}
+
+// isSettled reports whether the branch has a record of a job, and none of its matrix or call has pending changes.
+func (p *planner) isSettled(id string) (settled bool) {
+	for name, c := range p.input.Work.Pending {
+		if other, isOwn := p.jobID(name); !isOwn || other != id {
+			continue
+		}
+
+		if settled = len(c.Paths) == 0 && !c.All && !c.Rerun && !c.Postponed; !settled {
+			break
+		}
+	}
+	return settled
+}
+
+// edgesOf returns the direct dependencies and dependents of each job.
+func edgesOf(w *workflow.Workflow) (needs, dependents map[string][]string) {
+	needs = make(map[string][]string)
+	dependents = make(map[string][]string)
+	for _, j := range w.Jobs {
+		needs[j.ID] = j.Needs
+		for _, need := range j.Needs {
+			dependents[need] = append(dependents[need], j.ID)
+		}
+	}
+	return needs, dependents
 }
 
 // mayDeploy reports whether a job has an environment, or calls a workflow that may have one.

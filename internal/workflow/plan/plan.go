@@ -179,9 +179,14 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 	}
 
 	match, err := event.Match(w, p.input.Work, p.changedPaths)
-	if err == nil && match.Skip != "" {
+	if err != nil {
+		return match, err
+	}
+	if match.Skip != "" {
 		return p.matchPostponed(w, match)
 	}
+
+	p.repeated, err = p.settledJobs(w)
 	return match, err
 }
 

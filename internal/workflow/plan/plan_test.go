@@ -306,6 +306,29 @@ func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
 	}
 }
 
+func TestRerunAfterAFailureRepeatsNoOtherDeployment(t *testing.T) {
+	for _, tt := range []struct{ failed, path, want string }{
+		{"ci/lint", "README.md", "lint test"},
+		{"ci/lint", "src/b.go", "lint test deploy report"},
+		{"ci/test", "README.md", "lint test deploy report"},
+		{"ci/report", "README.md", "lint test deploy report"},
+	} {
+		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}", "lint: {RUNS}", "test: {RUNS}",
+			"deploy: {needs: test, environment: production, RUNS}", "report: {needs: deploy, if: always(), RUNS}")})
+		in.Changed = func() ([]string, bool, error) { return []string{tt.path}, true, nil }
+		in.Work.Pending = map[string]pipeline.Changes{"ci/lint": {}, "ci/test": {}, "ci/deploy": {}, "ci/report": {}}
+		in.Work.Pending[tt.failed] = pipeline.Changes{Paths: []string{"src/a.go"}, Rerun: true}
+
+		var planned []string
+		for _, j := range mustPlan(t, in).Jobs {
+			if j.Skip == "" {
+				planned = append(planned, path.Base(j.Name))
+			}
+		}
+		equal(t, strings.Join(planned, " "), tt.want)
+	}
+}
+
 func TestConditionsThatPostponeOrDisableAJob(t *testing.T) {
 	for keys, want := range map[string][2]bool{
 		"if: github.event_name == 'pull_request'":              {true, true},

@@ -52,7 +52,7 @@ type planner struct {
 	warnings          pipeline.Errors
 
 	excluded map[string]bool // the results of excludes
-	repeated map[string]bool // the result of repeatedJobs, if only postponed jobs have started the workflow
+	repeated map[string]bool // the result of repeatedJobs or settledJobs, if earlier changes have started the workflow
 }
 
 func newPlanner(in *Input, name, file string) *planner {

@@ -65,17 +65,31 @@ func (tx *txn) notRunOutcome(j *Job, r readiness) (o Outcome, ok bool) {
 		return o, false
 	}
 
-	need := tx.unknownNeed(j, r)
-	isDecided := j.declared().Spec.Deferred == nil || need != nil // a follow-up plan may still skip a placeholder
+	need := tx.unknownResult(j, r)
+	isDecided := j.declared().Spec.Deferred == nil || need != "" // a follow-up plan may still skip a placeholder
 	switch {
 	case w.NotRun != "" && r == runnable && isDecided:
 		return Outcome{Status: Skipped, Cause: CauseNotRunHere, Message: w.NotRun}, true
-	case w.NotRun == "" && need != nil:
+	case w.NotRun == "" && need != "":
 		message := fmt.Sprintf(`it needs %s, which is not run here; add the rule "job=%s skip" or "job=%[2]s run" with `+
-			"`narwhal config set runs-on RULE --add --repo %s`, then retry", need.declared().Name, j.pipeline()+"/"+w.Key, j.Repo)
+			"`narwhal config set runs-on RULE --add --repo %s`, then retry", need, j.pipeline()+"/"+w.Key, j.Repo)
 		return Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: tx.withPlanAdvice(j, message)}, true
 	}
 	return o, false
+}
+
+// unknownResult returns the name of a job that was not run here and whose result j depends on, or "". After
+// workflow_run, each job depends on those of the run.
+func (tx *txn) unknownResult(j *Job, r readiness) string {
+	if need := tx.unknownNeed(j, r); need != nil {
+		return need.declared().Name
+	}
+
+	run := tx.buildOf(j).Commit.run()
+	if run == nil || r != runnable || j.declared().workflow().RunsRegardless {
+		return ""
+	}
+	return run.NotRun
 }
 
 // unknownNeed returns a dependency of j that was not run here, if j would run after its success or its failure.

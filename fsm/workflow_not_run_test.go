@@ -119,3 +119,16 @@ func TestLeavingOutAJobDoesNotEndItsFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkflowRunNeedsTheJobsThatAreNotRunHere(t *testing.T) {
+	for regardless, want := range map[bool]Status{false: Errored, true: Queued} {
+		env := trustEnv{newRepoEnv(t, StateVersion)}
+		ci := env.planAsking(pushOfCommit("", "a"), "workflow_run", workflowJob("ci/linux"), workflowJob("ci/windows", onWindows))
+		env.run(JobID{Build: ci.ID, Seq: 1}, Passed)
+
+		next := env.newest().ID
+		ship := workflowJob("cd/ship", func(j *pipeline.Job) { j.Workflow.RunsRegardless = regardless })
+		env.finishPlan(next, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{ship}}})
+		env.wantJobs(next, want)
+	}
+}

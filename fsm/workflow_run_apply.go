@@ -83,6 +83,10 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 		Branch: cmp.Or(from.SourceBranch, from.Branch(), from.Tag()), PullRequest: from.PullRequest,
 		Protected: level == TrustProtected, Ref: from.Ref, PushedAt: uint64(tx.pushedAt(b)),
 	}
+	if i := slices.IndexFunc(jobs, (*Job).wasNotRunHere); i >= 0 && conclusion == activity.Success && r.SkipsUnsupported {
+		run.NotRun = jobs[i].declared().Name
+	}
+
 	name := j.runName()
 	if w := j.workflow(); w != nil {
 		run.Path = w.File

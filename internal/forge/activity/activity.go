@@ -168,4 +168,6 @@ type Run struct {
 	Attempt int    `json:"attempt,omitempty" since:"12" optional:"true"`
 	// Title is the run-name, or else the subject of a pushed commit or the title of a pull request. It may be empty.
 	Title string `json:"title,omitempty" since:"12" optional:"true"`
+	// NotRun names a job that was not run here, if Conclusion is Success only without it.
+	NotRun string `json:"not_run,omitempty" since:"12" optional:"true"`
 }

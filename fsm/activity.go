@@ -129,6 +129,13 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 	}
 
 	push := tx.subscriberOf(c)
+	if valid := tx.pushWithCleanup(c); valid != nil {
+		push = valid
+		c.Activity = new(*c.Activity)
+		c.Activity.Head = c.SHA
+		c.SHA = valid.Commit.SHA
+	}
+
 	switch {
 	case push != nil && c.matches(push.Subscriptions):
 		c.SHA = cmp.Or(c.SHA, push.Commit.SHA)

@@ -160,7 +160,7 @@ func TestStatusesOfAnActivity(t *testing.T) {
 				builds[n.Build.Commit.StatusEvent()] = n.Build.Result()
 			}
 		}
-		if got := env.workflowStatuses()["test"]; got != tt.want || builds[EventPullRequest] != Failed || len(builds) != 2 {
+		if got := env.workflowStatuses()["test"]; got != tt.want || builds[EventPullRequest] != tt.want || len(builds) != 2 {
 			t.Errorf("%s: the job's status is %s, want %s; those of the builds are %v", name, got, tt.want, builds)
 		}
 	}

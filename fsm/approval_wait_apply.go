@@ -21,6 +21,7 @@ func (tx *txn) updateAwaitingApproval() {
 				tx.updateBuildAwaitingApproval(b)
 			}
 			tx.stopIfOutwaited(id)
+			tx.updateOverrides(id)
 			tx.updateBranch(id)
 			tx.notifyJobs(id)
 		}

@@ -39,6 +39,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if err == nil && old != nil && tx.canReopen(old) {
 		return Result{Build: old.ID, Err: tx.reopenJobs(old, c)}
 	}
+	if err == nil {
+		err = tx.checkRetryAfterClosing(c)
+	}
 	if err == nil && !c.Acknowledged {
 		err = tx.checkQueue(c.Commit.Repo)
 	}

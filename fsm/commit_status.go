@@ -114,11 +114,14 @@ func (c *commitStatuses) ofBuilds(sources func(*sourceID) bool) *Build {
 		pending := *v.running
 		pending.Verdict = ""
 		return &pending
+	case job == nil && severity(c.build.Result()) > 0: // see override
+		return &Build{ID: c.build.ID, Commit: c.build.Commit, Status: Passed, Verdict: Skipped, EndedAt: c.tx.now}
 	case job == nil:
 		return c.build
 	}
 
 	b, ok := c.tx.builds.Get(job.Job.Build.key())
+	ok = ok && b.Commit.StatusEvent() == c.build.Commit.StatusEvent() // an override's build has another status
 	switch {
 	case ok && b.Result() == status:
 		return b
@@ -156,6 +159,10 @@ func (c *commitStatuses) ofGroup(own *JobStatus, wasSent bool, sources func(*sou
 		return nil
 	case status == Skipped && own.Status == Skipped && c.source.Level.rank() < v.topRank:
 		s.Job, s.Message = v.top.Job, v.top.Message
+		return &s
+	case status == Skipped && severity(own.Status) > 0 && len(v.jobs) > 0: // see override
+		s = *statusGroup{name: own.Name, pipeline: own.Pipeline, jobs: []*Job{v.jobs[0].asJob()}}.status(nil)
+		s.Workflow = own.Workflow
 		return &s
 	case status == Running:
 		s.Status, s.Message, s.Failed, s.Allowed = Queued, "", 0, false

@@ -65,7 +65,8 @@
 //   - A deployment starts again by itself only if it ran no step, or its file asks for that (retry_deployment.go).
 //   - A workflow's job is placed only after it has passed its groups and max-parallel limits (workflow_gates.go).
 //   - An activity starts a build only if a file asks for it, and cancels no running push or pull request (activity.go).
-//   - A skip, a hold or a cancellation never replaces a job's pass or failure (result.go).
+//   - A skip, a hold or a cancellation never replaces a job's pass or failure (result.go). The exception is a job that
+//     the new labels, title or draft state of its pull request exclude (result_override.go).
 //   - A grant that names a repository follows its renames, and never passes to another repository (repo_grant.go).
 //   - Each due time of a schedule starts one build, however often it is proposed.
 //   - A fork's build that needs an approval has no attempt before it is approved (approval_fork.go).

@@ -5,6 +5,7 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -68,8 +69,23 @@ func (tx *txn) stopIfOutwaited(id BuildID) {
 	}
 }
 
-// maxClosingSearch is how many earlier builds whyTooLate reads.
+// maxClosingSearch is how many builds closingsOf reads.
 const maxClosingSearch = 1000
+
+// closingsOf yields the builds before an ID that have closed the pull request of c since its last reopening, newest first.
+func (tx *txn) closingsOf(c *Commit, before BuildID) iter.Seq[*Build] {
+	return func(yield func(*Build) bool) {
+		for id := before - 1; id > 0 && before-id <= maxClosingSearch; id-- {
+			b, ok := tx.builds.Get(id.key())
+			if !ok || b.RetryOf != 0 || !sameRef(c, &b.Commit) {
+				continue
+			}
+			if b.Commit.Reopened || b.Commit.closesPullRequest() && !yield(b) {
+				return
+			}
+		}
+	}
+}
 
 // whyTooLate returns why b is not built if its webhook has arrived after that for the closing of its pull request, or "".
 func (tx *txn) whyTooLate(b *Build) string {
@@ -79,15 +95,64 @@ func (tx *txn) whyTooLate(b *Build) string {
 		return ""
 	}
 
-	for id := b.ID - 1; id > 0 && b.ID-id <= maxClosingSearch; id-- {
-		last, ok := tx.builds.Get(id.key())
-		switch {
-		case !ok || last.RetryOf != 0 || !sameRef(c, &last.Commit):
-		case last.Commit.Reopened:
-			return ""
-		case last.Commit.closesPullRequest() && cmp.Or(last.Commit.Activity.Head, last.Commit.SHA) == c.SHA:
-			return fmt.Sprintf("skipped: the pull request was already closed at this commit, in build %d", id)
+	for closing := range tx.closingsOf(c, b.ID) {
+		if cmp.Or(closing.Commit.Activity.Head, closing.Commit.SHA) == c.SHA {
+			return fmt.Sprintf("skipped: the pull request was already closed at this commit, in build %d", closing.ID)
 		}
 	}
 	return ""
+}
+
+// checkRetryAfterClosing rejects a new build that repeats work of a pull request after its clean-up, unless it is a
+// rollback. The clean-up is not repeated instead, because the build for a merge may also publish.
+func (tx *txn) checkRetryAfterClosing(add *AddBuild) error {
+	retried, ok := tx.builds.Get(add.RetryOf.key())
+	if !ok || tx.version < stateversion.SafeDefaults || add.Rollback || retried.Commit.closesPullRequest() {
+		return nil
+	}
+
+	pull, began := retried.Commit, originOf(tx.builds.Get, retried)
+	if run := pull.run(); run != nil && run.PullRequest != 0 {
+		pull.Ref = run.Ref
+		began = BuildID(run.Build)
+	} else if pull.Event != EventPullRequest {
+		return nil
+	}
+
+	for closing := range tx.closingsOf(&pull, tx.nextBuild) {
+		cleansUp := !closing.Status.Terminal() || !nothingRan(tx.jobs.Get, closing)
+		if began < closing.ID && cleansUp {
+			return fmt.Errorf("%w: the pull request is closed, and the retry could undo the clean-up of build %d; "+
+				"reopen it, or run `narwhal retry %d --rollback`", ErrRollback, closing.ID, retried.ID)
+		}
+	}
+	return nil
+}
+
+// pushWithCleanup returns the push whose files run for c, if c closes a pull request whose last pushes have lost the
+// clean-up to an invalid file. Otherwise it returns nil.
+func (tx *txn) pushWithCleanup(c *Commit) *Build {
+	if tx.version < stateversion.SafeDefaults || !c.closesPullRequest() || c.Activity.Merged {
+		return nil
+	}
+
+	headIsInvalid := false
+	for _, push := range tx.pushesOf(c) {
+		switch {
+		case push.RefState != RefCurrent:
+		case headIsInvalid && c.matches(push.Subscriptions):
+			return push
+		case c.matches(push.Subscriptions), !tx.hasInvalidFile(push), !headIsInvalid && push.Commit.SHA != c.SHA:
+			return nil
+		default:
+			headIsInvalid = true
+		}
+	}
+	return nil
+}
+
+// hasInvalidFile reports whether the plan of b could not read the pipeline file or a workflow.
+func (tx *txn) hasInvalidFile(b *Build) bool {
+	jobs := collect(&tx.jobs, b.ID.key())
+	return jobs[0].Cause == CauseConfig || slices.ContainsFunc(jobs, (*Job).isInvalidWorkflow)
 }

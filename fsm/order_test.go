@@ -132,3 +132,42 @@ func TestPushDeploysAgainAfterRollbackOfAMergedJob(t *testing.T) {
 		t.Errorf("the next push has the changes %v", pending)
 	}
 }
+
+func TestRetryAfterCleanupNeedsARollback(t *testing.T) {
+	for job, want := range map[*pipeline.Job]error{&runsTests: ErrRollback, &skipsTests: nil} {
+		env := newGrantEnv(t)
+		opened := env.planAsking(openPull(false), "pull_request", runsTests)
+		env.run(JobID{Build: opened.ID, Seq: 1}, Passed)
+		closed := env.planAsking(env.activityOf(EventPullRequest, activity.Closed), "", *job)
+		if want != nil {
+			env.run(JobID{Build: closed.ID, Seq: 1}, Passed)
+		}
+
+		env.want(want, env.retry(opened, nil))
+		env.must(env.retry(opened, func(c *AddBuild) { c.Rollback = true }))
+		env.must(env.retry(closed, nil))
+	}
+}
+
+func TestCleanupOfAnInvalidHeadRunsTheLastValidFiles(t *testing.T) {
+	invalid := workflowJob("ci/workflow", func(j *pipeline.Job) {
+		j.Workflow.Title = j.Workflow.File
+		j.Workflow.Failure = "syntax error"
+	})
+
+	for job, want := range map[*pipeline.Job]string{&invalid: "a", &runsTests: "b"} {
+		env := newGrantEnv(t)
+		env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+		env.planAsking(openPull(false), "pull_request", runsTests)
+		env.planAsking(request(EventPullRequest, pullRef, func(c *AddBuild) {
+			c.Commit.PullRequest = 1
+			c.Commit.Previous = "a"
+			c.Commit.SHA = "b"
+		}), "", *job)
+
+		env.must(env.activityOf(EventPullRequest, activity.Closed, func(c *Commit) { c.SHA = "b" }))
+		if got := env.newest().Commit.SHA; got != want {
+			t.Errorf("after %s, the clean-up is of commit %s, want %s", job.Name, got, want)
+		}
+	}
+}

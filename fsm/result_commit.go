@@ -27,6 +27,8 @@ type commitRecord struct {
 	Updated BuildID         `json:"updated"` // State.nextBuild at the last change
 	Sources []*resultSource `json:"sources,omitempty"`
 	Gone    []string        `json:"gone,omitempty"` // deleted refs and closed pull requests
+
+	Overrides []override `json:"overrides,omitempty"` // see result_override.go
 }
 
 // sourceID identifies the builds of a commit whose results replace each other.
@@ -94,6 +96,7 @@ func (tx *txn) endedResults(c *Commit) (r *commitRecord, stored bool) {
 	r = &commitRecord{Repo: tx.repoID(c.Repo), Host: c.host(), SHA: c.SHA}
 	if old, ok := tx.commitRecords.Get(r.key()); ok {
 		r.Sources, r.Gone = slices.Clone(old.Sources), slices.Clone(old.Gone)
+		r.Overrides = slices.Clone(old.Overrides)
 		return r, true
 	}
 
@@ -107,6 +110,13 @@ func (tx *txn) endedResults(c *Commit) (r *commitRecord, stored bool) {
 
 // resultsOf returns the results of all builds of c.
 func (tx *txn) resultsOf(c *Commit) *commitRecord {
+	r := tx.ownResultsOf(c)
+	r.applyOverrides()
+	return r
+}
+
+// ownResultsOf is resultsOf without the effect of the overrides.
+func (tx *txn) ownResultsOf(c *Commit) *commitRecord {
 	r, _ := tx.endedResults(c)
 	for _, b := range tx.buildsOfCommit(c) {
 		if !b.Status.Terminal() {
@@ -245,8 +255,11 @@ func (j *Job) mayAdd(name string) bool {
 }
 
 // standsFor reports whether a recordName is that of j, or of a job of its matrix, call or generated file.
-func (j *Job) standsFor(name string) bool {
-	own := strings.TrimPrefix(j.declared().Spec.Name, followUpName(""))
+func (j *Job) standsFor(name string) bool { return nameStandsFor(j.declared().Spec.Name, name) }
+
+// nameStandsFor is standsFor for the job with the name own.
+func nameStandsFor(own, name string) bool {
+	own = strings.TrimPrefix(own, followUpName(""))
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, followUpName("")), own)
 	return ok && (rest == "" || rest[0] == '/' || rest[0] == ' ')
 }

@@ -123,7 +123,8 @@ func TestLeavingOutAJobDoesNotEndItsFailure(t *testing.T) {
 func TestWorkflowRunNeedsTheJobsThatAreNotRunHere(t *testing.T) {
 	for regardless, want := range map[bool]Status{false: Errored, true: Queued} {
 		env := trustEnv{newRepoEnv(t, StateVersion)}
-		ci := env.planAsking(pushOfCommit("", "a"), "workflow_run", workflowJob("ci/linux"), workflowJob("ci/windows", onWindows))
+		ci := env.planAsking(pushOfCommit("", "a"), "workflow_run",
+			workflowJob("ci/linux"), workflowJob("ci/windows", onWindows))
 		env.run(JobID{Build: ci.ID, Seq: 1}, Passed)
 
 		next := env.newest().ID

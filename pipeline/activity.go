@@ -122,12 +122,31 @@ func asking(all []condition, f Facts) []condition {
 
 // evaluateJob is evaluate for the conditions of a job. A job without "when" has one that is empty.
 func (r *reader) evaluateJob(all []condition, decl *jobDecl, f Facts) whenResult {
+	isWaived := f.Activity != nil && f.Event == eventPullRequest && labelsExclude(all, f)
 	if f.Activity != nil && !r.needed[decl.name] && !r.pipelineAsks {
 		if all = asking(all, f); len(all) == 0 {
 			return whenResult{skip: fmt.Sprintf(`"when" does not name the event %s with the action %s`, f.Event, f.Action)}
 		}
 	}
-	return r.evaluate(all, f)
+
+	result := r.evaluate(all, f)
+	result.waived = isWaived
+	return result
+}
+
+// labelsExclude reports whether some conditions are for the event and the ref, and a current label excludes each of them.
+func labelsExclude(all []condition, f Facts) (excluded bool) {
+	for _, c := range all {
+		if c.refMismatch(f) != "" {
+			continue
+		}
+
+		_, negated := c.labelGlobs()
+		if excluded = anyMatches(negated, f.Labels); !excluded {
+			break
+		}
+	}
+	return excluded
 }
 
 // neededJobs returns the direct and indirect dependencies of the jobs that ask for an activity. The jobs of a generated
@@ -182,14 +201,7 @@ func (c activityFilter) mismatch(f Facts) string {
 // "!". If there are other globs, one must match a label. If the event has changed labels, it must match one of those,
 // unless the event has removed an excluded label and the job also runs for added ones.
 func (c activityFilter) matchLabels(f Facts) (labels []string, ok bool) {
-	var required, excluded []string
-	for _, g := range c.labels {
-		if glob, negated := strings.CutPrefix(g, "!"); negated {
-			excluded = append(excluded, glob)
-		} else {
-			required = append(required, glob)
-		}
-	}
+	required, excluded := c.labelGlobs()
 	if anyMatches(excluded, f.Labels) {
 		return f.Labels, false
 	}
@@ -202,6 +214,18 @@ func (c activityFilter) matchLabels(f Facts) (labels []string, ok bool) {
 		}
 	}
 	return labels, required == nil || anyMatches(required, labels)
+}
+
+// labelGlobs returns the globs of when.label that have no "!", and the others without it.
+func (c activityFilter) labelGlobs() (required, excluded []string) {
+	for _, g := range c.labels {
+		if glob, negated := strings.CutPrefix(g, "!"); negated {
+			excluded = append(excluded, glob)
+		} else {
+			required = append(required, glob)
+		}
+	}
+	return required, excluded
 }
 
 func anyMatches(globs, labels []string) bool {

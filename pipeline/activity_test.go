@@ -106,3 +106,26 @@ func TestInvalidActivityConditions(t *testing.T) {
 		}
 	}
 }
+
+func TestExcludedLabelWaivesAJob(t *testing.T) {
+	const check = `{event: pull_request, action: [opened, labeled], label: "!skip"}`
+	for when, want := range map[string]bool{
+		check:                              true,
+		"[" + check + ", {event: push}]":   true,
+		"[" + check + ", {label: urgent}]": false,
+		"{event: pull_request, action: labeled, label: test}": false,
+	} {
+		f, err := Read("narwhal.yml", []byte("jobs: {check: {when: "+when+", steps: [{command: x}]}}"), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		facts := parseFacts(t, "pr=main")
+		facts.Action = activity.Labeled
+		facts.Labels = []string{"skip"}
+		facts.Activity = &activity.Activity{Subjects: facts.Labels}
+		if p, err := f.Plan(facts); err != nil || p.Jobs[0].Waived != want {
+			t.Errorf("%s: got %+v, %v", when, p.Jobs, err)
+		}
+	}
+}

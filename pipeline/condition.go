@@ -236,6 +236,7 @@ func (r *reader) jobIf(job *Job, f *File, decl *jobDecl) {
 	})
 
 	job.Disabled = job.Skip != "" && scope.Disables(c.text)
+	job.Waived = job.Skip != "" && r.scope.expressions.facts.Activity != nil && scope.Waives(c.text)
 	r.filters.requires = c.requiredNeeds(decl)
 }
 

@@ -105,6 +105,9 @@ type Job struct {
 
 	// Disabled is true if "if" skips the job in every build of this event and ref, so that its last failure no longer counts.
 	Disabled bool `json:"disabled,omitempty" since:"12" optional:"true"`
+	// Waived is true if the labels, texts or draft state of a pull request skip the job, whichever event has reported
+	// them. Its failure for an earlier event of the commit then no longer counts.
+	Waived bool `json:"waived,omitempty" since:"12" optional:"true"`
 	// Requires has the declared names of the dependencies whose skip makes "if" false, without a generator's prefix.
 	Requires []string `json:"requires,omitempty" since:"12" optional:"true"`
 	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.

@@ -182,6 +182,7 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 func (r *reader) jobInScope(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	result := r.jobWhen(facts, decl, decl.settings, f.top.settings)
 	job.When, job.Skip = result.When, cmp.Or(job.Skip, result.skip)
+	job.Waived = result.waived
 	r.jobIf(job, f, decl)
 	read := func() { r.fillJob(job, f, decl, facts) }
 	if job.Skip != "" {

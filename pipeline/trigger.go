@@ -86,7 +86,7 @@ func withoutNodeSettings(j *Job) Job {
 		Name: j.Name, Of: j.Of, Matrix: j.Matrix, NeedOptions: j.NeedOptions, When: j.When, Skip: j.Skip,
 		Concurrency: j.Concurrency, AllowFailure: j.AllowFailure, AllowErrors: j.AllowErrors, FailFast: j.FailFast,
 		Environment: j.Environment, EnvironmentURL: j.EnvironmentURL, OnNodeLoss: NodeLossRerun, Trigger: j.Trigger,
-		Pipeline: j.Pipeline, Blocking: j.Blocking, Auxiliary: j.Auxiliary, Disabled: j.Disabled,
+		Pipeline: j.Pipeline, Blocking: j.Blocking, Auxiliary: j.Auxiliary, Disabled: j.Disabled, Waived: j.Waived,
 	}
 }
 

@@ -29,7 +29,8 @@ type envCondition struct {
 // whenResult is the result of evaluating a "when" for a commit.
 type whenResult struct {
 	When
-	skip string // why the job or step is skipped, or empty
+	skip   string // why the job or step is skipped, or empty
+	waived bool   // see Job.Waived
 }
 
 // jobWhen reads and evaluates the first "when" in levels. levels holds the job's settings, followed by the top-level

@@ -112,7 +112,7 @@ type Activity struct {
 	Subjects []string `json:"subjects,omitempty"`
 	// Merged is true if the pull request was closed by a merge. The build is then of the resulting commit.
 	Merged bool `json:"merged,omitempty"`
-	// Head is the last commit of a pull request that is Merged.
+	// Head is the last commit of a closed pull request, if the build is of another: it is Merged, or has an invalid file.
 	Head string `json:"head,omitempty" since:"12" optional:"true"`
 	// Closed is true if the pull request is not open, whichever the action is.
 	Closed bool `json:"closed,omitempty"`

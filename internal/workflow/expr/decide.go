@@ -49,11 +49,32 @@ func (t *Template) Requires(need string) bool {
 
 // Disables reports whether a job's condition is false for every build of this event and ref.
 func (s Scope) Disables(condition string) bool {
-	fixed := []string{"event_name", "ref", "ref_name", "ref_type", "repository", "repository_owner"}
 	t, err := ParseCondition(condition, nil)
+	return err == nil && s.RulesOut(t, isOfEventAndRef)
+}
 
-	return err == nil && s.RulesOut(t, func(r Reference) bool {
-		return len(r) == 2 && r[0] == "github" && slices.Contains(fixed, r[1])
+func isOfEventAndRef(r Reference) bool {
+	fixed := []string{"event_name", "ref", "ref_name", "ref_type", "repository", "repository_owner"}
+	return len(r) == 2 && r[0] == "github" && slices.Contains(fixed, r[1])
+}
+
+// Waives reports whether a job's condition reads what users can change in a pull request without a commit, and is false
+// for the pull request as it is now. It ignores the operands that read anything else, such as the action or its label.
+func (s Scope) Waives(condition string) bool {
+	t, err := ParseCondition(condition, nil)
+	if err != nil {
+		return false
+	}
+
+	isRead := func(member string) bool { return t.References().Reads("github", "event", "pull_request", member) }
+	if !slices.ContainsFunc([]string{"labels", "draft", "title", "body", "milestone"}, isRead) {
+		return false
+	}
+
+	return s.RulesOut(t, func(r Reference) bool {
+		refs := References{r}
+		isOfBranches := len(r) == 2 && (refs.Reads("github", "head_ref") || refs.Reads("github", "base_ref"))
+		return isOfEventAndRef(r) || isOfBranches || len(r) > 2 && refs.Reads("github", "event", "pull_request")
 	})
 }
 

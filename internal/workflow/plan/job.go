@@ -56,6 +56,10 @@ func (p *planner) expand(d *decl) part {
 		err = errs
 	}
 	switch {
+	case d.input.Work.Commit.Activity != nil && !d.trial && !p.previews() && d.scope.Waives(d.job.If):
+		waived := d.skipped(d.falseCondition())
+		waived.jobs[0].Waived = true
+		return waived
 	case runsIf == 0:
 		return d.skipped(d.falseCondition())
 	case p.repeated[d.level.Key+d.job.ID]:

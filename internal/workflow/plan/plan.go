@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
@@ -168,14 +169,16 @@ func (p *planner) idleJobs(w *workflow.Workflow) (names []string) {
 }
 
 // match reports whether the build starts a workflow. If the events of an invalid file are unknown, those of pushes and
-// pull requests are assumed.
+// pull requests are assumed, including the closing.
 func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 	switch c := p.input.Work.Commit; {
 	case len(w.On) > 0:
 	case c.Workflow != "" && event.Selects(c, p.base.File):
 		return event.Result{}, nil
 	default:
-		w = &workflow.Workflow{Path: p.base.File, On: []workflow.Event{{Name: "push"}, {Name: "pull_request"}}}
+		types := map[string][]string{"types": append([]string{activity.Closed}, activity.PushActions...)}
+		on := []workflow.Event{{Name: "push"}, {Name: "pull_request", Filters: types}}
+		w = &workflow.Workflow{Path: p.base.File, On: on}
 	}
 
 	match, err := event.Match(w, p.input.Work, p.changedPaths)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
@@ -347,6 +348,42 @@ func TestConditionsThatPostponeOrDisableAJob(t *testing.T) {
 		if got := [2]bool{j.Changes.Postponed, j.Disabled}; got != want {
 			t.Errorf("%s: postponed and disabled are %v, want %v", keys, got, want)
 		}
+	}
+}
+
+// pullActivity returns an action of a pull request that has the label "skip".
+func pullActivity(action string, f files) Input {
+	in := push(f)
+	c := &in.Work.Commit
+	c.Event = fsm.EventPullRequest
+	c.Action = action
+	c.Labels = []string{"skip"}
+	c.Activity = &activity.Activity{Subjects: c.Labels}
+	return in
+}
+
+func TestConditionsThatWaiveAJob(t *testing.T) {
+	const labels = "github.event.pull_request.labels.*.name"
+	for condition, want := range map[string]bool{
+		"!contains(" + labels + ", 'skip')":                                    true,
+		"contains(" + labels + ", 'wip') && needs.a.outputs.x":                 true,
+		"github.event_name == 'push' || !contains(" + labels + ", 'skip')":     true,
+		"contains(" + labels + ", 'skip')":                                     false,
+		"github.event.label.name == 'test'":                                    false,
+		"github.event.action == 'opened' && contains(" + labels + ", 'skip')":  false,
+		"github.event.action == 'opened' || !contains(" + labels + ", 'skip')": false,
+	} {
+		text := file("{pull_request: {types: [labeled]}}", "a: {RUNS}", `b: {needs: a, if: "`+condition+`", RUNS}`)
+		if j := mustPlan(t, pullActivity(activity.Labeled, files{"ci.yml": text})).Jobs[1]; j.Waived != want {
+			t.Errorf("%s: waived is %t", condition, j.Waived)
+		}
+	}
+}
+
+func TestUnreadableWorkflowFailsTheClosingOfAPullRequest(t *testing.T) {
+	r := mustPlan(t, pullActivity(activity.Closed, files{"clean.yml": "]"}))
+	if len(r.Jobs) != 1 || r.Jobs[0].Workflow.Failure == "" {
+		t.Errorf("the jobs are %+v", r.Jobs)
 	}
 }
 

@@ -15,7 +15,10 @@ package outcomes
 //
 // Most of property 7 needs no check of its own: the histories have those changes, and no other check allows for them.
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // The exceptions, each with its properties and its reason.
 const (
@@ -34,10 +37,10 @@ const (
 	exceptDeclined = "declined approval"
 	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.
 	exceptReplaced = "replaced approval"
-	// 6: after the closing, a user has canceled or retried a build of the pull request.
+	// 1: the labels of the pull request no longer ask for the job.
+	exceptWaived = "waived job"
+	// 6: after the closing, a user has canceled a build of the pull request, or has asked for a rollback.
 	exceptOverruled = "request after closing"
-	// 6: the file that has the clean-up is invalid at the pull request's head.
-	exceptInvalid = "invalid clean-up"
 )
 
 // excuse returns applies, and records the use of the exception.
@@ -76,12 +79,22 @@ func (o *observer) checkStatus(s *indicator) {
 		case s.color != green, !o.stillFails(x, ""):
 		case o.excuse(exceptTrustedRef, r.name != mainRef && slices.ContainsFunc(o.builds, isOfMain)):
 		case o.excuse(exceptClosedPull, x.build.base != "" && (o.pull(r).closedAt > 0 || o.pull(r).wasClosed && o.git.heads[r] != s.commit)):
+		case o.excuse(exceptWaived, x.build.base != "" && o.isWaived(x)):
 		case s.job.name != "":
 			o.violate("1-job-status-of-"+x.build.event, "%s has turned green, but %s failed", s.name, x)
 		default:
 			o.violate("1-status-of-"+x.build.event, "%s has turned green, but %s failed", s.name, x)
 		}
 	}
+}
+
+// isWaived reports whether the current labels of the pull request exclude the job of x, or one that it needs.
+func (o *observer) isWaived(x *execution) bool {
+	labels := o.pull(x.build.ref).labels
+	return x.build.revision.jobs.anyUpstream(x.job, func(j *propertyJob) bool {
+		return j.For == forNoHold && slices.Contains(labels, labelHold) ||
+			j.For == forLabel && !slices.Contains(labels, labelReady)
+	})
 }
 
 // checkBadge checks property 1 for a badge.
@@ -353,10 +366,12 @@ func (o *observer) checkCleanup(pull *seenPull) {
 		}
 	}
 
-	overrules := func(b *seenBuild) bool { return b.ref == pull.ref && max(b.retriedAt, b.canceledAt) > pull.closedAt }
+	overrules := func(b *seenBuild) bool {
+		requests := append(slices.Collect(maps.Values(b.rollbacks)), b.canceledAt)
+		return b.ref == pull.ref && slices.Max(requests) > pull.closedAt
+	}
 	switch {
 	case previewAt <= cleanupAt, o.excuse(exceptOverruled, slices.ContainsFunc(o.builds, overrules)):
-	case o.excuse(exceptInvalid, head.isInvalid):
 	case cleanupAt < pull.closedAt:
 		o.violate("6-no-cleanup", "%s is closed, but its clean-up has not run", pull.ref.name)
 	default:

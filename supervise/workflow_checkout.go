@@ -16,6 +16,7 @@ import (
 func (r *run) newCheckoutMover() *nativecheckout.Mover {
 	return &nativecheckout.Mover{
 		Job: r.task.runtime(), Git: r.runGit, Mask: func(value string) { r.mask.Add(value) }, Mounted: r.task.Views.HasCheckout(),
+		Restored: r.task.Workflow == nil,
 	}
 }
 

@@ -24,6 +24,9 @@ type Mover struct {
 	Git func(ctx context.Context, dir string, env []string, args ...string) (string, error)
 	// Mounted is true if the job has a view of a staged checkout. Nothing has then changed the owners of the staged files.
 	Mounted bool
+	// Restored is true while the workspace is the one that a job of narwhal.yml has started with. It has caches and
+	// artifacts, so the first checkout of the repository there cleans it only on request.
+	Restored bool
 
 	mu     sync.Mutex // steps of narwhal.yml can run in parallel
 	loaded bool
@@ -102,6 +105,11 @@ func (m *Mover) newCheckout(step *steps.NativeStep) (*stepCheckout, error) {
 	}
 
 	c := &stepCheckout{request: parseRequest(step.Uses, step.Inputs, step.GitHub), step: step, run: m.Git, dir: dir}
+	if m.Restored && c.isOwn && dir == workspace {
+		c.clean = in.flag("clean", false)
+		m.Restored = false
+	}
+
 	c.created = CreatedCommits(append(m.Dirs(), workspace))
 	c.origin = c.server + "/" + c.repo
 	if c.isOwn {

@@ -51,12 +51,17 @@ func TestCheckoutWithoutGit(t *testing.T) {
 
 // The workspace of narwhal.yml has a checkout of the node, and restored caches.
 func TestCheckoutOverTheWorkspaceOfAPipeline(t *testing.T) {
-	j := newJob(t)
-	j.stage("ref=topic clean=false")
-	j.sh(j.workspace, "git clone -q --shared $REMOTE .; touch cache")
+	for inputs, want := range map[string]string{"ref=topic": "a b cache four ?? cache", "ref=topic clean=true": "a b four"} {
+		j := newJob(t)
+		j.Restored = true
+		j.stage(inputs, "ref=topic")
+		j.sh(j.workspace, "git clone -q --shared $REMOTE .; touch cache")
 
-	j.run("ref=topic clean=false")
-	j.want("ls; git status --short", "a b cache four ?? cache")
+		j.run(inputs)
+		j.want("ls; git status --short", want)
+		j.run("ref=topic")
+		j.want("ls", "a b four")
+	}
 }
 
 func TestTokenIsRenewedAndRemoved(t *testing.T) {

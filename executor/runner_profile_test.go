@@ -39,11 +39,13 @@ var profileChecks = []profileCheck{
 	{`printf '#!/bin/sh\necho "$0"' >~/.local/bin/mine; chmod +x ~/.local/bin/mine; mine`, "~/.local/bin/mine"},
 	{`test ! -L /home/runner; touch /home/runner/a; echo cached >/home/runner/.cache/a; cat ~/.cache/a`, "cached"},
 	{`echo source >a; echo temp >$RUNNER_TEMP/a; cd /home/runner/work; echo $(cat api/api/a _temp/a)`, "source temp"},
+	{`touch g h; chown runner:docker g; chown runner:runner h; echo $(stat -c %U:%G g h)`, "USER:USER USER:USER"},
 	{`[ $(ulimit -n) = 65536 ] || [ $(ulimit -n) = $(ulimit -Hn) -a $(ulimit -n) -lt 65536 ]; echo stack $(ulimit -s)`, "stack 16384"},
 }
 
 var debianChecks = []profileCheck{
 	{`[ $(sudo su nobody -s /bin/sh -c 'ulimit -n') = $(ulimit -n) ]; grep -c nofile /etc/security/limits.d/narwhal.conf`, "2"},
+	{`sudo usermod -aG docker $USER; echo "joined as $(id -un)"`, "joined as USER"},
 	{aptRepository + "\necho lists: $(ls /var/lib/apt/lists)", "lists:"},
 	{`echo "policy: $(apt-cache policy tool | head -n 1)"`, "policy: tool:"},
 	{`sudo apt-get install tool; sudo apt install other; echo $(dpkg-query -W library other)`, "library 1 other 1"},

@@ -71,7 +71,7 @@ var preset commonDirs
 
 // applyCommon applies the parts that do not depend on the job's directories.
 func applyCommon(home, toolCache string) error {
-	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home))
+	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), addAliases(home))
 	for _, dir := range []string{localBin, toolCache, filepath.Join(Home, workDir)} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o755))
 	}

@@ -16,6 +16,7 @@
 #   https        pebble (an ACME server), nginx and Caddy; their system services stay off
 #   curl, jq     for the examples in docs/api.md
 #   nodejs       for the tests of JavaScript actions
+#   python3      the system's Python, for the test of its missing modules
 #   debootstrap  for the Debian images
 #   git-lfs      for nodes that build repositories with LFS files
 #   registry     docker-registry, for the tests of image builds and sharing; its system service stays off
@@ -175,6 +176,8 @@ rabbitmq_deps() {
 
 nodejs_deps() { have node || install nodejs nodejs; }
 
+python3_deps() { [ -x /usr/bin/python3 ] || install python3 python3; }
+
 build_tools_deps() {
   if ! have ccache || ! have gradle || ! have bazel || ! have javac; then
     install build-tools ccache gradle bazel-bootstrap default-jdk-headless
@@ -217,12 +220,13 @@ if [ "$(id -u)" = 0 ]; then
   flock -w 900 9 || die "another deps.sh has run for 15 minutes"
 fi
 
-[ $# -gt 0 ] || set -- git cc https docker busybox rabbitmq debootstrap chromium prometheus curl jq git-lfs nodejs
+[ $# -gt 0 ] || set -- git cc https docker busybox rabbitmq debootstrap chromium prometheus curl jq git-lfs nodejs python3
 for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
     build-tools) build_tools_deps 9>&- ;;
-    git | cc | busybox | dbus | network | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs) "${want}_deps" 9>&- ;;
+    git | cc | busybox | dbus | network | docker | rabbitmq | chromium | prometheus | registry | qemu | podman | nodejs | python3)
+      "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | gh | git-lfs | docker-compose | shellcheck | vagrant | zip | zstd) program_deps "$want" 9>&- ;;
     *) die "unknown argument $want; see the list at the top of $0" ;;
   esac

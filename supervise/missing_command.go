@@ -67,7 +67,7 @@ func (m *missingCommands) advice(name string) string {
 		return fmt.Sprintf("install the package %s in an earlier step, or turn on the setting install-tools", packages[0])
 	case packages != nil:
 		return fmt.Sprintf("install the package %s in an earlier step, or use an image that has it", packages[0])
-	case isKnown && job.Profile != nil:
+	case isKnown && !tool.Versioned && job.Profile != nil:
 		return "GitHub's runners have it, but narwhal cannot install it; add its setup action, or use an image that has it"
 	}
 	return "install it in an earlier step, or use an image that has it"

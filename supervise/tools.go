@@ -60,6 +60,9 @@ func (r *run) newToolServer() *toolServer {
 	if err := runnertools.HideFromDpkg(s.shims); err != nil {
 		r.log.Printf("the scripts of packages may call tools that the image lacks: %v", err)
 	}
+	if err := s.release.HookPython(s.shims); err != nil {
+		r.log.Printf("python3 will not install its modules pip and venv: %v", err)
+	}
 	return s
 }
 
@@ -108,8 +111,14 @@ func (s *toolServer) serve(ctx context.Context, conn net.Conn) {
 	_, _ = io.WriteString(conn, response) // the caller may have been killed
 }
 
-// provide returns the path of a command, and installs it if necessary.
-func (s *toolServer) provide(ctx context.Context, command string) (path string, err error) {
+// provide returns the path of the command of a request, and installs it if necessary.
+func (s *toolServer) provide(ctx context.Context, request string) (path string, err error) {
+	command, module, lacksModule := strings.Cut(request, ":")
+	lacking := command
+	if lacksModule {
+		lacking = fmt.Sprintf("the module %.20s of %s", module, command)
+	}
+
 	tool, ok := runnertools.Find(command)
 	if !ok || !tool.Installs(s.release) {
 		return "", fmt.Errorf("%.100q is not a tool that narwhal installs", command)
@@ -117,7 +126,7 @@ func (s *toolServer) provide(ctx context.Context, command string) (path string, 
 
 	s.installing.Lock()
 	defer s.installing.Unlock()
-	if path := findTool(tool, command); path != "" { // a parallel call has installed it
+	if path := findTool(tool, command); path != "" && !lacksModule { // a parallel call has installed it
 		return path, nil
 	}
 	if message := s.failureOf(command); message != "" { // a loop must not wait for the network each time
@@ -128,13 +137,13 @@ func (s *toolServer) provide(ctx context.Context, command string) (path string, 
 	proxies := s.proxies
 	s.mu.Unlock()
 	missing := missingTools(s.release)
-	if path, err = s.run.installTool(ctx, tool, command, s.release, proxies); err == nil {
+	if path, err = s.run.installTool(ctx, tool, command, lacking, s.release, proxies); err == nil {
 		s.run.completeTools(ctx, missing, s.release, proxies)
 		return path, nil
 	}
 
 	message := fmt.Sprintf("%s lacks %s, and %v; correct that, use an image that has it, or turn off the setting install-tools",
-		s.run.task.where(), command, err)
+		s.run.task.where(), lacking, err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failures = append(s.failures, toolFailure{command, message})

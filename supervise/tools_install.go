@@ -80,15 +80,15 @@ func (r *run) completeTools(ctx context.Context, missing []runnertools.Tool, rel
 	}
 }
 
-// installTool installs the packages of a tool, and returns the path of its command.
+// installTool installs the packages of a tool, and returns the path of its command. lacking names what the image lacks.
 func (r *run) installTool(
-	ctx context.Context, tool runnertools.Tool, command string, release runnertools.Release, proxies []string,
+	ctx context.Context, tool runnertools.Tool, command, lacking string, release runnertools.Release, proxies []string,
 ) (path string, err error) {
 	in := r.newToolInstallation(tool, release, proxies)
 	if in.pm.files == nil {
 		return "", errors.New("its package manager is not the one of its distribution")
 	}
-	if err := in.installAndLog(ctx, release, command); err != nil {
+	if err := in.installAndLog(ctx, release, lacking); err != nil {
 		return "", err
 	}
 	if path = findTool(tool, command); path == "" {

@@ -87,7 +87,7 @@ func findMissingTool(s step) (name, problem string) {
 
 	for _, tool := range runnertools.All() {
 		switch {
-		case tool.Packages(release) == nil:
+		case tool.Packages(release) == nil && !tool.Versioned:
 			problem = "is on GitHub's runners, but neither in the default image nor among its packages; "
 		case tool.Old:
 			problem = "is installed from the default image's distribution, in a version that is years older than GitHub's; "

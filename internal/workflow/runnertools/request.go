@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 )
 
-// Socket is the name of the supervisor's socket for the shims. A request is a line with the name of a command. The
-// response is the command's absolute path, or else an error's text.
+// Socket is the name of the supervisor's socket for the shims. A request is a line with the name of a command, or
+// with COMMAND:MODULE if the command exists but lacks a module. The response is the command's absolute path, or else an
+// error's text.
 const Socket = "tools.sock"
 
 // MaxMessage limits a request and a response, in bytes.

@@ -54,6 +54,8 @@ type Tool struct {
 	Dir string
 	// Old is true if the packages are too old for most projects.
 	Old bool
+	// Versioned is true if GitHub's runners have the commands only in some releases.
+	Versioned bool
 
 	packages              map[string]string // by release or distribution; "" has those of Debian and Ubuntu
 	engine, probed, large bool
@@ -79,6 +81,8 @@ func parseTool(words []string) Tool {
 			t.Dir = value
 		case "old":
 			t.Old = true
+		case "versioned":
+			t.Versioned = true
 		case "engine":
 			t.engine = true
 		case "probed":

@@ -53,6 +53,9 @@ func TestPackages(t *testing.T) {
 		{"debian10", "jq", ""},
 		{"linux", "jq", ""},
 		{"debian12", "yq", ""},
+		{"ubuntu24", "g++-13", "g++-13"},
+		{"ubuntu22", "g++-13", ""},
+		{"ubuntu24", "clang++-18", "clang-18"},
 	} {
 		tool, _ := Find(test.command)
 		if got := strings.Join(tool.Packages(ParseRelease(test.system)), " "); got != test.want {

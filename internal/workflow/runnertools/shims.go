@@ -52,13 +52,13 @@ func shimPaths() map[string]bool {
 // WriteShims creates or updates the shims in dir, which running jobs may be using. request is the command line that
 // installs a tool and prints its path, without the tool's name. Its words must need no quotes.
 func WriteShims(dir string, request []string) error {
-	script := strings.NewReplacer("@SYSTEM_PATH@", SystemPath, "@REQUEST@", strings.Join(request, " ")).Replace(shimScript)
-	next := filepath.Join(dir, scriptFile+".new")
-	err := errors.Join(mkdir(dir), os.WriteFile(next, []byte(script), 0o755), os.Chmod(next, 0o755))
+	values := strings.NewReplacer("@SYSTEM_PATH@", SystemPath, "@REQUEST@", strings.Join(request, " "))
+	err := errors.Join(
+		mkdir(dir),
+		replaceScript(filepath.Join(dir, scriptFile), values.Replace(shimScript)),
+		replaceScript(filepath.Join(dir, pythonFile), values.Replace(pythonScript)),
+	)
 	if err != nil {
-		return err
-	}
-	if err := os.Rename(next, filepath.Join(dir, scriptFile)); err != nil {
 		return err
 	}
 
@@ -78,6 +78,15 @@ func WriteShims(dir string, request []string) error {
 		}
 	}
 	return err
+}
+
+// replaceScript writes a script, and leaves the earlier one to the processes that are reading it.
+func replaceScript(path, text string) error {
+	next := path + ".new"
+	if err := errors.Join(os.WriteFile(next, []byte(text), 0o755), os.Chmod(next, 0o755)); err != nil {
+		return err
+	}
+	return os.Rename(next, path)
 }
 
 // mkdir creates a directory that every user can read, whatever the umask is.

@@ -261,7 +261,7 @@ var mayImport = map[string]string{
 	"executor": `internal/job/views internal/workflow/nativeartifact
 		executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/netns executor/internal/nodejs executor/internal/warmpool fsm internal/imageshare
-		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant
+		internal/job/detach internal/job/dockerproxy internal/job/credential internal/job/grant internal/job/jobsocket
 		internal/job/imagebuild internal/lib/backoff internal/lib/errmark internal/lib/tlstrust
 		internal/lib/cgroupmem internal/job/reportfinder internal/workflow/runnerprofile
 		internal/job/pullcache internal/job/registry
@@ -395,7 +395,7 @@ var mayImport = map[string]string{
 	"internal/lib/display":                       "",
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor internal/job/registry",
 	"internal/job/failedstart":                   "",
-	"internal/job/dockerproxy":                   "internal/lib/engineclient",
+	"internal/job/dockerproxy":                   "internal/lib/backoff internal/lib/engineclient",
 	"checkout/internal/gitproto":                 "",
 	"internal/lib/cgroupmem":                     "",
 	"internal/lib/engineclient":                  "internal/lib/tlstrust",

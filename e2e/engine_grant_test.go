@@ -71,12 +71,12 @@ func (s engineSuite) testServices(t *testing.T, r workflowRepo) {
           get "host's network" "--network host" localhost:8080
           get gateway "--add-host host:host-gateway" host:8080
           echo "step: $(busybox wget -q -O- http://localhost:8080/group | head -n 1)"
-      - run: docker exec ${{ job.services.web.id }} true 2>&1 | grep -o 'connect to the service by its name'
+      - run: docker exec ${{ job.services.web.id }} echo in the service
 `, fsm.Passed)
 
 	const page = ": root:x:0:"
 	r.wantLines(b, "ci/test", "started server", "name"+page, "job's network"+page, "host's network"+page, "gateway"+page, "step"+page,
-		"connect to the service by its name")
+		"in the service")
 	s.engine.awaitNoContainers(t, job(t, b, "ci/test").ID)
 }
 

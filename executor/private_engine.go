@@ -142,6 +142,11 @@ func (r *dockerRun) watchEngineRequest(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
+		if err := r.serveServices(ctx); err != nil {
+			r.d.log.Warn("cannot serve a job's requests for its services", "attempt", r.t.Ref.String(), "error", err)
+		}
+	})
+	watching.Go(func() {
 		enginesocket.Respond(ctx, filepath.Join(r.t.Dir, supervise.SocketsDir), func(ctx context.Context) error {
 			err := r.startEngine(ctx)
 			if err != nil && ctx.Err() == nil { // the job reports it too, but only the operator can fix it

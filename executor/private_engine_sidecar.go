@@ -23,6 +23,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/internal/job/engine"
 	"github.com/codepr/narwhal/internal/job/engine/enginesocket"
 	"github.com/codepr/narwhal/internal/lib/engineclient"
@@ -102,6 +103,13 @@ func (d *Docker) describeSidecar(t Task, job container.InspectResponse) (*engine
 	if _, err := os.Stat(t.ObjectsDir); err == nil {
 		s.config.Objects = t.ObjectsDir
 		s.mounts = append(s.mounts, readOnlyBind(t.ObjectsDir, engine.ObjectsDir))
+	}
+
+	if len(d.enterableServices(t)) > 0 {
+		if err := t.mkdir(servicesDir, 0o755); err != nil {
+			return nil, err
+		}
+		s.config.ServicesSocket = path.Join(s.mountPrivate(filepath.Join(t.Dir, servicesDir)), dockerproxy.ServicesSocket)
 	}
 
 	for _, dir := range containerCgroups(job) {

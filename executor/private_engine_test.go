@@ -150,6 +150,25 @@ func TestPrivateEngineSharesTheJobsNetwork(t *testing.T) {
 	wantPassed(t, task, h.run(t, task), strings.Repeat("container\n", 4)+"job\njob\nrefused\ncontainer\nservice\n")
 }
 
+func TestPrivateEngineReachesServices(t *testing.T) {
+	t.Parallel()
+	h := newEngines(t)
+	task := h.engineTask(t,
+		`echo input | docker exec -i -e A=variable -w /tmp "$JOB-service-db" sh -c 'cat; echo $A $PWD; cat own'`,
+		`docker exec "$JOB-service-db" sh -c 'echo error >&2; exit 3' 2>&1 >/dev/null || echo "code $?"`,
+		`docker logs "$JOB-service-db"; docker inspect -f '{{.State.Status}}' "$JOB-service-db"`,
+		`docker exec "$JOB" true 2>&1 | grep -o 'not in its private engine'
+		docker stop "$JOB-service-db" 2>&1 | grep -o 'not in its private engine'`)
+	task.Work.Spec.Env = map[string]string{"JOB": containerName(h, task)}
+	task.Work.Spec.Services = []pipeline.Service{{
+		Name: "db", Image: busybox, Command: []string{"sh", "-c", "echo started; echo file >/tmp/own; httpd -f"},
+		Ready: &pipeline.Ready{Port: 80, Timeout: testTimeout},
+	}}
+
+	wantPassed(t, task, h.run(t, task),
+		"input\nvariable /tmp\nfile\nerror\ncode 3\nstarted\nrunning\n"+strings.Repeat("not in its private engine\n", 2))
+}
+
 func TestTwoJobsUseOnePortNameAndTag(t *testing.T) {
 	t.Parallel()
 	h := newEngines(t)

@@ -77,7 +77,7 @@ func (d *Docker) subscribe(ctx context.Context, t Task) (<-chan events.Message, 
 // checkServices returns the earliest deadline of the services that are not ready, or the zero time if all are ready.
 func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, failed *fsm.Outcome, err error) {
 	for _, s := range t.Work.Spec.Services {
-		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name, client.ContainerInspectOptions{})
+		found, err := d.api.ContainerInspect(ctx, d.serviceContainer(t, s.Name), client.ContainerInspectOptions{})
 		if err != nil {
 			return next, nil, fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
@@ -223,7 +223,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 func (d *Docker) reportServices(ctx context.Context, t Task) (message string, err error) {
 	var existing []pipeline.Service
 	for _, s := range t.Work.Spec.Services {
-		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name, client.ContainerInspectOptions{})
+		found, err := d.api.ContainerInspect(ctx, d.serviceContainer(t, s.Name), client.ContainerInspectOptions{})
 		if errdefs.IsNotFound(err) {
 			continue
 		}
@@ -252,7 +252,7 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 	}
 	secrets := t.Mask()
 	for _, s := range services {
-		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name,
+		out, err := d.api.ContainerLogs(ctx, d.serviceContainer(t, s.Name),
 			client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(serviceLogLines)})
 		if err != nil {
 			t.logf(d.cfg.LogLimit, "cannot read the output of service %s: %v", s.Name, err)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -29,7 +28,7 @@ func (d *Docker) containerContexts(t Task, network string) (own, all expr.Value)
 		own = expr.Strings(map[string]string{"id": name, "network": network})
 	}
 	for _, s := range spec.Services {
-		id := name + "-" + label.RoleService + "-" + s.Name
+		id := d.serviceContainer(t, s.Name)
 		all = all.With(s.Name, expr.Strings(map[string]string{"id": id, "network": network}))
 	}
 	return own, all

@@ -13,8 +13,11 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/mount"
+
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // Private describes an engine that belongs to one job.
@@ -27,6 +30,8 @@ type Private struct {
 	Workspace, Objects, ObjectsSource string
 	// JobContainer starts the names of the job's own container and of its services, which are on another engine.
 	JobContainer string
+	// Services is the path of the socket of ServeServices. It is empty if the job has none.
+	Services string
 	// SyncPorts makes the ports that are open in the job or at the engine available to both.
 	SyncPorts func()
 }
@@ -43,8 +48,8 @@ func (p *proxy) servePrivate(ctx context.Context, client *net.UnixConn, req *htt
 	}
 
 	switch {
-	case e.JobContainer != "" && strings.HasPrefix(route(req, req.Method), "/containers/"+e.JobContainer):
-		writeError(client, http.StatusBadRequest, errOtherEngine)
+	case e.isForHostEngine(route(req, req.Method)):
+		e.forwardToNode(ctx, client, req, in)
 	case post == "/containers/create":
 		p.serveCreate(ctx, client, req, e.editContainer)
 	case post == "/volumes/create":
@@ -59,6 +64,37 @@ func (p *proxy) servePrivate(ctx context.Context, client *net.UnixConn, req *htt
 	default:
 		p.serveStream(client, req, in)
 	}
+}
+
+// isForHostEngine reports whether a route names the job's own container, a service, or a command in a service.
+func (e *Private) isForHostEngine(route string) bool {
+	return e.JobContainer != "" &&
+		(strings.HasPrefix(route, "/containers/"+e.JobContainer) || strings.HasPrefix(route, "/exec/"+e.JobContainer))
+}
+
+// nodeTimeout is how long a request for a service waits for a node that is restarting.
+const nodeTimeout = time.Minute
+
+// forwardToNode sends a request to ServeServices.
+func (e *Private) forwardToNode(ctx context.Context, client *net.UnixConn, req *http.Request, in *bufio.Reader) {
+	if e.Services == "" {
+		writeError(client, http.StatusBadRequest, errOtherEngine)
+		return
+	}
+
+	node := &proxy{cfg: Config{Engine: e.Services}}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	for ctx.Err() == nil && !node.accepts() {
+		backoff.Sleep(ctx, time.Second)
+	}
+	node.serveStream(client, req, in)
+}
+
+// accepts reports whether the engine's socket accepts a connection.
+func (p *proxy) accepts() bool {
+	conn, err := p.dial()
+	return err == nil && conn.Close() == nil
 }
 
 // serveWait forwards a request that waits for a container's exit. The engine sends the header at once, and the body after
@@ -87,9 +123,6 @@ func (b beforeWrite) Write(data []byte) (int, error) {
 	b.call()
 	return b.w.Write(data)
 }
-
-var errOtherEngine = errors.New("the job's own container and its services are not in its private engine; " +
-	"connect to the service by its name or port, or start it in a step with \"docker run\" instead of in \"services\"")
 
 var errPrivileged = errors.New("the job's private engine cannot run a privileged container; remove --privileged " +
 	"(--cap-add works), use the driver \"docker\" for Buildx, or run the job with the capability docker instead of engine")

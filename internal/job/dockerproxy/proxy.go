@@ -2,7 +2,8 @@
 // that the job creates, so that the executor can remove them, and translates the job's paths in bind mounts. It omits
 // the objects of other jobs from lists. That prevents accidents; the proxy is not a security boundary.
 //
-// For a job's private engine, it only explains the requests that cannot work; see Private.
+// For a job's private engine, it explains the requests that cannot work, and sends those for the job's services to the
+// node; see Private and ServeServices.
 //
 // Invariant: a connection carries one request. Unless the response is short, bytes are then copied unchanged in both
 // directions, so streamed and hijacked connections work without being parsed.
@@ -247,7 +248,11 @@ func copyAndClose(engine *net.UnixConn, client io.Reader) {
 
 // writeError responds in the engine's format.
 func writeError(client io.Writer, status int, err error) {
-	body, _ := json.Marshal(map[string]string{"message": "narwhal's Docker proxy: " + err.Error()}) // strings always encode
 	_, _ = fmt.Fprintf(client, "HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n%s",
-		status, http.StatusText(status), body)
+		status, http.StatusText(status), errorBody(err))
+}
+
+func errorBody(err error) []byte {
+	body, _ := json.Marshal(map[string]string{"message": "narwhal's Docker proxy: " + err.Error()}) // strings always encode
+	return body
 }

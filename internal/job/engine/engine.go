@@ -50,6 +50,8 @@ type Config struct {
 	Network string `json:"network,omitempty"`
 	// JobContainer is the name of the job's container on the host's engine. Those of its services start with it.
 	JobContainer string `json:"job_container,omitempty"`
+	// ServicesSocket is served by the node, with dockerproxy.ServeServices. It is below PrivateDir, or empty.
+	ServicesSocket string `json:"services_socket,omitempty"`
 	// Cgroups lists mounts of the files cgroup.procs of the job's container. The engine's processes join them, so that
 	// they count toward the job's limits.
 	Cgroups []string `json:"cgroups,omitempty"`

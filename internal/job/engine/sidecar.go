@@ -170,7 +170,7 @@ func (s *sidecar) serve(ctx context.Context) error {
 func (s *sidecar) serveClients(ctx context.Context, clients *net.UnixListener, notShared []string) {
 	proxy := &dockerproxy.Private{
 		Engine: daemonSocket, Workspace: s.cfg.Workspace, Objects: s.cfg.Objects, ObjectsSource: ObjectsDir,
-		NotShared: notShared, JobContainer: s.cfg.JobContainer, SyncPorts: s.ports.sync,
+		NotShared: notShared, JobContainer: s.cfg.JobContainer, Services: s.cfg.ServicesSocket, SyncPorts: s.ports.sync,
 	}
 	for _, share := range s.cfg.Shared {
 		proxy.Shared = append(proxy.Shared, share.Target)

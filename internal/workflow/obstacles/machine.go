@@ -34,9 +34,10 @@ var (
 	privilegedCommand = lazyregexp.New(commandStart +
 		`(?:(docker +(?:container +)?(?:run|create))\b[^;&|\n]* (--privileged)(?:=true)?(?:\s|$)` +
 		`|(kind create cluster|k3d cluster create|minikube start))`)
-	// containerCommand matches the commands that name the job's container, or that of a service.
-	containerCommand = lazyregexp.New(`(?m)^[^#\n]*?\b(docker +(?:exec|cp|logs|inspect|kill|restart|start|stop))\b[^;&|\n]*` +
-		`\bjob\.(?:container|services[.\[]\S+)\.id\b` + unhandled)
+	// containerCommand matches the commands that name the job's container, and those that do not work for a service.
+	containerCommand = lazyregexp.New(`(?m)^[^#\n]*?\b(?:` +
+		`(docker +(?:cp|kill|restart|start|stop))\b[^;&|\n]*\bjob\.(?:container|services[.\[]\S+)|` +
+		`(docker +(?:exec|logs|inspect))\b[^;&|\n]*\bjob\.container)\.id\b` + unhandled)
 
 	emulatorAction = lazyregexp.New(`^(vmactions/.*-vm|cross-platform-actions/action|reactivecircus/android-emulator-runner)$`)
 	clusterAction  = lazyregexp.New(`^(helm/kind-action|engineerd/setup-kind|medyagh/setup-minikube|absaoss/k3d-action)$`)

@@ -59,8 +59,10 @@ func TestFind(t *testing.T) {
 		`{run: "docker run --privileged=false a"}`:           "",
 		`{uses: helm/kind-action@v1}, {run: kubectl get po}`: "helm/kind-action",
 
-		`{run: "docker exec -i ${{ job.services.db.id }} psql <a.sql"}`: "docker exec",
-		`{run: "docker logs ${{ job.services.db.id }} || true"}`:        "",
+		`{run: "docker exec -i ${{ job.services.db.id }} psql <a.sql"}`: "",
+		`{run: "docker exec ${{ job.container.id }} true"}`:             "docker exec",
+		`{run: "docker cp a.sql ${{ job.services.db.id }}:/"}`:          "docker cp",
+		`{run: "docker stop ${{ job.services.db.id }} || true"}`:        "",
 		`{run: "docker run --network ${{ job.container.network }} a"}`:  "",
 
 		`{uses: pypa/gh-action-pypi-publish@release/v1}`:                      "pypa/gh-action-pypi-publish",

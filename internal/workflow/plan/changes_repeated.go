@@ -58,7 +58,7 @@ func (p *planner) settledJobs(w *workflow.Workflow) (map[string]bool, error) {
 
 	var pending, deployments []string
 	for _, j := range w.Jobs {
-		if !p.isSettled(j.ID) {
+		if !p.isSettled(w, j.ID) {
 			pending = append(pending, j.ID)
 		} else if p.mayDeploy(&j) {
 			deployments = append(deployments, j.ID)
@@ -77,17 +77,22 @@ func (p *planner) settledJobs(w *workflow.Workflow) (map[string]bool, error) {
 }
 
 // isSettled reports whether the branch has a record of a job, and none of its matrix or call has pending changes.
-func (p *planner) isSettled(id string) (settled bool) {
+// Those of a job that w lacks count for all, because it may have stood for an invalid file.
+func (p *planner) isSettled(w *workflow.Workflow, id string) (isRecorded bool) {
 	for name, c := range p.input.Work.Pending {
-		if other, isOwn := p.jobID(name); !isOwn || other != id {
+		other, isOwn := p.jobID(name)
+		if !isOwn {
 			continue
 		}
 
-		if settled = len(c.Paths) == 0 && !c.All && !c.Rerun && !c.Postponed; !settled {
-			break
+		isGone := !slices.ContainsFunc(w.Jobs, func(j workflow.Job) bool { return j.ID == other })
+		hasChanges := len(c.Paths) > 0 || c.All || c.Rerun || c.Postponed
+		if hasChanges && (other == id || isGone) {
+			return false
 		}
+		isRecorded = isRecorded || other == id
 	}
-	return settled
+	return isRecorded
 }
 
 // edgesOf returns the direct dependencies and dependents of each job.

@@ -313,6 +313,7 @@ func TestRerunAfterAFailureRepeatsNoOtherDeployment(t *testing.T) {
 		{"ci/lint", "src/b.go", "lint test deploy report"},
 		{"ci/test", "README.md", "lint test deploy report"},
 		{"ci/report", "README.md", "lint test deploy report"},
+		{"ci/workflow", "README.md", "lint test deploy report"},
 	} {
 		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}", "lint: {RUNS}", "test: {RUNS}",
 			"deploy: {needs: test, environment: production, RUNS}", "report: {needs: deploy, if: always(), RUNS}")})

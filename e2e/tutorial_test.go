@@ -14,10 +14,10 @@ import (
 )
 
 // TestTutorial follows docs/tutorial.md, and the first run in the README, with Docker. Each yaml block becomes
-// narwhal.yml. Each command of a console block must print the lines below it.
+// narwhal.yml, and each yml block a workflow. Each command of a console block must print the lines below it.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	for page, minCommands := range map[string]int{"docs/tutorial.md": 10, "README.md": 1} {
+	for page, minCommands := range map[string]int{"docs/tutorial.md": 15, "README.md": 1} {
 		sh := newTutorialShell(t)
 		if page == "README.md" { // it assumes a checkout
 			sh.run("git init -q hello", "")
@@ -29,6 +29,8 @@ func TestTutorial(t *testing.T) {
 			switch block[1] {
 			case "yaml":
 				must(t, os.WriteFile(filepath.Join(sh.dir, "narwhal.yml"), []byte(text), 0o644))
+			case "yml":
+				must(t, os.WriteFile(filepath.Join(sh.dir, ".github/workflows/ci.yml"), []byte(text), 0o644))
 			case "console":
 				for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
 					command, output, _ := strings.Cut(step, "\n")
@@ -103,9 +105,9 @@ func (sh *tutorialShell) startNode(command, want string) {
 }
 
 // variableText matches what differs between two runs: times, durations, IDs, addresses, the home directory, the
-// sign-in code, the path of the image's shell, and the padding of columns.
+// sign-in code, the file descriptor of a step's script, and the padding of columns.
 var variableText = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|\b(\d+m)?[\d.]+ ?m?s\b|\b[0-9a-f]{8,}\b|` +
-	`[\d.]+:\d{4,5}|/(home/dev|tmp/\S+/\d{3})\b|code=\w+|/\S+/sh:| +`)
+	`[\d.]+:\d{4,5}|/(home/dev|tmp/\S+/\d{3})\b|code=\w+|/proc/self/fd/\d+| +`)
 
 // matchesTutorial reports whether a command's output is the one that a page shows. There, "…" stands for any lines.
 func matchesTutorial(got []byte, want string) bool {

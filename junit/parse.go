@@ -43,6 +43,7 @@ type testCase struct {
 	result    result
 	isError   bool // the failure is an <error> element
 	flaky     bool // failed at first, then passed on a rerun
+	isTodo    bool // Node.js runs such a test, but ignores its failure
 	exactName bool // the name is neither empty nor truncated, so it identifies the test
 
 	file       string // the test's source file, if the report names it
@@ -265,7 +266,7 @@ func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 	switch start.Name.Local {
 	case "failure", "error":
 		text, err := p.failureText(start)
-		if c.result != failed || c.Text == "" {
+		if !c.isTodo && (c.result != failed || c.Text == "") {
 			c.result, c.Text = failed, text
 			c.isError = start.Name.Local == "error"
 		}
@@ -279,6 +280,7 @@ func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 	case "skipped", "disabled", "ignored":
 		if c.result == passed {
 			c.result = skipped
+			c.isTodo = xmlfile.Attr(start, "type") == "todo"
 		}
 	}
 	return p.skip()

@@ -21,6 +21,8 @@ func TestNotRunCountsAsSkipped(t *testing.T) {
 		`status="pending"/>`:                                                  {0, 0, 1},
 		`status="untested"/>`:                                                 {0, 0, 1},
 		`><disabled/></testcase>`:                                             {0, 0, 1},
+		`><skipped type="todo"/><failure/></testcase>`:                        {0, 0, 1},
+		`><skipped type="pytest.skip"/><error/></testcase>`:                   {0, 1, 0},
 		`status="disabled"><failure message="x"/></testcase>`:                 {0, 1, 0},
 	} {
 		r := parse(t, suite(`<testcase name="a" `+test))

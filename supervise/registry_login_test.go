@@ -103,7 +103,7 @@ func TestLoginInScriptFile(t *testing.T) {
 steps:
   - run: sh login.sh
     env: {TOKEN: "${{ github.token }}"}
-  - run: echo "= $(command -v docker | grep -c _login) $(ls $RUNNER_TEMP | grep -c _login)"`)
+  - run: echo "= $(command -v docker | grep -c _login) $(find $RUNNER_TEMP -name tokens | grep -c .)"`)
 	j.task.Workflow.Docker.NoEngine = "none" // this adds another script before docker
 	j.addFiles(j.task.Dir, "login.sh", `
 		printenv TOKEN | docker login ghcr.io -u ann --password-stdin
@@ -117,6 +117,19 @@ steps:
 
 	j.expectPrinted("login 5 person", "login 6 person", "login 3 person", "login 3 app", "login 5 app",
 		"login 3 own", "code 3", "run 5 app", "0 0")
+}
+
+// Tools such as CMake store the path of a program in one step, and run it in another.
+func TestPathOfARegistryClientOutlastsItsStep(t *testing.T) {
+	j := newLoginJob(t, `
+steps:
+  - run: echo "CLIENT=$(command -v docker)" >>"$GITHUB_ENV"
+    env: {TOKEN: "${{ github.token }}"}
+  - run: $CLIENT login ghcr.io -p its-own
+  - run: timeout 10 env PATH=${CLIENT%/*} docker version || echo "= code $?"`)
+	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
+
+	j.expectPrinted("login 4 own", "code 127")
 }
 
 func TestLoginWithoutTheAppsToken(t *testing.T) {

@@ -52,7 +52,13 @@ func (r *runner) wrapRegistryClients(c *call, code string, env map[string]string
 		r.Host.Warnf("a login in a script file will not use the stored personal token: %v", err)
 	}
 
-	return func() { _, _ = os.Remove(tokens), os.RemoveAll(dir) } // the step may have removed them
+	// The wrappers stay, because the script may have stored the path of one for a later step.
+	return func() {
+		_ = os.Remove(tokens) // the step may have removed both
+		if dir != "" {
+			_ = os.Remove(filepath.Join(dir, "tokens"))
+		}
+	}
 }
 
 // writeRegistryClients creates a directory in temp in which registryClientScript has the names of clients.

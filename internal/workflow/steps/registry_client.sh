@@ -3,8 +3,12 @@
 # that registry instead. The link "tokens" beside it leads to a file whose first line is the job's token. Each other line
 # has a host and its personal token.
 
-# program prints the path of the real client.
-program() { PATH=${PATH##*"${0%/*}":} command -v "${0##*/}"; }
+# The real client is in a later directory of PATH. The added entry keeps this script from being the last one.
+later=$PATH:/dev/null
+if ! program=$(PATH=${later##*"${0%/*}":} command -v "${0##*/}"); then
+	echo "${0##*/}: not found" >&2
+	exit 127
+fi
 
 # host prints the registry of a login, or nothing for another command.
 host() {
@@ -26,8 +30,8 @@ host() {
 }
 
 case " $* " in
-*" login "*) [ -r "${0%/*}/tokens" ] || exec "$(program)" "$@" ;;
-*) exec "$(program)" "$@" ;;
+*" login "*) [ -r "${0%/*}/tokens" ] || exec "$program" "$@" ;;
+*) exec "$program" "$@" ;;
 esac
 
 registry=$(host "$@")
@@ -35,7 +39,7 @@ registry=$(host "$@")
 	read -r job_token
 	while read -r entry personal_token && [ "$entry" != "$registry" ]; do :; done
 } <"${0%/*}/tokens"
-[ -n "$personal_token" ] || exec "$(program)" "$@"
+[ -n "$personal_token" ] || exec "$program" "$@"
 
 # password prints the password to use in place of its argument.
 password() {
@@ -58,5 +62,5 @@ for word; do
 	last_word=$word
 done
 
-[ -n "$reads_input" ] || exec "$(program)" "$@"
-password "$(cat)" | "$(program)" "$@"
+[ -n "$reads_input" ] || exec "$program" "$@"
+password "$(cat)" | "$program" "$@"

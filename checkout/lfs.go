@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +12,30 @@ import (
 	"strings"
 )
 
-// pullLFS downloads the LFS files from the remote's server, or from the URL in the repository's .lfsconfig.
-func (w *workspace) pullLFS(ctx context.Context) error {
+// lfsFiles returns the paths in the index that have the filter of LFS.
+func (w *workspace) lfsFiles(ctx context.Context) ([]string, error) {
+	var out bytes.Buffer
+	inv := invocation{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
+	if err := w.mirror.git.run(ctx, inv, "ls-files", "-z", "--cached", ":(attr:filter=lfs)"); err != nil {
+		return nil, fmt.Errorf("clone.lfs: %w", localError(err))
+	}
+	return strings.FieldsFunc(out.String(), func(r rune) bool { return r == 0 }), nil
+}
+
+// pullSubmoduleLFS is like pullLFS, but does nothing in a submodule without LFS files.
+func (w *workspace) pullSubmoduleLFS(ctx context.Context, server remote) error {
+	names, err := w.lfsFiles(ctx)
+	if len(names) == 0 {
+		return err
+	}
+	return w.pullLFS(ctx, server)
+}
+
+// pullLFS downloads the LFS files from the workspace's remote, or from the URL in its .lfsconfig.
+func (w *workspace) pullLFS(ctx context.Context, server remote) error {
 	if w.commit.CloneURL == "" {
 		return fmt.Errorf("clone.lfs: a commit from \"narwhal push\" has no server to fetch LFS files from: %w", ErrForbidden)
 	}
-	server := w.mirror.remote
 	inv := invocation{gitDir: w.gitDir(), workTree: w.dir, remote: &server, lfs: true, config: [][2]string{
 		{"filter.lfs.clean", "git-lfs clean -- %f"},
 		{"filter.lfs.smudge", "git-lfs smudge -- %f"},
@@ -30,7 +49,7 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	ownURL := server.lfsURL()
 	usesOwnURL := !slices.ContainsFunc(urls, func(url string) bool { return strings.TrimRight(url, "/") != ownURL })
 	if !usesOwnURL {
-		server.superproject = server.url // the commit has chosen the URL, as for a submodule
+		server.superproject = cmp.Or(server.superproject, server.url) // the commit has chosen the URL, as for a submodule
 	}
 	err = w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
 	if gitErr, ok := errors.AsType[*gitError](err); !ok || !strings.Contains(gitErr.stderr, "batch response:") {
@@ -117,9 +136,13 @@ func (w *workspace) lfsConfigURLs(ctx context.Context, inv invocation) (urls []s
 		if err != nil {
 			return nil, fmt.Errorf("clone.lfs: %s in .lfsconfig: %w", key, err)
 		}
-		if r.host != w.mirror.remote.host {
+		if r.host != inv.remote.host {
 			return nil, fmt.Errorf("clone.lfs: %s in .lfsconfig: host %q differs from the repository's host: %w", key,
 				r.host, ErrForbidden)
+		}
+		if inv.remote.anonymous && !r.isHTTP() { // ssh would offer the node's keys
+			return nil, fmt.Errorf("clone.lfs: %s in .lfsconfig: a submodule without credentials needs an https URL: %w",
+				key, ErrForbidden)
 		}
 		urls = append(urls, url)
 	}

@@ -1,7 +1,6 @@
 package checkout
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // localCheckout is the checkout on this host that a commit was pushed from. A bundle has only the pointers to LFS
@@ -21,10 +19,9 @@ type localCheckout struct {
 
 // copyLFS replaces the LFS pointers in the workspace with the files from the local checkout.
 func (w *workspace) copyLFS(ctx context.Context) (err error) {
-	var out bytes.Buffer
-	inv := invocation{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
-	if err := w.mirror.git.run(ctx, inv, "ls-files", "-z", "--cached", ":(attr:filter=lfs)"); err != nil {
-		return fmt.Errorf("clone.lfs: %w", localError(err))
+	names, err := w.lfsFiles(ctx)
+	if err != nil {
+		return err
 	}
 	to, err := os.OpenRoot(w.dir)
 	if err != nil {
@@ -32,7 +29,7 @@ func (w *workspace) copyLFS(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
 	local := localCheckout{dir: w.localDir, to: to}
-	for name := range strings.FieldsFuncSeq(out.String(), func(r rune) bool { return r == 0 }) {
+	for _, name := range names {
 		if err := local.copy(name); err != nil {
 			return fmt.Errorf("clone.lfs: %w", err)
 		}

@@ -235,3 +235,61 @@ func TestLFSSendsForgeLoginOnlyToOwnRepository(t *testing.T) {
 		}
 	}
 }
+
+func TestLFSOfAnonymousSubmoduleUsesNoSSH(t *testing.T) {
+	t.Parallel()
+	mirrors := open(t, func(cfg *Config) { cfg.Protocols = allProtocols })
+	w := workspace{mirrors: mirrors, mirror: &mirror{git: mirrors.git}, dir: t.TempDir()}
+	if err := os.WriteFile(w.dir+"/.lfsconfig", []byte("[lfs]\nurl = ssh://git@other.invalid/lib\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	for anonymous, want := range map[bool]error{false: nil, true: ErrForbidden} {
+		server := remote{url: "https://other.invalid/lib", scheme: "https", host: "other.invalid", anonymous: anonymous}
+		_, err := w.lfsConfigURLs(t.Context(), invocation{gitDir: w.dir, remote: &server})
+		if !errors.Is(err, want) {
+			t.Errorf("anonymous = %t: error = %v, want %v", anonymous, err, want)
+		}
+	}
+}
+
+func TestLFSFilesOfSubmodules(t *testing.T) {
+	t.Parallel()
+	pointer := fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %d\n", lfsOID, len(lfsContent))
+	forge, fork := Access{Forge: fixedLogin(user + ":" + secret), Submodules: true}, Access{Credentials: user + ":" + secret}
+
+	for name, tt := range map[string]struct {
+		access Access
+		config string
+		want   error
+	}{
+		"token":      {ownLogin, "", nil},
+		"forge":      {forge, "", ErrAuth},
+		"fork":       {fork, "", ErrAuth},
+		"other host": {ownLogin, "url = https://other.invalid/lfs", ErrForbidden},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startLFS(t, &lfsServer{action: forgeAction})
+			tree := files{".lfsconfig": "[lfs]\n" + tt.config + "\n", ".gitattributes": "*.bin filter=lfs\n", "a.bin": pointer}
+			lib := s.origin.commit("refs/heads/lib", tree)
+			sha := s.origin.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../api.git"), "lib": "=> " + lib})
+			c := s.origin.commitAt(sha, "refs/heads/main")
+			c.CloneURL = s.url + "/api.git"
+			tt.access.URL = c.CloneURL
+
+			ctx, dir, mirrors := WithAccess(t.Context(), tt.access), t.TempDir(), open(t)
+			if err := mirrors.Ensure(ctx, c); err != nil {
+				t.Fatal(err)
+			}
+			err := mirrors.Checkout(ctx, c, pipeline.Clone{LFS: true, Submodules: true}, dir)
+
+			if logins := s.logins.Load(); !errors.Is(err, tt.want) || (logins > 0) != (tt.want == nil) {
+				t.Fatalf("after %d logins: error = %v, want %v", logins, err, tt.want)
+			}
+			if got := read(t, dir+"/lib/a.bin"); err == nil && got != lfsContent {
+				t.Errorf("lib/a.bin has %q", got)
+			}
+		})
+	}
+}

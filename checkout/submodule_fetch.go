@@ -18,24 +18,33 @@ import (
 // createFromRemote checks out a submodule from its remote. It uses no mirror, because a mirror has other branches
 // and may have been fetched with other credentials.
 func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
-	if err := w.fetchSubmodule(ctx, sub); err != nil {
+	server, err := w.fetchSubmodule(ctx, sub)
+	if err != nil {
 		return err
 	}
+
 	inv := invocation{gitDir: w.gitDir(), workTree: w.dir}
 	if err := w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", sub.sha+"^{commit}"); err != nil {
 		return localError(err)
 	}
+	if w.clone.LFS {
+		if err := w.pullSubmoduleLFS(ctx, server); err != nil {
+			return err
+		}
+	}
+
 	return w.addSubmodules(ctx)
 }
 
-// fetchSubmodule tries each remote that the policy allows. It uses the credentials of the top-level repository.
-func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
+// fetchSubmodule tries each remote that the policy allows, and returns the one that has the commit. It uses the
+// credentials of the top-level repository.
+func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) (remote, error) {
 	root, _ := w.root()
 	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: w.mirrors.git.protocols(ctx),
 		hosts: w.mirrors.cfg.SubmoduleHosts}
 	remotes, err := policy.remotes(sub.url)
 	if err != nil {
-		return err
+		return remote{}, err
 	}
 	var first error
 	for _, r := range remotes {
@@ -43,14 +52,14 @@ func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
 		w.commit = fsm.Commit{CloneURL: r.url, SHA: sub.sha}
 		err := w.fetchPinned(ctx, r)
 		if err == nil {
-			return nil
+			return r, nil
 		}
 		first = cmp.Or(first, err)
 		if err := os.RemoveAll(w.gitDir()); err != nil {
-			return err
+			return remote{}, err
 		}
 	}
-	return fmt.Errorf("fetch commit %s: %w", shortSHA(sub.sha), first)
+	return remote{}, fmt.Errorf("fetch commit %s: %w", shortSHA(sub.sha), first)
 }
 
 // fetchPinned creates the submodule's git directory with the commit, its history up to

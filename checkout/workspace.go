@@ -120,7 +120,7 @@ func (w *workspace) writeFiles(ctx context.Context) error {
 	case w.clone.LFS && w.localDir != "":
 		err = w.copyLFS(ctx)
 	case w.clone.LFS && w.parent == nil:
-		err = w.pullLFS(ctx)
+		err = w.pullLFS(ctx, w.mirror.remote)
 	}
 	if err != nil || !w.clone.Submodules {
 		return err

@@ -31,8 +31,7 @@ func (c *stepCheckout) convertsFiles(ctx context.Context) bool {
 	return false
 }
 
-// convertOtherThanLFS has the job's git write the files again, except those of LFS. It only removes the files of
-// submodules, because adoptSubmodules writes them.
+// convertOtherThanLFS has the job's git write the files again, except those of LFS.
 func (c *stepCheckout) convertOtherThanLFS(ctx context.Context) error {
 	const others = ":(exclude,attr:filter=lfs)"
 	names, err := c.git(ctx, "ls-files", "-z", "--", ".", others)
@@ -47,7 +46,9 @@ func (c *stepCheckout) convertOtherThanLFS(ctx context.Context) error {
 		return err
 	}
 
-	_, err = c.git(ctx, c.recursive("foreach", "git ls-files -z | xargs -0 rm -f 2>/dev/null || true")...)
+	rewrite := "git ls-files -z -- . '" + others + "' | xargs -0 rm -f -- 2>/dev/null; " +
+		"git ls-files -z --deleted | git checkout-index --index -z --stdin"
+	_, err = c.git(ctx, c.recursive("foreach", rewrite)...)
 	return err
 }
 

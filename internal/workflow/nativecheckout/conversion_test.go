@@ -54,3 +54,37 @@ func TestFilesFollowTheConfigurationWithoutGitLFS(t *testing.T) {
 	j.run(inputs)
 	j.want("cat a/one lib/lib-one x.bin | tr '\r' ^", "one^ lib-one^ "+lfsContent)
 }
+
+func TestSubmodulesHaveTheirLFSFiles(t *testing.T) {
+	needs.Time(t)
+	needs.Packages(t, "git-lfs")
+	const (
+		inputs = "lfs=true submodules=recursive"
+		addLFS = `cp .gitattributes x.bin ../lib; (cd ../lib; git add .gitattributes x.bin; commit lib-four)
+			git update-index --cacheinfo 160000,$(git -C ../lib rev-parse HEAD),lib; commit more`
+		crlf  = "git config --global core.autocrlf true; "
+		noLFS = "printf '#!/bin/sh\\nexit 1' >git-lfs; chmod +x git-lfs"
+	)
+
+	for name, c := range map[string]struct{ setup, want string }{
+		"plain":                {"true", "lib-one "},
+		"crlf":                 {crlf, "lib-one^ "},
+		"without git-lfs":      {noLFS, "lib-one "},
+		"crlf without git-lfs": {crlf + noLFS, "lib-one^ "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := newJob(t)
+			j.onRemote(submoduleHistory + addLFS)
+			j.setEvent("push")
+			j.stage(inputs)
+
+			bin := t.TempDir()
+			j.sh(bin, c.setup)
+			j.env = append(j.env, "PATH="+bin+":/usr/bin:/bin")
+
+			j.run(inputs)
+			j.want("cat lib/lib-one lib/x.bin | tr '\r' ^", c.want+lfsContent)
+		})
+	}
+}

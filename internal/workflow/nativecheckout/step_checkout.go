@@ -219,7 +219,7 @@ func (c *stepCheckout) checkOutFiles(ctx context.Context, t target) error {
 	case !c.submodules:
 		return nil
 	case moves:
-		return c.adoptSubmodules(ctx)
+		return c.adoptSubmodules(ctx, lacksLFS)
 	}
 	return c.fetchSubmodules(ctx)
 }
@@ -294,10 +294,19 @@ func (c *stepCheckout) recursive(command string, args ...string) []string {
 	return append(all, args...)
 }
 
-// adoptSubmodules completes the submodules that the node has checked out.
-func (c *stepCheckout) adoptSubmodules(ctx context.Context) error {
-	complete := "git init --quiet && git config gc.auto 0 && git " + strings.Join(refreshIndex, " ") +
-		" && git checkout --quiet --force --detach"
+// adoptSubmodules completes the submodules that the node has checked out. Without the filter of git-lfs, a forced
+// checkout would replace their LFS files with pointers.
+func (c *stepCheckout) adoptSubmodules(ctx context.Context, lacksLFS bool) error {
+	complete := "git init --quiet && git config gc.auto 0"
+	if c.lfs && !lacksLFS {
+		complete += " && git lfs install --local --skip-repo"
+	}
+
+	complete += " && git " + strings.Join(refreshIndex, " ") + " && git checkout --quiet --detach"
+	if !lacksLFS {
+		complete += " --force"
+	}
+
 	if c.staged.URL == "" { // those of an upload borrow their objects
 		complete += ` && git repack -a -d -q && rm -f "$(git rev-parse --git-path objects/info/alternates)"`
 	}

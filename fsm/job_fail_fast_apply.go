@@ -1,5 +1,11 @@
 package fsm
 
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
 // failFastCanceler is the Job.CanceledBy of a job that fail_fast has canceled.
 const failFastCanceler = "fail_fast"
 
@@ -18,6 +24,9 @@ func (j *Job) siblingOf(other *Job) bool {
 
 // cancelSiblings applies fail_fast after a job has ended.
 func (tx *txn) cancelSiblings(ended *Job) {
+	if ended.Cause == CauseRejected && ended.lacksApproval() && tx.version >= stateversion.SafeDefaults {
+		tx.cancelLaterCombinations(ended)
+	}
 	if !ended.hasFailed() {
 		return
 	}
@@ -26,6 +35,39 @@ func (tx *txn) cancelSiblings(ended *Job) {
 			tx.cancelSibling(j, ended)
 		}
 	}
+}
+
+// cancelLaterCombinations applies fail-fast to the combinations that max-parallel has kept behind a rejected job.
+// Otherwise, rejecting one environment would deploy the next.
+func (tx *txn) cancelLaterCombinations(rejected *Job) {
+	failed := *rejected
+	failed.Status = Failed
+
+	for _, g := range rejected.gates() {
+		isLater := tx.laterCombinations(rejected, g)
+		for _, old := range tx.inStopOrder(rejected.ID.Build) {
+			j, _ := tx.jobs.Get(old.ID.key())
+			if other, ok := j.otherCombination(g); ok && isLater[other.holder] && failed.failsFast(j) {
+				tx.cancelSibling(j, rejected)
+			}
+		}
+	}
+}
+
+// laterCombinations returns the holders that follow j's at the max-parallel limit g, and have no slot.
+func (tx *txn) laterCombinations(j *Job, g gate) map[string]bool {
+	b := tx.buildOf(j)
+	isLater := make(map[string]bool)
+	hasPassedOwn := false
+
+	each(tx.jobs.Root(), b.ID.key(), func(next *Job) {
+		other, isOther := next.otherCombination(g)
+		if _, seen := isLater[other.holder]; isOther && !seen {
+			isLater[other.holder] = hasPassedOwn && b.claimIndex(other) < 0
+		}
+		hasPassedOwn = hasPassedOwn || slices.Contains(next.gates(), g)
+	})
+	return isLater
 }
 
 // cancelIfSiblingFailed applies fail_fast to a job that is being added, and reports whether it canceled the job. An

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 // gate is a concurrency group or a max-parallel limit.
@@ -92,6 +93,33 @@ func (b *Build) matrixHolders(g gate) (holders []string) {
 		}
 	}
 	return holders
+}
+
+// hasFreeSlot reports whether j, a job of b, can take a slot of a max-parallel limit. An earlier combination that awaits
+// approval counts as a holder, because a matrix of environments must deploy in its order.
+func (v groupView) hasFreeSlot(b *Build, j *Job, g gate) bool {
+	holders := b.matrixHolders(g)
+	for seq := uint32(1); seq < j.ID.Seq && len(holders) < g.limit && v.version >= stateversion.SafeDefaults; seq++ {
+		earlier, _ := v.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
+		if earlier.Status != Held {
+			continue
+		}
+
+		if other, ok := earlier.otherCombination(g); ok && !slices.Contains(holders, other.holder) {
+			holders = append(holders, other.holder)
+		}
+	}
+	return len(holders) < g.limit
+}
+
+// otherCombination returns the job's gate at the max-parallel limit g, if it belongs to another combination than g.
+func (j *Job) otherCombination(g gate) (gate, bool) {
+	for _, own := range j.gates() {
+		if own.limit > 0 && own.name == g.name && own.holder != g.holder {
+			return own, true
+		}
+	}
+	return gate{}, false
 }
 
 // workflowGroupKey returns the prefix of a workflow's group in the group index. No key of groupKey starts with 0xff.
@@ -190,7 +218,9 @@ func (s *State) verifyGate(b *Build, j *Job) error {
 	case !waits || j.Status == Held:
 	case j.Status != Queued:
 		return fmt.Errorf("job %s is %s, but has not passed %q", j.ID, j.Status, g.name)
-	case g.limit > 0 && len(b.matrixHolders(g)) != g.limit, g.limit == 0 && len(s.groupView().blockersOf(b, g)) == 0:
+	case g.limit > 0 && len(b.matrixHolders(g)) > g.limit:
+		return fmt.Errorf("matrix %q of build %d exceeds max-parallel", g.name, b.ID)
+	case g.limit > 0 && s.groupView().hasFreeSlot(b, j, g), g.limit == 0 && len(s.groupView().blockersOf(b, g)) == 0:
 		return fmt.Errorf("job %s waits for %q without a reason", j.ID, g.name)
 	}
 	return nil

@@ -1,7 +1,8 @@
 package fsm
 
 // This file applies GitHub's rules for concurrency groups. A group has one holder that runs and one that waits. A new
-// holder replaces the one that waits, and with cancel-in-progress also the one that runs.
+// holder replaces the one that waits, and with cancel-in-progress also the one that runs. Unlike at GitHub, the
+// workflows of one build wait for each other: a path filter can add a workflow that the push itself would not start.
 
 import (
 	"fmt"
@@ -93,7 +94,7 @@ func (tx *txn) advanceGate(id JobID) bool {
 		return false
 	case g.limit == 0:
 		tx.enterGroup(j, g)
-	case len(b.matrixHolders(g)) < g.limit:
+	case tx.groupView().hasFreeSlot(b, j, g):
 		tx.setClaims(b, append(slices.Clip(b.Claims), groupClaim{Name: g.name, Holder: g.holder, Matrix: true, Granted: true}))
 	default:
 		return false
@@ -166,7 +167,10 @@ func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 	i := slices.IndexFunc(jobs, func(j *Job) bool { // a holder that is being canceled gives no verdict
 		return (j.Status == Queued || j.Status.Placed()) && j.CanceledBy == "" && j.RunCanceled == nil
 	})
-	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool { return !tx.mayStop(n, jobs[i], o, j) })
+	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool {
+		isOtherRun := n.ID == o.ID && j.workflow().File != jobs[i].workflow().File
+		return isOtherRun && tx.version >= stateversion.SafeDefaults || !tx.mayStop(n, jobs[i], o, j)
+	})
 }
 
 // sameUploadSource reports whether other is an upload of b's ref by b's user. Groups cannot tell uploads apart, because

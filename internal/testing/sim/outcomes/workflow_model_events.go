@@ -141,6 +141,7 @@ func (m *workflowModel) apply(e *event, w *webhook) {
 		j.status = queued
 	case e.Do == doReject:
 		j.status, j.rejected = canceled, true
+		j.stopLaterCombinations()
 	case e.Do == doCancel && j != nil:
 		j.stop()
 	case e.Do == doCancel:
@@ -349,14 +350,15 @@ func (u *unit) affects(other *unit) bool {
 // replaces reports whether u cancels other, if other has reached their group first.
 func (u *unit) replaces(other *unit, otherClaim claim) bool {
 	works := func(j *unit) bool { return j.isOpenJob() && j.status != held && !j.stopping && !j.isCanceled() }
-	return u.affects(other) && (otherClaim == waiting || u.def.Group.Cancel) &&
+	isOtherRun := u.build == other.build && u.path()[0] != other.path()[0] // unlike at GitHub, it waits
+	return u.affects(other) && !isOtherRun && (otherClaim == waiting || u.def.Group.Cancel) &&
 		(!u.build.behind || other.build.behind) && slices.ContainsFunc(u.all(), works)
 }
 
 // enter takes a slot or joins a group, and reports whether anything has changed.
 func (u *unit) enter(all []*unit) bool {
 	if u.needsSlot() {
-		u.slot = len(slices.DeleteFunc(slices.Clone(u.of.units), (*unit).needsSlot)) < u.def.MaxParallel
+		u.slot = u.takenSlots() < u.def.MaxParallel
 		return u.slot
 	}
 	if u.claim != unclaimed {
@@ -376,6 +378,26 @@ func (u *unit) enter(all []*unit) bool {
 	}
 	u.claim = waiting
 	return true
+}
+
+// takenSlots counts the combinations of u's matrix that have a slot, and the earlier ones that await approval.
+func (u *unit) takenSlots() (n int) {
+	own := slices.Index(u.of.units, u)
+	for i, other := range u.of.units {
+		n += count(other.slot || i < own && slices.ContainsFunc(other.all(), func(j *unit) bool { return j.status == held }))
+	}
+	return n
+}
+
+// stopLaterCombinations applies fail-fast to the combinations that wait behind a rejected job.
+func (u *unit) stopLaterCombinations() {
+	for _, outer := range u.path()[1:] {
+		for _, later := range outer.of.units[slices.Index(outer.of.units, outer)+1:] {
+			if later.needsSlot() && !outer.def.KeepGoing && !u.def.ContinueOnError {
+				later.stop()
+			}
+		}
+	}
 }
 
 func (u *unit) replace() {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -45,7 +44,8 @@ func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
 // wouldRevert reports whether j deploys an older commit than d, of the same service.
 func (tx *txn) wouldRevert(j *Job, d *Deployment) bool {
 	b := tx.buildOf(j)
-	if tx.version >= stateversion.SafeDefaults && !b.serviceOf(j.declared()).mayBecome(d.service()) {
+	isSameService := b.serviceOf(j.declared()).mayBecome(d.service()) && !tx.isOtherPreview(j, d)
+	if tx.version >= stateversion.SafeDefaults && !isSameService {
 		return false
 	}
 	return b.olderThan(d, tx.pushesOf(&b.Commit)) || b.followsOlderRun(d) || b.Source.olderThan(d.Source)
@@ -168,6 +168,9 @@ func (tx *txn) refuseOlder(j *Job) bool {
 	}
 	if tx.mayBeOtherService(c.env, j) {
 		o = uncertainOutcome(o, c.newer)
+	} else if mayBeOtherPackage(c.build.Commit.Ref, c.newer.Ref) && tx.version >= stateversion.SafeDefaults {
+		o.Status, o.Cause = Errored, CauseDenied
+		o.Message += fmt.Sprintf(". That is safe if the tag %s is of another package", cutRef(c.newer.Ref, "refs/tags/"))
 	}
 	tx.endJob(j, o)
 	return true
@@ -187,7 +190,7 @@ const notDeployed = "not deployed: "
 // wasRefused reports whether a build did not pass only because newer work has replaced one of its deployments.
 func (tx *txn) wasRefused(b *Build) bool {
 	return severity(b.Result()) == 0 && slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), func(j *Job) bool {
-		return j.Overtaken != "" || j.Cause == CauseRejected && strings.HasPrefix(j.Message, notDeployed)
+		return j.Overtaken != "" || j.wasRefused()
 	})
 }
 

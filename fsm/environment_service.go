@@ -238,7 +238,28 @@ func (e *Environment) deployedBy(b *Build, j *Job) *Deployment {
 // mayBeMerged reports whether d is of a newer commit that no longer has j, so that its job may have taken over the work.
 func (tx *txn) mayBeMerged(j *Job, d *Deployment) bool {
 	b := tx.buildOf(j)
-	return b.serviceOf(j.declared()).job.isGoneAt(d.History) && b.olderThan(d, tx.pushesOf(&b.Commit))
+	isGone := b.serviceOf(j.declared()).job.isGoneAt(d.History)
+	return isGone && b.olderThan(d, tx.pushesOf(&b.Commit)) && !tx.isOtherPreview(j, d)
+}
+
+// isPreviewRef reports whether a ref is neither a branch nor a tag, as that of a pull request is.
+func isPreviewRef(ref string) bool { return cutRef(ref, "refs/heads/")+cutRef(ref, "refs/tags/") == "" }
+
+// isOtherPreview reports whether j creates or removes the preview of a pull request, and d is of another one. After a
+// merge, a job removes a preview only if the pull request has one in its environment. Otherwise it deploys the base
+// branch.
+func (tx *txn) isOtherPreview(j *Job, d *Deployment) bool {
+	c := &tx.buildOf(j).Commit
+	if tx.version < stateversion.SafeDefaults || c.Ref == d.Ref || !isPreviewRef(c.Ref) || !isPreviewRef(d.Ref) {
+		return false
+	}
+	if c.Activity == nil || !c.Activity.Merged {
+		return true
+	}
+
+	env, ok := tx.policy().environment(j.Repo, j.Environment())
+	isOwnPreview := func(own *Deployment) bool { return own.Ref == c.Ref && own.SHA != c.SHA }
+	return ok && slices.ContainsFunc(env.Deployments, isOwnPreview)
 }
 
 // mayBeOtherService reports whether each deployment that j conflicts with could be of another service.

@@ -21,7 +21,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
 	case tx.endIfNotRunHere(j, r):
 	case r == unrunnable:
-		tx.endJob(j, o)
+		tx.endJob(j, tx.promotionOutcome(j, o))
 	case r == runnable && (tx.endIfDeadlocked(j) || tx.endIfInvalid(j)):
 	case r == runnable && j.Spec.Deferred != nil:
 		tx.queueFollowUp(j)

@@ -131,8 +131,7 @@ func (tx *txn) areRivals(a, b *Job) bool {
 // preview.
 func (d *Deployment) competesWith(other *Deployment) bool {
 	own, theirs := cmp.Or(d.Source, &buildSource{Ref: d.Ref}), cmp.Or(other.Source, &buildSource{Ref: other.Ref})
-	isPreview := func(ref string) bool { return cutRef(ref, "refs/heads/")+cutRef(ref, "refs/tags/") == "" }
-	if own.Ref != theirs.Ref && (isPreview(own.Ref) || isPreview(theirs.Ref)) {
+	if own.Ref != theirs.Ref && (isPreviewRef(own.Ref) || isPreviewRef(theirs.Ref)) {
 		return false
 	}
 

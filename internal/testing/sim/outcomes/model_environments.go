@@ -42,6 +42,21 @@ func (m *model) needsRollback(j *job) bool {
 	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool { return m.conflicts(j, d) })
 }
 
+// missesPromotion reports whether j deploys after a job that was refused because another ref is ahead of it.
+func (m *model) missesPromotion(j *job) bool {
+	own, deploys := j.environment()
+	plansDeployment := j.kind == placeholder && own.name != ""
+	if !deploys && !plansDeployment || j.isPreview() || m.needsRollback(j) || j.dependsOn((*job).hasFailed) {
+		return false
+	}
+
+	return j.dependsOn(func(need *job) bool {
+		env, _ := need.environment()
+		isOwn := func(d *job) bool { return m.reverts(need, d) && (d.ref == j.ref || d.ref.isTag() && j.ref.isTag()) }
+		return need.refused && env != own && m.needsRollback(need) && !slices.ContainsFunc(m.deployments(env), isOwn)
+	})
+}
+
 // refuseOlder refuses the queued jobs that need a rollback.
 func (m *model) refuseOlder() {
 	m.refuseRepeatedJobs()
@@ -243,7 +258,9 @@ func (m *model) hasOlderCommit(j, d *job) bool {
 
 // reverts reports whether j would replace the deployment d with an older commit.
 func (m *model) reverts(j, d *job) bool {
-	return j.mayBecome(d) && (m.hasOlderCommit(j, d) || j.followsOlderRun(d.build) || j.source.olderThan(d.source))
+	isOtherPreview := j.ref.name != d.ref.name && j.isPreview() && d.isPreview()
+	isOlder := m.hasOlderCommit(j, d) || j.followsOlderRun(d.build) || j.source.olderThan(d.source)
+	return j.mayBecome(d) && !isOtherPreview && isOlder
 }
 
 // conflicts reports whether j would revert d, and has no rollback for that.
@@ -269,12 +286,13 @@ func (m *model) undoesRollback(j *job) bool {
 // competesWith reports whether two jobs put different commits on one service, other than a pull request's preview.
 func (j *job) competesWith(other *job) bool {
 	sourceOf := func(j *job) *build { return cmp.Or(j.source, &sourceCommit{build: &build{ref: j.ref}}).build }
-	isPreview := func(b *build) bool { return b.ref.branch() == "" && !b.ref.isTag() }
 
 	own, theirs := sourceOf(j), sourceOf(other)
-	areApart := own.ref.name != theirs.ref.name && (isPreview(own) || isPreview(theirs))
+	areApart := own.ref.name != theirs.ref.name && (own.isPreview() || theirs.isPreview())
 	return !areApart && (j.commit != other.commit || own.commit != theirs.commit) && j.mayBecome(other)
 }
+
+func (b *build) isPreview() bool { return b.ref.branch() == "" && !b.ref.isTag() }
 
 func (m *model) areRivals(a, b *job) bool {
 	env, deploys := a.environment()

@@ -125,6 +125,8 @@ func (m *model) advance(j *job) {
 	case ready == blocked:
 	case ready == skipped:
 		m.end(j, skipped, 0)
+	case ready == canceled && m.missesPromotion(j):
+		m.end(j, errored, 0)
 	case ready == canceled:
 		m.end(j, canceled, byNeeds)
 	case m.deadlocks(j), j.denied() && !j.manual:

@@ -80,6 +80,8 @@ type Job struct {
 
 	// Downstream is the build that a trigger job has started, or 0.
 	Downstream BuildID `json:"downstream,omitempty"`
+	// Delayed is true if a server has delayed the start of that build. Other jobs record that in their attempts.
+	Delayed bool `json:"delayed,omitempty"`
 	// Checkpoints is sorted by step. When an attempt is placed, it holds those that the attempt may continue from.
 	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
 	// FromStep is the index of the first step to run, if the job is a retry from a checkpoint. Otherwise it is 0.

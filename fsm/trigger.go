@@ -32,6 +32,8 @@ type TriggerBuild struct {
 	// Cause and Message replace Commit if the leader could not determine it. The job then ends as Errored.
 	Cause   Cause  `json:"cause,omitempty"`
 	Message string `json:"message,omitempty"`
+	// Delayed replaces the other fields if the remote is down or slow. The job then stays queued, with Job.Delayed.
+	Delayed bool `json:"delayed,omitempty" since:"12"`
 }
 
 // Upstream identifies the job that started a build.

@@ -19,6 +19,9 @@ func (tx *txn) triggerBuild(c *TriggerBuild) Result {
 		return Result{Build: j.Downstream, Known: true}
 	case j.Status != Queued:
 		return Result{Err: ErrNotQueued}
+	case c.Delayed:
+		tx.recordTriggerDelay(j)
+		return Result{}
 	case c.Cause == "" && c.Commit.Repo != j.Spec.Trigger.Repo:
 		return Result{Err: fmt.Errorf("%w: job %s does not trigger %s", ErrInvalid, j.ID, c.Commit.Repo)}
 	}
@@ -37,6 +40,21 @@ func (tx *txn) triggerBuild(c *TriggerBuild) Result {
 		tx.startTriggerJob(&next, id)
 	}
 	return Result{Build: id}
+}
+
+// recordTriggerDelay sets Delayed for j, and for the triggers that wait behind it in its concurrency group.
+func (tx *txn) recordTriggerDelay(j *Job) {
+	own, grouped := j.Group()
+
+	for _, other := range collect(&tx.queued, nil) {
+		c, _ := other.Group()
+		isAffected := other.ID == j.ID || grouped && other.IsTrigger() && c.Group == own.Group
+		if isAffected && !other.Delayed {
+			next := *other
+			next.Delayed = true
+			tx.putJob(&next)
+		}
+	}
 }
 
 // addDownstream creates the build of a trigger job. If it cannot, it returns 0 and the job's outcome.

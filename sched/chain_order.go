@@ -58,8 +58,8 @@ func (c chain) last() *fsm.Build { return c[len(c)-1] }
 // isDelayed reports whether a job of the chain has met an outage, or may have, or a plan has taken longer than slow.
 func (c chain) isDelayed(s *fsm.State, now time.Time, slow time.Duration) bool {
 	return c.hasJob(s, func(b *fsm.Build, j *fsm.Job) bool {
-		took := startDelay(j, now)
-		return outageTries(j) > 0 || took > slow || took > planStallsAfter && waitedForServer(s, b, j)
+		took := planTime(j, now)
+		return j.Delayed || outageTries(j) > 0 || took > slow || took > planStallsAfter && waitedForServer(s, b, j)
 	})
 }
 
@@ -85,27 +85,21 @@ func (c chain) hasJob(s *fsm.State, matches func(*fsm.Build, *fsm.Job) bool) boo
 	return false
 }
 
-// startDelay returns how long a first plan has taken, or a trigger job to start its build. It is 0 for other jobs.
-func startDelay(j *fsm.Job, now time.Time) time.Duration {
-	switch {
-	case j.QueuedAt.IsZero():
-	case j.ID.Seq == 0:
-		return cmp.Or(j.EndedAt, now).Sub(j.QueuedAt)
-	case j.Status == fsm.Queued && keepsGroup(j): // later builds wait for it in that group
-	case j.IsTrigger():
-		return cmp.Or(j.StartedAt, j.EndedAt, now).Sub(j.QueuedAt)
+// planTime returns how long a first plan has taken, with its wait for a node, but not for other builds of its pull
+// request. It is 0 for other jobs.
+func planTime(j *fsm.Job, now time.Time) time.Duration {
+	switch end := cmp.Or(j.EndedAt, now); {
+	case j.ID.Seq != 0 || j.QueuedAt.IsZero():
+	case len(j.After) == 0:
+		return end.Sub(j.QueuedAt)
+	case len(j.Attempts) > 0:
+		return end.Sub(j.Attempts[0].AssignedAt)
 	}
 	return 0
 }
 
-// keepsGroup reports whether j is a trigger that holds a concurrency group until its build has ended.
-func keepsGroup(j *fsm.Job) bool { return j.IsTrigger() && j.Spec.Trigger.Wait && hasGroup(j) }
-
-// waitedForServer reports whether a server may explain the startDelay of a job without a failed attempt.
+// waitedForServer reports whether a server may explain the planTime of a job without a failed attempt.
 func waitedForServer(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
-	if j.IsTrigger() {
-		return true // the leader does not record its tries
-	}
 	if causeOf(b) != 0 && (len(j.Attempts) == 0 || j.Attempts[0].AssignedAt.Sub(j.QueuedAt) > planStallsAfter) {
 		return true // holdLaterChains may have held it
 	}

@@ -28,8 +28,9 @@ type hostWorld struct {
 	runTimeOf func(*fsm.Job) time.Duration      // by default, it returns runTime
 	trigger   func(repo string) fsm.Commit      // if nil, trigger jobs stay queued
 
-	failedStarts int
-	everPaused   map[fsm.NodeID]bool
+	failedStarts   int
+	everPaused     map[fsm.NodeID]bool
+	lastTriggerTry map[fsm.JobID]time.Time
 }
 
 var (
@@ -44,7 +45,7 @@ var (
 func newHostWorld(t *testing.T, jobs int, hosts ...string) *hostWorld {
 	w := &hostWorld{
 		t: t, state: fsm.New(), fleet: Fleet{}, now: time.Unix(1e9, 0), runTime: time.Second,
-		everPaused: make(map[fsm.NodeID]bool),
+		everPaused: make(map[fsm.NodeID]bool), lastTriggerTry: make(map[fsm.JobID]time.Time),
 	}
 	w.plan = func(*fsm.Job) *pipeline.Pipeline { return &pipeline.Pipeline{Jobs: w.jobs} }
 	w.runTimeOf = func(*fsm.Job) time.Duration { return w.runTime }
@@ -124,6 +125,9 @@ func (w *hostWorld) startTriggers() {
 	for _, j := range slices.Backward(Triggers(w.state)) {
 		if w.trigger != nil && w.fault("", j) == nil {
 			w.apply(fsm.Command{TriggerBuild: &fsm.TriggerBuild{Job: j.ID, Commit: w.trigger(j.Spec.Trigger.Repo)}})
+		} else if !w.lastTriggerTry[j.ID].Equal(w.now) {
+			w.lastTriggerTry[j.ID] = w.now
+			w.apply(fsm.Command{TriggerBuild: &fsm.TriggerBuild{Job: j.ID, Delayed: true}})
 		}
 	}
 }

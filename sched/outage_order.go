@@ -117,7 +117,7 @@ func (r *round) holdBehind(j *fsm.Job, earlier fsm.BuildID, since time.Time) {
 }
 
 func behindReason(earlier fsm.BuildID) fsm.Reason {
-	message := fmt.Sprintf("waiting for the earlier build %d, which a server has delayed", earlier)
+	message := fmt.Sprintf("waiting for the earlier build %d, which was delayed and may deploy", earlier)
 	return fsm.Reason{Code: fsm.ReasonBackoff, Message: message}
 }
 

@@ -43,32 +43,46 @@ func replacementOf(s *fsm.State, j *fsm.Job) fsm.BuildID {
 		return 0
 	}
 	b, _ := s.Build(j.ID.Build)
-	c := chainTo(s, b)
-	isCertain := c.hasJob(s, func(b *fsm.Build, j *fsm.Job) bool { return metOutage(s, b, j) })
-	if !isCertain && !c.hasJob(s, func(_ *fsm.Build, j *fsm.Job) bool { return isLateTrigger(j, s.Now()) }) {
+	if !chainTo(s, b).hasJob(s, func(b *fsm.Build, j *fsm.Job) bool { return metOutage(s, b, j) }) {
 		return 0
 	}
 
-	own := requestOf(s, j)
+	own, needed := requestOf(s, j), neededNames(s, j)
 	for other := range s.Builds(0) {
 		if other.Commit.Repo != b.Commit.Repo || refname.Series(other.Commit.Ref) != refname.Series(b.Commit.Ref) {
 			continue
 		}
 
 		for ran := range s.Jobs(other.ID) {
-			isSameJob := ran.Name == j.Name && firstTrigger(other) == firstTrigger(b)
-			counts := hasGroup(ran) && (isCertain || isSameJob && s.RollbackOf(ran) != nil)
-			if !counts || !hasRun(ran) || !own.precedesJob(s, ran) {
+			if !hasGroup(ran) || !hasRun(ran) || !own.precedesJob(s, ran) {
 				continue
 			}
 
-			mayUndo := ran.Name == j.Name || !isSameCommit(other, b)
+			mayUndo := ran.Name == j.Name || !isSameCommit(other, b) && !needed[ran.Name]
 			if mayUndo && s.SharesGroup(ran, j) && mayReplace(s, other, b) {
 				return other.ID
 			}
 		}
 	}
 	return 0
+}
+
+// neededNames returns the names of the direct and indirect dependencies that have run before j. Their work is not j's.
+func neededNames(s *fsm.State, j *fsm.Job) map[string]bool {
+	names := make(map[string]bool)
+	seen := make(map[uint32]bool)
+
+	for queue := slices.Clone(j.Needs); len(queue) > 0; queue = queue[1:] {
+		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: queue[0]})
+		if !ok || seen[queue[0]] {
+			continue
+		}
+
+		seen[queue[0]] = true
+		names[need.Name] = need.Status == fsm.Passed
+		queue = append(queue, need.Needs...)
+	}
+	return names
 }
 
 // hasRun reports whether a job has started in its own build, also before a retry has reopened it.
@@ -80,31 +94,15 @@ func hasRun(j *fsm.Job) bool {
 
 // metOutage reports whether a server has delayed j. Unlike chain.isDelayed, it does not count a plan's wait for a node.
 func metOutage(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
-	switch took := startDelay(j, s.Now()); {
-	case outageTries(j) > 0:
+	if j.Delayed || outageTries(j) > 0 {
 		return true
-	case j.IsTrigger():
-		return took > slowStart && !keepsGroup(j)
-	case took <= planStallsAfter || len(j.Attempts) == 0:
+	}
+	if planTime(j, s.Now()) <= planStallsAfter || len(j.Attempts) == 0 {
 		return false
 	}
 
 	branch, _ := pushedBranch(s, b)
 	return j.EndedAt.Sub(j.Attempts[0].AssignedAt) > slowStart || queuedDuringOutage(s, branch, j)
-}
-
-// isLateTrigger reports whether j is a trigger that a server may have delayed. The leader does not record its tries. That
-// doubt is enough to keep a rollback of the same job, which waits for nothing.
-func isLateTrigger(j *fsm.Job, now time.Time) bool {
-	return j.IsTrigger() && !j.QueuedAt.IsZero() && cmp.Or(j.StartedAt, j.EndedAt, now).Sub(j.QueuedAt) > planStallsAfter
-}
-
-// firstTrigger returns the name of the first trigger job that has led to b, or "".
-func firstTrigger(b *fsm.Build) string {
-	if b.Source == nil {
-		return ""
-	}
-	return b.Source.Trigger
 }
 
 // mayReplace reports whether other, a build of the same branch, deploys something other than b, and is trusted to cancel it.

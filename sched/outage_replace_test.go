@@ -277,3 +277,21 @@ func TestPastOutageCancelsNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestTestsOfLaterBuildDoNotOvertakeDeployment(t *testing.T) {
+	w := newHostWorld(t, 0, "a")
+	group := &pipeline.Concurrency{Group: "g", Limit: 1}
+	w.jobs = []pipeline.Job{
+		{Name: "build"},
+		{Name: "deploy", Needs: []string{"build", "test"}, Concurrency: group},
+		{Name: "test", Concurrency: group},
+	}
+
+	w.overtake(false, func() {
+		w.run(20 * time.Second)
+		w.jobs = slices.Clone(w.jobs)
+		w.jobs[1].Skip = "its condition is false"
+		w.pushMain(false)
+	})
+	w.wantBuilds(fsm.Passed)
+}

@@ -235,3 +235,25 @@ func TestRetryInRunDoesNotUndoRollback(t *testing.T) {
 		t.Errorf("deployed the events %v, want %d and its rollback", got, first)
 	}
 }
+
+// The leader tries only the first trigger of a group, but the outage delays the second too.
+func TestTriggerBehindDelayedOneDoesNotUndoRollback(t *testing.T) {
+	w := newOrderWorld(t, orderScenario{
+		event: fsm.EventPush, runTimes: []int{1}, links: []string{triggerLink}, triggerGroups: true,
+	})
+	w.extendFirstBuild(true)
+	first := w.add(w.commit(0))
+	w.run(eventInterval)
+
+	w.trigger = nil
+	w.add(w.commit(1))
+	w.add(w.commit(2))
+	w.run(eventInterval)
+
+	w.trigger = mainCommit
+	w.rollBack(first, 2)
+	w.run(eventInterval)
+	if got := w.deployedEvents(); !slices.Equal(got, []fsm.BuildID{first, first}) {
+		t.Errorf("deployed the events %v, want %d and its rollback", got, first)
+	}
+}

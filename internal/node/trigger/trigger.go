@@ -25,6 +25,7 @@ const (
 	maxConcurrent = 16 // jobs whose remotes are read at once
 	maxTries      = 5  // to read one job's remote
 	firstDelay    = 2 * time.Second
+	slowRead      = 5 * time.Second // after which the remote has delayed the job
 
 	// Ready reads the whole queue. If that takes longer than slowScan, it is not repeated for every new state.
 	slowScan  = 500 * time.Microsecond
@@ -98,8 +99,11 @@ func (s *Starter) start(ctx context.Context, id fsm.JobID, slots *semaphore.Weig
 			return nil
 		}
 
-		c := s.Resolve(ctx, state, j)
+		c, err := s.resolve(ctx, state, j)
 		slots.Release(1)
+		if err != nil {
+			return err
+		}
 
 		limit, _ := settings.For(state, j.Repo).Duration(failedstart.WaitSetting)
 		switch failed := c.Cause == fsm.CauseCheckout; {
@@ -117,6 +121,24 @@ func (s *Starter) start(ctx context.Context, id fsm.JobID, slots *semaphore.Weig
 	return nil
 }
 
+// resolve calls Resolve, and records a delay if that fails or is slow. The scheduler orders the builds by that record.
+func (s *Starter) resolve(ctx context.Context, state *fsm.State, j *fsm.Job) (c fsm.TriggerBuild, err error) {
+	delay := &fsm.TriggerBuild{Job: j.ID, Delayed: true}
+	resolved := make(chan fsm.TriggerBuild)
+	go func() { resolved <- s.Resolve(ctx, state, j) }()
+
+	select {
+	case c = <-resolved:
+		if c.Cause == fsm.CauseCheckout && ctx.Err() == nil {
+			err = s.propose(ctx, delay)
+		}
+	case <-time.After(slowRead):
+		err = s.propose(ctx, delay)
+		c = <-resolved
+	}
+	return c, err
+}
+
 func (s *Starter) propose(ctx context.Context, c *fsm.TriggerBuild) error {
 	_, err := s.Propose(ctx, fsm.Command{TriggerBuild: c})
 	switch {
@@ -124,6 +146,8 @@ func (s *Starter) propose(ctx context.Context, c *fsm.TriggerBuild) error {
 		return nil
 	case errors.Is(err, fsm.ErrUnknownJob), errors.Is(err, fsm.ErrNotQueued), errors.Is(err, fsm.ErrGroupFull):
 		return nil // the state changed while the remote was read
+	case c.Delayed && errors.Is(err, fsm.ErrVersionTooNew):
+		return nil // an older node cannot record it
 	}
 	return fmt.Errorf("start the build of job %s: %w", c.Job, err)
 }

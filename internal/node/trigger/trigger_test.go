@@ -137,3 +137,30 @@ func TestTriggerWaitsDuringOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestDelayOfRemoteIsRecorded(t *testing.T) {
+	for name, responds := range map[string]func(try int) bool{
+		"down": func(try int) bool { return try > 1 },
+		"slow": func(int) bool {
+			time.Sleep(2 * slowRead)
+			return true
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLeader(t)
+			tries := 0
+
+			l.lead(t, func(_ context.Context, j *fsm.Job) bool {
+				if j.ID.Seq == 2 {
+					return true
+				}
+				tries++
+				return responds(tries)
+			}, func() bool { return l.job(1).Status.Terminal() })
+
+			if a, b := l.job(1), l.job(2); a.Status != fsm.Passed || !a.Delayed || b.Delayed {
+				t.Errorf("%s: the first job is %s, and Delayed is %t and %t", name, a.Status, a.Delayed, b.Delayed)
+			}
+		})
+	}
+}

@@ -158,6 +158,8 @@ type AssignJob struct {
 	N           int    `json:"n"` // number of the new attempt: the last one plus 1
 	Node        NodeID `json:"node"`
 	Incarnation uint64 `json:"incarnation"`
+	// Preparing is true if the node will start no step until its StartAttempt with Ready has been applied.
+	Preparing bool `json:"preparing,omitempty" since:"12" optional:"true"`
 }
 
 // StartAttempt reports that a node has persisted an attempt and is running it. The node sends it again whenever the
@@ -165,6 +167,8 @@ type AssignJob struct {
 type StartAttempt struct {
 	Ref     AttemptRef `json:"ref"`
 	Waiting []string   `json:"waiting,omitempty"` // names of the steps that await approval
+	// Ready only clears Attempt.Preparing. The command then fails with ErrStale if the attempt has ended.
+	Ready bool `json:"ready,omitempty" since:"12"`
 }
 
 // FinishAttempt reports the outcome of an attempt.
@@ -180,6 +184,8 @@ type LoseAttempt struct {
 	// NeverStarted is true if the node has no record of the attempt and so never started it. The job is requeued,
 	// and no node loss is counted.
 	NeverStarted bool `json:"never_started,omitempty"`
+	// IfPreparing makes the command do nothing unless the attempt still has Preparing.
+	IfPreparing bool `json:"if_preparing,omitempty" since:"12"`
 }
 
 // CancelBuild cancels a build. Waiting jobs end immediately, and nodes are asked to stop running jobs.

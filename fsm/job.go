@@ -206,6 +206,9 @@ type Attempt struct {
 
 	EnvironmentURL string `json:"environment_url,omitempty"` // see Outcome.EnvironmentURL
 
+	// Preparing is true while it is certain that no step of a deployment can have started; see AssignJob.Preparing.
+	Preparing bool `json:"preparing,omitempty"`
+
 	Moved string `json:"moved,omitempty"` // why its node must stop it so that the job can run elsewhere
 
 	Waiting   []string       `json:"waiting,omitempty"`   // steps that await approval; empty once the attempt has ended

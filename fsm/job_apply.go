@@ -47,6 +47,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	next.Attempts = append(slices.Clip(j.Attempts), Attempt{
 		N: c.N, Node: c.Node, Incarnation: c.Incarnation, Token: Token{Epoch: tx.epoch, Index: tx.index},
 		Status: Assigned, AssignedAt: tx.now, Resources: j.Sized, MemoryLimit: j.MemoryLimit,
+		Preparing: c.Preparing,
 	})
 	if n.Worker != nil {
 		next.Attempts[c.N-1].WorkerName = n.Name
@@ -102,6 +103,10 @@ func (j *Job) Request() pipeline.Resources {
 }
 
 func (tx *txn) startAttempt(c *StartAttempt) error {
+	if c.Ready {
+		return tx.endPreparation(c.Ref)
+	}
+
 	j, a, err := tx.attempt(c.Ref)
 	if err != nil || a.Status.Terminal() {
 		return err
@@ -114,6 +119,7 @@ func (tx *txn) startAttempt(c *StartAttempt) error {
 		return nil // a duplicate report is not an error
 	}
 	a.Waiting = c.Waiting
+	a.Preparing = false
 	a.Status, a.StartedAt = Running, tx.now
 	j.Status = Running
 	if j.StartedAt.IsZero() {
@@ -171,7 +177,7 @@ func checkOutcome(c *FinishAttempt, isFollowUp bool) error {
 
 func (tx *txn) loseAttempt(c *LoseAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
-	if err != nil || a.Status.Terminal() {
+	if err != nil || a.Status.Terminal() || c.IfPreparing && !a.Preparing {
 		return err
 	}
 	if c.NeverStarted && a.Status == Assigned && j.CanceledBy == "" {
@@ -183,8 +189,8 @@ func (tx *txn) loseAttempt(c *LoseAttempt) error {
 		return nil
 	}
 
-	o := Outcome{Status: Errored, Cause: CauseNodeLost, Message: c.Message}
-	if j.StartsOnce && !j.Exclusive() && !c.NeverStarted {
+	o := Outcome{Status: Errored, Cause: CauseNodeLost, Message: c.Message, Unstarted: a.Preparing}
+	if j.StartsOnce && !j.Exclusive() && !c.NeverStarted && !a.Preparing {
 		o.Message += "; the job may still be running there"
 	}
 

@@ -32,6 +32,7 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 
 	if tx.version >= stateversion.SafeDefaults {
 		tx.restoreUnconfirmed = tx.wasRestored()
+		tx.endAllPreparations()
 	}
 }
 

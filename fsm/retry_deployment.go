@@ -37,9 +37,37 @@ func (j *Job) AwaitsSilentNode() bool {
 		return false
 	}
 
+	if a, _ := j.Current(); a.Preparing {
+		return false
+	}
+
 	_, grouped := j.Group()
 	w := j.workflow()
 	return grouped || w != nil && len(w.Groups) > 0
+}
+
+// endPreparation allows the node of an attempt to start its steps.
+func (tx *txn) endPreparation(ref AttemptRef) error {
+	j, a, err := tx.attempt(ref)
+	if err != nil {
+		return err
+	}
+	if a.Status.Terminal() {
+		return ErrStale
+	}
+
+	a.Preparing = false
+	tx.putJob(j)
+	return nil
+}
+
+// endAllPreparations assumes that every placed deployment may have started, because the log has lost entries.
+func (tx *txn) endAllPreparations() {
+	for _, j := range collect(&tx.placed, nil) {
+		if a, _ := j.Current(); a.Preparing {
+			_ = tx.endPreparation(j.Ref(a)) // the attempt is the current one, and has not ended
+		}
+	}
 }
 
 // abandonDeployments sets Abandoned for the jobs that a user cancels. prefix is the key of a job or a build.

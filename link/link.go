@@ -78,6 +78,9 @@ type Report struct {
 	Outcome *fsm.Outcome   `json:"outcome,omitempty"` // set when the attempt has ended
 
 	Checkpoint *fsm.Checkpoint `json:"checkpoint,omitempty"` // set when the attempt has stored a checkpoint
+
+	// Ready replaces Started before the first step of a deployment, which waits for the acknowledgement.
+	Ready bool `json:"ready,omitempty"`
 }
 
 // Down is a message from the leader to a node.
@@ -171,7 +174,8 @@ type Work struct {
 	Deployed map[string]string `json:"deployed,omitempty"`
 	// Environments tells a plan job that all nodes support environments.
 	Environments bool `json:"environments,omitempty"`
-	// StateVersion is the cluster's state version, for a plan job. It is 0 if the leader's release predates version 9.
+	// StateVersion is the cluster's state version, for a plan job, a deployment or a job with actions. It is 0 if the
+	// leader's release predates version 9.
 	// From version 12, a job with actions has it too.
 	StateVersion uint `json:"state_version,omitempty"`
 	// Refusal, if set, is the rule that forbids the job to run. The node reports it as the attempt's outcome.

@@ -31,6 +31,7 @@ type attempt struct {
 	stops           chan stopRequest
 	decisionAdded   chan struct{} // signaled when there may be new decisions
 	done            chan struct{} // closed when the job log is complete
+	mayStart        chan struct{} // signaled when the leader has accepted a report with Ready
 	mayHaveStarted  bool          // an earlier run of narwhal may have started its process
 	rebooted        bool          // the host has restarted since the attempt was accepted
 	ranBeforeBoot   bool          // its supervisor had begun before that restart; used only by runAttempt
@@ -63,7 +64,7 @@ type stopRequest struct {
 
 func newAttempt(ref fsm.AttemptRef, work link.Work) *attempt {
 	return &attempt{ref: ref, work: work, state: running, stops: make(chan stopRequest, 4),
-		decisionAdded: make(chan struct{}, 1), done: make(chan struct{})}
+		decisionAdded: make(chan struct{}, 1), done: make(chan struct{}), mayStart: make(chan struct{}, 1)}
 }
 
 // initContexts derives the attempt's contexts from ctx.
@@ -234,6 +235,9 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	if err := r.awaitLease(a); err != nil {
+		return erroredOutcome(err, fsm.CauseNodeLost), nil
+	}
+	if err := r.awaitPermission(a); err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	r.createMaskKey(&t)

@@ -212,6 +212,8 @@ func (r *Runner) handleAck(report link.Report, stale bool) error {
 		return r.ledger.appendLazy(record{Closed: &closedRecord{Ref: a.ref}})
 	case stale && a.state.alive():
 		a.requestStop(aborting, r.cfg.Grace)
+	case report.Ready && !stale:
+		signal(a.mayStart)
 	}
 	return nil
 }

@@ -3,9 +3,11 @@ package runner
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -36,5 +38,40 @@ func TestUnstartedIsReportedOnlyIfCertain(t *testing.T) {
 			t.Errorf("%s: Unstarted = %t", name, o.Unstarted)
 		}
 		n.shutdown()
+	}
+}
+
+func TestDeploymentStartsOnlyWithPermission(t *testing.T) {
+	n := newTestNode(t)
+	allowed, refused := ref(1, 1, 7), ref(2, 1, 8)
+	n.leader.noReportAcks = true
+	n.start()
+
+	deployment := func(r fsm.AttemptRef) link.Assignment {
+		a := job(r, func(j *pipeline.Job) { j.Environment = "production" })
+		a.Work.StateVersion = fsm.StateVersion
+		return a
+	}
+	n.leader.assign(deployment(allowed), deployment(refused))
+
+	for _, a := range []fsm.AttemptRef{allowed, refused} {
+		n.leader.await(t, "the request of "+a.String(), func() bool {
+			return slices.ContainsFunc(n.leader.reports, func(r link.Report) bool { return r.Ref == a && r.Ready })
+		})
+	}
+
+	n.leader.update(func() {
+		n.leader.stale[refused] = true
+		n.leader.noReportAcks = false
+		n.leader.disconnect()
+	})
+	n.exec.awaitRun(t, allowed)
+	n.exec.exit(allowed, passed())
+	n.leader.awaitOutcome(t, allowed)
+	n.leader.awaitOutcome(t, refused)
+	n.shutdown()
+
+	if count := n.exec.started[refused]; count != 0 {
+		t.Errorf("the refused attempt has started %d times", count)
 	}
 }

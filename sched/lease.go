@@ -209,7 +209,7 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 			if j.AwaitsSilentNode() {
 				continue
 			}
-			out = append(out, fsm.LoseAttempt{Ref: j.Ref(a), Message: lossMessage(s, id, silent)})
+			out = append(out, fsm.LoseAttempt{Ref: j.Ref(a), Message: lossMessage(s, id, silent), IfPreparing: a.Preparing})
 		}
 	}
 	return out

@@ -35,6 +35,11 @@ func requiredVersion(s *fsm.State, j *fsm.Job) uint {
 // lacksVersion reports whether a Presence.StateVersion is too old.
 func lacksVersion(supported, required uint) bool { return supported != 0 && supported < required }
 
+// reportsReady reports whether a node asks the leader before it starts the steps of a job.
+func reportsReady(s *fsm.State, j *fsm.Job, c *candidate) bool {
+	return j.Kind == fsm.KindRun && j.Environment() != "" && min(s.Version(), c.version) >= stateversion.SafeDefaults
+}
+
 // suits reports whether a node could run the class's jobs if it had no other jobs.
 func (class *jobClass) suits(c *candidate) bool {
 	return !lacksVersion(c.version, class.version) && class.fitsIdle(c.index)

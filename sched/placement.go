@@ -76,6 +76,7 @@ func runRound(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, 
 	r.placeJobs(func(j *fsm.Job, c *candidate) {
 		place = append(place, fsm.AssignJob{
 			Job: j.ID, N: len(j.Attempts) + 1, Node: c.node.ID, Incarnation: c.node.Incarnation,
+			Preparing: reportsReady(s, j, c),
 		})
 	})
 	return place, r

@@ -206,7 +206,7 @@ func (s *session) handleReports(ctx context.Context, reports []link.Report) erro
 		case r.Checkpoint != nil:
 			commands[i].SaveCheckpoint = &fsm.SaveCheckpoint{Checkpoint: *r.Checkpoint}
 		default:
-			commands[i].StartAttempt = &fsm.StartAttempt{Ref: r.Ref, Waiting: r.Waiting}
+			commands[i].StartAttempt = &fsm.StartAttempt{Ref: r.Ref, Waiting: r.Waiting, Ready: r.Ready}
 		}
 	}
 	results, err := s.proposeAll(ctx, commands)

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -91,6 +92,69 @@ func TestDeploymentKeepsItsGroupOnASilentNode(t *testing.T) {
 			if why := Why(s, leases.Fleet(now), now, j)[0][0].Message; !strings.Contains(why, c.fix) {
 				t.Errorf("%s: the reason of job %s lacks %q: %s", name, id, c.fix, why)
 			}
+		}
+	}
+}
+
+// placeDeployment returns a world in which a deployment with a group has just been assigned to a host that supports a
+// state version. The leases are those of a leader that hears no more from any host.
+func placeDeployment(t *testing.T, version uint) (*hostWorld, fsm.AttemptRef, *Leases) {
+	w := newHostWorld(t, 0, "a")
+	w.fleet["a"] = Presence{Incarnation: 1, Connected: true, StateVersion: fsm.StateVersion}
+	w.jobs = []pipeline.Job{{Name: "deploy", Environment: "prod", Concurrency: &pipeline.Concurrency{Group: "g", Limit: 1}}}
+	w.jobs[0].When.Manual = true
+	w.repair()
+
+	w.pushMain(false)
+	w.apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: "prod"}})
+	w.run(time.Second)
+
+	w.fleet["a"] = Presence{Incarnation: 1, Connected: true, StateVersion: version}
+	w.hung = firstDeployment
+	w.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: firstDeployment, Approve: true, By: "ann"}})
+	w.run(time.Second)
+
+	j, _ := w.state.Job(firstDeployment)
+	return w, j.Ref(j.Attempts[0]), NewLeases(w.state, time.Second, 10*time.Second, w.now.Add(-time.Minute))
+}
+
+func TestDeploymentLeavesASilentNodeBeforeItsSteps(t *testing.T) {
+	w, ref, leases := placeDeployment(t, fsm.StateVersion)
+	for _, lost := range leases.Lost(w.state, w.now) {
+		w.apply(fsm.Command{LoseAttempt: &lost})
+	}
+	if j, _ := w.state.Job(ref.Job); j.Status != fsm.Queued {
+		t.Fatalf("the job is %s: %s", j.Status, j.Message)
+	}
+
+	late := fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: ref, Ready: true}}
+	if _, results := fsm.Apply(w.state, w.state.Index()+1, 1, []fsm.Command{late}); !errors.Is(results[0].Err, fsm.ErrStale) {
+		t.Errorf("the lost attempt gets the response %v", results[0].Err)
+	}
+}
+
+func TestDeploymentStaysOnASilentNodeThatMayHaveStartedIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		version uint
+		then    func(fsm.AttemptRef) []fsm.Command
+	}{
+		"permission": {fsm.StateVersion, func(ref fsm.AttemptRef) []fsm.Command {
+			return []fsm.Command{{StartAttempt: &fsm.StartAttempt{Ref: ref, Ready: true}}}
+		}},
+		"restore": {fsm.StateVersion, func(fsm.AttemptRef) []fsm.Command {
+			return []fsm.Command{{RaiseEpoch: &fsm.RaiseEpoch{Epoch: 9}}}
+		}},
+		"unknown release": {0, func(fsm.AttemptRef) []fsm.Command { return nil }},
+	} {
+		w, ref, leases := placeDeployment(t, c.version)
+		decidedEarlier := leases.Lost(w.state, w.now)
+		w.apply(c.then(ref)...)
+
+		for _, lost := range append(decidedEarlier, leases.Lost(w.state, w.now)...) {
+			w.apply(fsm.Command{LoseAttempt: &lost})
+		}
+		if j, _ := w.state.Job(ref.Job); j.Status != fsm.Assigned {
+			t.Errorf("%s: the job is %s", name, j.Status)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func addPlanInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 func addRunInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	w.Merge = b.Merge
 	w.Artifacts, w.ArtifactNames = artifacts(s, j)
-	if j.Spec.RunsActions() {
+	if j.Spec.RunsActions() || j.Environment() != "" {
 		w.StateVersion = s.Version()
 	}
 	if j.Spec.Reuse != nil {

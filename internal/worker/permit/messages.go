@@ -141,6 +141,8 @@ func (w Worker) Report(claimed link.Report, uploaded Receipts) (r link.Report, o
 			return r, false
 		}
 		r.Checkpoint = &stored[0]
+	case claimed.Ready:
+		r = link.Report{ID: claimed.ID, Ref: claimed.Ref, Ready: true}
 	}
 	return r, true
 }

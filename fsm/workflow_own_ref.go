@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -32,13 +33,43 @@ func (s *State) OwnRefRule(b *Build, j *Job) jobspec.RefRule {
 	}
 
 	pushers := tx.withOtherRuns(b, append(needs, j))
+	expectsPush := len(needs) > 0 && (!j.namesOwnRef() || slices.ContainsFunc(tx.withOtherRuns(b, needs), s.couldPush))
+
 	return jobspec.RefRule{
 		Guarded:    true,
 		Commits:    createdCommits(pushers),
-		Standalone: len(needs) == 0 && !slices.ContainsFunc(pushers, j.followsInMatrix),
+		Standalone: !expectsPush && !slices.ContainsFunc(pushers, j.followsInMatrix),
 		Repeated:   isRetry || len(j.Attempts) > 1,
 	}
 }
+
+// namesOwnRef reports whether the node prepares a checkout of the build's own branch or tag for j.
+func (j *Job) namesOwnRef() bool {
+	spec := j.stepRuntime()
+	return spec != nil && slices.ContainsFunc(spec.Checkouts, func(c jobspec.Checkout) bool { return c.OwnRef })
+}
+
+// couldPush reports whether a job has had credentials with which it may have moved a ref, or access to those of a host.
+func (s *State) couldPush(j *Job) bool {
+	if j.IsTrigger() || j.ReusedFrom != nil || j.Spec.HasHostAccess() {
+		return true
+	}
+
+	mayBeOnHost := func(a Attempt) bool {
+		n, ok := s.Node(a.Node)
+		return !ok || n.Executor != "docker"
+	}
+	if len(j.Attempts) == 0 || slices.ContainsFunc(j.Attempts, mayBeOnHost) {
+		return len(j.Attempts) > 0
+	}
+
+	b, _ := s.Build(j.ID.Build)
+	g := s.JobGrant(b, j)
+	writes := g.ForgeToken != nil && len(g.ForgeToken.Permissions.Above(readsAll)) > 0
+	return writes || g.Refusal != "" || len(g.Secrets) > 0 || g.Identity != nil
+}
+
+var readsAll = credential.Permissions{credential.AnyScope: credential.Read}
 
 // neededJobs returns the direct and indirect dependencies of j, without plan jobs.
 func (tx *txn) neededJobs(j *Job) (needs []*Job) {

@@ -187,3 +187,29 @@ func TestRollbackIgnoresThePushOfAnEarlierRollback(t *testing.T) {
 	r.retry(id+1, 3, true)
 	r.wantRule(fsm.JobID{Build: id + 2, Seq: 3}, unchanged, jobspec.RefRule{Fixed: true, Guarded: true, Commits: []string{"bumped"}})
 }
+
+func TestJobExpectsNoPushFromAJobWithoutCredentials(t *testing.T) {
+	withSecret := func(j *pipeline.Job) { j.Workflow.Secrets = []string{"TOKEN"} }
+	for name, c := range map[string]struct {
+		executor string
+		change   func(needed *pipeline.Job)
+		want     bool
+	}{
+		"no credentials":     {"docker", func(*pipeline.Job) {}, true},
+		"a secret":           {"docker", withSecret, false},
+		"the host's account": {"process", func(*pipeline.Job) {}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newArtifactRun(t)
+			r.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Executor: c.executor}}})
+			r.apply(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Name: "TOKEN", Sealed: []byte("sealed")}}})
+
+			id := r.push("", "b", "release.yml", func(jobs []pipeline.Job) {
+				c.change(&jobs[0])
+				jobs[2].Workflow.Checkouts = []jobspec.Checkout{{Ref: "main", OwnRef: true}}
+			})
+			r.run(id, 1, fsm.Outcome{Status: fsm.Passed})
+			r.wantRule(fsm.JobID{Build: id, Seq: 3}, deploys, jobspec.RefRule{Guarded: true, Standalone: c.want})
+		})
+	}
+}

@@ -44,15 +44,15 @@ type RefRule struct {
 	Commits []string `json:"commits,omitempty"`
 	// AfterRollbackCommit is true if a needed job has created a commit during a rollback. Commits does not have it.
 	AfterRollbackCommit bool `json:"after_rollback_commit,omitempty"`
-	// Standalone is true if the job depends on no other, so it expects no other job's push. It needs Guarded.
+	// Standalone is true if the job depends on no other that could have pushed. It needs Guarded.
 	Standalone bool `json:"standalone,omitempty"`
 	// Repeated is true if the job may have run before, so that its own steps may have moved the ref.
 	Repeated bool `json:"repeated,omitempty"`
 }
 
 // IgnoresHead reports whether the build's commit takes the place of the ref's current one when the job starts. Otherwise
-// the build may have moved the ref, and its commit would be outdated. Neither the times nor the secrets of its jobs can
-// exclude that: a webhook can be late, and a host or an image can have its own credentials.
+// the build may have moved the ref, and its commit would be outdated. The times of its jobs cannot exclude that,
+// because a webhook can be late.
 func (r RefRule) IgnoresHead() bool {
 	return r.Fixed || r.Standalone && len(r.Commits) == 0
 }

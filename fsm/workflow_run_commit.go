@@ -16,13 +16,18 @@ import (
 // the tested commit. It refuses a plan whose final commit is outdated or untested. It reports whether it did either.
 func (tx *txn) discardPlanAfterRun(j *Job, a *Attempt, o Outcome) bool {
 	b := tx.buildOf(j)
-	if b.Commit.run() == nil || o.Plan == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
+	if b.Commit.run() == nil || j.CanceledBy != "" || !tx.mayChangeCommit(b) {
 		return false
 	}
 
-	jobs := jobsOfPlan(b, o.Plan.Jobs)
+	var jobs []*Job
+	if o.Plan != nil {
+		jobs = jobsOfPlan(b, o.Plan.Jobs)
+	}
+
 	deploying := tx.jobsOfDeployingRuns(b, jobs)
-	if len(deploying) == 0 {
+	hasInvalidFile := o.hasInvalidFile() || slices.ContainsFunc(jobs, (*Job).isInvalidWorkflow) // its jobs are unknown
+	if len(deploying) == 0 && !hasInvalidFile {
 		return false
 	}
 
@@ -31,12 +36,17 @@ func (tx *txn) discardPlanAfterRun(j *Job, a *Attempt, o Outcome) bool {
 		sha = tx.commitOfRun(b, o.History)
 	}
 	if sha == b.Commit.SHA {
-		return tx.refuseUntestedHead(j, a, o, deploying) || tx.refuseOlderRun(j, a, o, jobs)
+		return len(deploying) > 0 && (tx.refuseUntestedHead(j, a, o, deploying) || tx.refuseOlderRun(j, a, o, jobs))
 	}
 
 	const format = "%s has moved to %.12s, but this build may deploy, so it is of %.12s, from the run in build %d"
 	tx.planAgain(j, a, o, sha, fmt.Sprintf(format, b.Commit.Branch(), b.Commit.SHA, sha, b.Commit.run().Build))
 	return true
+}
+
+// hasInvalidFile reports whether a plan job has ended because of an error in the files of its commit.
+func (o *Outcome) hasInvalidFile() bool {
+	return o.Cause == CauseConfig && !o.NoPipeline && o.FailedStart == ""
 }
 
 // refusePlan ends the plan job j without jobs. Its build keeps its commit, so that no retry gets another head.

@@ -228,3 +228,36 @@ func TestDeploymentAfterTheRetryOfAnOlderRunNeedsARollback(t *testing.T) {
 		env.wantJobs(b.ID, Queued)
 	}
 }
+
+func TestInvalidFileAtTheHeadDoesNotStopTheDeploymentOfARun(t *testing.T) {
+	branch := linearBranch{"a", "b", "c"}
+	invalid := workflowJob("cd.yml", func(j *pipeline.Job) {
+		j.Workflow.Title = j.Workflow.File
+		j.Workflow.Failure = "invalid"
+	})
+
+	for name, o := range map[string]Outcome{
+		"narwhal.yml": {Status: Errored, Cause: CauseConfig},
+		"workflow":    {Status: Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{invalid}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := runFormats()[name]
+			env := newRollbackEnv(t, StateVersion)
+			env.passCreating(env.planAsking(pushOfCommit("", "a"), "workflow_run", f.test), "b")
+
+			ofOldHead := &pipeline.Pipeline{Jobs: []pipeline.Job{f.deploy}}
+			env.finishPlan(env.newest().ID, Outcome{Plan: ofOldHead, Ref: &RefCheck{Head: "c"}})
+			env.wantCommit(env.newest(), "c")
+
+			plan, _ := env.Job(JobID{Build: env.newest().ID})
+			env.must(Command{AssignJob: &AssignJob{Job: plan.ID, N: len(plan.Attempts) + 1, Node: "n1", Incarnation: 1}})
+			plan, _ = env.Job(plan.ID)
+			o.History = branch.historyOf("c")
+			env.must(Command{FinishAttempt: &FinishAttempt{Ref: plan.Ref(plan.Attempts[len(plan.Attempts)-1]), Outcome: o}})
+
+			b := env.planFollower(branch, f.deploy)
+			env.wantCommit(b, "b")
+			env.wantJobs(b.ID, Queued)
+		})
+	}
+}

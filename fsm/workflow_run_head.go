@@ -15,13 +15,12 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// refuseUntestedHead ends the plan job j with an error if one of the jobs would get the files of a commit that is not
+// refuseUntestedHead ends the plan job j if one of the jobs, which may deploy, would get the files of a commit that is not
 // ready. It reports whether it did. A retry is a user's decision to use that commit.
 func (tx *txn) refuseUntestedHead(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 	b := tx.buildOf(j)
 	ref, ok := tx.otherTestedRef(b)
-	hasOtherCommit := b.Commit.run().SHA != b.Commit.SHA // a later link follows a run of its own commit
-	user := slices.IndexFunc(jobs, func(j *Job) bool { return j.checksOutBuild() && (!hasOtherCommit || !j.checksOutRun()) })
+	user := slices.IndexFunc(jobs, b.givesFilesAfterRun)
 	if !ok || user < 0 {
 		return false
 	}
@@ -36,7 +35,7 @@ func (tx *txn) refuseUntestedHead(j *Job, a *Attempt, o Outcome, jobs []*Job) bo
 	}
 
 	advice := "use its artifacts without a checkout"
-	if hasOtherCommit {
+	if b.Commit.run().SHA != b.Commit.SHA {
 		advice = "check out the run's commit in that job"
 	}
 
@@ -44,10 +43,52 @@ func (tx *txn) refuseUntestedHead(j *Job, a *Attempt, o Outcome, jobs []*Job) bo
 		"To use %.10[2]s, whether it has passed or not, run `narwhal retry %[7]d`"
 	message := fmt.Sprintf(format, jobs[user].Name, b.Commit.SHA, b.Commit.Branch(), cause, ref, advice, b.ID)
 
+	if plan, othersRun := withFailedWorkflows(o.Plan, jobs, notDeployed+message); othersRun {
+		o.Plan = plan
+		tx.endAttempt(j, a, o)
+		return true
+	}
+
 	end := o.discarded(CauseDenied, notDeployed+message)
 	end.Status = Errored
 	tx.refusePlan(j, a, end)
 	return true
+}
+
+// withFailedWorkflows returns a plan in which some jobs end with an error. othersRun is false if that leaves nothing to
+// run, or if one of them is of narwhal.yml, whose jobs cannot be marked so.
+func withFailedWorkflows(plan *pipeline.Pipeline, jobs []*Job, message string) (_ *pipeline.Pipeline, othersRun bool) {
+	failed := make(map[string]bool)
+	for _, j := range jobs {
+		if j.workflow() == nil {
+			return nil, false
+		}
+		failed[j.Spec.Name] = true
+	}
+
+	next := *plan
+	next.Jobs = slices.Clone(plan.Jobs)
+	for i := range next.Jobs {
+		j := &next.Jobs[i]
+		if !failed[j.Name] {
+			othersRun = othersRun || j.Skip == ""
+			continue
+		}
+
+		j.Deferred = nil
+		j.Workflow = new(*j.Workflow)
+		j.Workflow.Failure = message
+	}
+	return &next, othersRun
+}
+
+// givesFilesAfterRun reports whether b follows a run, and j works with the files of b's commit.
+func (b *Build) givesFilesAfterRun(j *Job) bool {
+	run := b.Commit.run()
+	if run == nil || j.Kind != KindRun || j.Status == Skipped || !j.checksOutBuild() {
+		return false
+	}
+	return run.SHA == b.Commit.SHA || !j.checksOutRun() // a later link follows a run of its own commit
 }
 
 // otherTestedRef returns the ref of the first run in b's chain, if b follows a success that says nothing about its commit.

@@ -208,3 +208,24 @@ func TestChainAfterAnotherRefNeedsAHeadThatHasPassed(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedHeadStopsNoReport(t *testing.T) {
+	f := runFormats()["workflow"]
+	branch := linearBranch{"a", "b"}
+	jobs := []pipeline.Job{withCheckout(f.deploy, jobspec.Checkout{}), workflowJob("report/comment")}
+	env := passOtherRef(t, f, Failed, "refs/tags/v1")
+
+	b := env.planFollower(branch, jobs...)
+	env.wantJobs(b.ID, Errored, Queued)
+
+	refused, _ := env.Job(JobID{Build: b.ID, Seq: 1})
+	if advice := fmt.Sprintf("`narwhal retry %d`", b.ID); refused == nil || !strings.Contains(refused.Message, advice) {
+		t.Fatalf("the refused job is %+v, want the advice %s", refused, advice)
+	}
+
+	env.run(JobID{Build: b.ID, Seq: 2}, Passed)
+	env.must(retryOfBuild(b, false))
+	retry := env.planFollower(linearBranch{"a", "b", "c"}, jobs...)
+	env.wantCommit(retry, "b")
+	env.wantJobs(retry.ID, Queued, Queued)
+}

@@ -16,7 +16,7 @@ import (
 // refuseOlderRun cancels the plan job j if a build of newer work has all jobs of its plan, and reports whether it did.
 func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 	b := tx.buildOf(j)
-	newer := tx.newerFollower(j, jobs, tx.nextBuild)
+	newer := tx.newerFollower(j, jobs, func(*Build) bool { return true })
 	if newer != nil {
 		tx.refusePlan(j, a, o.discarded(CauseReplaced, b.olderRunMessage(newer, fmt.Sprint(b.ID))))
 	}
@@ -24,7 +24,8 @@ func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 }
 
 // refuseRepeatedJobs cancels each newly queued job of a late build if a build of newer work has it, and all jobs that
-// depend on it. The late build still runs because it has other jobs, which may deploy another service.
+// depend on it. The late build still runs because it has other jobs, which may deploy another service. A build is also
+// late if a later one has started the job first.
 func (tx *txn) refuseRepeatedJobs() {
 	for ; len(tx.afterRuns) > 0; tx.afterRuns = tx.afterRuns[1:] {
 		j, ok := tx.jobs.Get(tx.afterRuns[0].key())
@@ -33,10 +34,19 @@ func (tx *txn) refuseRepeatedJobs() {
 		}
 
 		b := tx.buildOf(j)
-		if newer := tx.newerFollower(j, tx.withDependents(j), b.ID); newer != nil && tx.ordersAllJobs(b) {
+		isAhead := func(other *Build) bool {
+			return other.ID < b.ID || other.ID > b.ID && tx.runsOrHasPassed(other, j.Name)
+		}
+		if newer := tx.newerFollower(j, tx.withDependents(j), isAhead); newer != nil && tx.ordersAllJobs(b) {
 			tx.endJob(new(*j), refusedOutcome(b.olderRunMessage(newer, j.ID.String())))
 		}
 	}
+}
+
+func (tx *txn) runsOrHasPassed(b *Build, job string) bool {
+	return slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), func(j *Job) bool {
+		return j.Name == job && (j.Status.Placed() || j.Status == Passed)
+	})
 }
 
 // olderRunMessage explains why newer keeps b, or a job of it, from running. id is that of b or of the job.
@@ -85,17 +95,17 @@ func isOlderRun(own, other *activity.Run) bool {
 	return own.PushedAt != 0 && own.PushedAt < other.PushedAt
 }
 
-// newerFollower returns a build below an ID that has the given jobs, and whose work j must not replace, or nil. As in an
+// newerFollower returns a selected build that has the given jobs, and whose work j must not replace, or nil. As in an
 // environment, that is a rollback that was requested after j began, or a later push that j's rollback does not cover.
-func (tx *txn) newerFollower(j *Job, jobs []*Job, below BuildID) *Build {
+func (tx *txn) newerFollower(j *Job, jobs []*Job, selected func(*Build) bool) *Build {
 	b, rollback := tx.buildOf(j), tx.rollbackOf(j)
 	own := b.Commit.run()
 	if own.SHA != b.Commit.SHA && !tx.followsTestOfRef(b) { // b has the head, whatever the run has tested
 		return nil
 	}
 
-	for other := range tx.followersLike(b, below) {
-		if !tx.hasJobs(other, jobs) {
+	for other := range tx.followersLike(b) {
+		if !selected(other) || !tx.hasJobs(other, jobs) {
 			continue
 		}
 
@@ -123,9 +133,9 @@ func (b *Build) ownRollback() *Rollback {
 	return b.Rollback
 }
 
-// followersLike yields the builds below an ID that have jobs and follow a passed run like that of b, the newest first. It
-// stops at the push of b's run.
-func (tx *txn) followersLike(b *Build, below BuildID) iter.Seq[*Build] {
+// followersLike yields the builds that have jobs and follow a passed run like that of b, the newest first. It stops at the
+// push of b's run.
+func (tx *txn) followersLike(b *Build) iter.Seq[*Build] {
 	own := b.Commit.run()
 	return func(yield func(*Build) bool) {
 		if own.PushedAt == 0 || own.Conclusion != activity.Success {
@@ -135,7 +145,7 @@ func (tx *txn) followersLike(b *Build, below BuildID) iter.Seq[*Build] {
 		it := tx.builds.Root().ReverseIterator()
 		for _, other, ok := it.Previous(); ok && other.ID > BuildID(own.PushedAt); _, other, ok = it.Previous() {
 			run := other.Commit.run()
-			if run == nil || other.ID >= below || other.Jobs == 1 || other.Commit.Repo != b.Commit.Repo {
+			if run == nil || other.Jobs == 1 || other.Commit.Repo != b.Commit.Repo {
 				continue
 			}
 

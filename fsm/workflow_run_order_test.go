@@ -215,3 +215,29 @@ func TestBuildOfTheHeadAfterAnOlderRunIsNotLate(t *testing.T) {
 		}
 	}
 }
+
+func TestOvertakenBuildAfterARunDoesNotPublishLast(t *testing.T) {
+	for _, f := range runFormats() {
+		named := func(name string, needs ...string) pipeline.Job {
+			return changed(f.other, func(j *pipeline.Job) { j.Name, j.Needs = "docs/"+name, needs })
+		}
+		jobs := []pipeline.Job{named("build"), named("publish", "docs/build"), f.deploy}
+
+		for hasPublished, want := range map[bool]Status{true: Canceled, false: Queued} {
+			env := newRollbackEnv(t, StateVersion).trustEnv
+			env.passCreating(env.askAfter(pushOfCommit("", "a"), f.test, "ci", pipelineFileName))
+			older := env.planFollower(linearBranch{"a"}, jobs...)
+			env.run(JobID{Build: older.ID, Seq: 3}, Passed)
+
+			env.passCreating(env.askAfter(pushOfCommit("a", "b"), f.test, "ci", pipelineFileName))
+			newer := env.planFollower(linearBranch{"a", "b"}, jobs...)
+			if hasPublished {
+				env.passCreating(newer)
+				env.run(JobID{Build: newer.ID, Seq: 2}, Passed)
+			}
+
+			env.passCreating(older)
+			env.wantJobs(older.ID, Passed, want, Passed)
+		}
+	}
+}

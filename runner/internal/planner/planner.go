@@ -167,6 +167,13 @@ func (p *Planner) planCommit(ctx context.Context) (o fsm.Outcome) {
 	if c.Event == fsm.EventSchedule && o.Cause == fsm.CauseConfig {
 		o.Schedules = p.readSchedules(ctx)
 	}
+
+	if o.Cause == fsm.CauseConfig && p.followsEarlierCommit() { // that commit's files may be valid
+		var err error
+		if o.History, err = p.commitHistory(ctx, &pipeline.Pipeline{}); err != nil {
+			return failure.Outcome(err, fsm.CauseCheckout)
+		}
+	}
 	return o
 }
 

@@ -52,6 +52,9 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 	if err == nil && (verify || c.Unverified && head != c.SHA) {
 		result, err = git.Verify(ctx, c, head, build)
 	}
+	if err == nil && result == fsm.NotOnRef {
+		result, err = p.verifyByRun(ctx, head)
+	}
 	if err != nil && (ctx.Err() != nil || c.Event == fsm.EventPullRequest && !c.Unverified) {
 		return found, err
 	}
@@ -71,6 +74,24 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 	}
 	logLookup(p.logf, c, result, head, err)
 	return found, nil
+}
+
+// verifyByRun checks a commit that is not in the first-parent history of its ref, which points to head. It is still verified
+// if the build follows a run that found it there, and a merge, as by git pull, has since made it a second parent.
+func (p *Planner) verifyByRun(ctx context.Context, head string) (fsm.Verification, error) {
+	c := p.work.Commit
+	git, ok := p.cfg.Checkout.(historyReader)
+	if !ok || head == "" || c.Unverified || c.Activity == nil {
+		return fsm.NotOnRef, nil
+	}
+	if run := c.Activity.Run; run == nil || !run.Protected || run.Ref != c.Ref || run.SHA != c.SHA {
+		return fsm.NotOnRef, nil
+	}
+
+	if merged, err := git.IsAncestor(ctx, c, head); err != nil || !merged {
+		return fsm.NotOnRef, err
+	}
+	return fsm.Verified, nil
 }
 
 // defaultRefReader is a Checkout that can read the ref that a remote's HEAD points to.

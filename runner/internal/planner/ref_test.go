@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/link"
 )
@@ -182,5 +183,61 @@ jobs:
 	}
 	if o := planWith(t, git, link.Work{Commit: c}); o.Cause != fsm.CauseConfig {
 		t.Errorf("without the required input: got %+v", o)
+	}
+}
+
+// mergedRemote is a fakeRemote whose head has the build's commit as a second parent if merged is true.
+type mergedRemote struct {
+	fakeRemote
+	merged bool
+}
+
+func (*mergedRemote) History(context.Context, fsm.Commit) (*fsm.CommitHistory, error) {
+	return &fsm.CommitHistory{}, nil
+}
+
+func (r *mergedRemote) IsAncestor(context.Context, fsm.Commit, string) (bool, error) {
+	return r.merged, nil
+}
+
+// planAfterRun plans a build after a passed run, which starts as one of the build's own commit and protected ref.
+func planAfterRun(t *testing.T, file string, merged bool, change func(*activity.Run)) fsm.Outcome {
+	t.Helper()
+	c := commit()
+	run := &activity.Run{SHA: c.SHA, Ref: c.Ref, Protected: true, Conclusion: activity.Success}
+	change(run)
+	c.Event = activity.WorkflowRun
+	c.Activity = &activity.Activity{Run: run}
+
+	remote := &mergedRemote{merged: merged}
+	remote.head = "merge"
+	remote.fakeCheckout = &fakeCheckout{content: map[string]string{"narwhal.yaml": file}}
+
+	work := link.Work{Kind: fsm.KindPlan, Name: fsm.PlanName, Commit: c, VerifyRef: true, StateVersion: fsm.StateVersion}
+	return New(Config{Checkout: remote}, Job{Work: &work, Build: 1, Logf: t.Logf}).Run(t.Context(), func() error { return nil })
+}
+
+func TestMergeKeepsTheCommitOfARunOnItsRef(t *testing.T) {
+	for name, c := range map[string]struct {
+		merged bool
+		change func(*activity.Run)
+		want   fsm.Verification
+	}{
+		"merged":            {true, func(*activity.Run) {}, fsm.Verified},
+		"removed":           {false, func(*activity.Run) {}, fsm.NotOnRef},
+		"an unverified run": {true, func(r *activity.Run) { r.Protected = false }, fsm.NotOnRef},
+		"another ref":       {true, func(r *activity.Run) { r.Ref = "refs/tags/v1" }, fsm.NotOnRef},
+		"another commit":    {true, func(r *activity.Run) { r.SHA = "other" }, fsm.NotOnRef},
+	} {
+		if o := planAfterRun(t, "steps: [{command: make}]", c.merged, c.change); o.Verification.Result != c.want {
+			t.Errorf("%s: the result is %s, want %s", name, o.Verification.Result, c.want)
+		}
+	}
+}
+
+func TestInvalidFileAfterARunHasAHistory(t *testing.T) {
+	o := planAfterRun(t, "steps: [", true, func(r *activity.Run) { r.SHA = "earlier" })
+	if o.Cause != fsm.CauseConfig || o.History == nil {
+		t.Errorf("the outcome has the cause %q and the history %v", o.Cause, o.History)
 	}
 }

@@ -6,11 +6,14 @@ import "slices"
 
 // returnToRun gives a build that may deploy the commit of the run that it follows, or ends it if its commit is outdated or untested.
 func (m *model) returnToRun(b *build) {
-	if b.event != workflowRun || b.commit.broken {
+	if b.event != workflowRun {
 		return
 	}
 
-	if !m.mayDeployIn(m.jobsOf(b)) {
+	if b.commit.broken && m.followsTestOfRef(b) {
+		m.leaveHead(b)
+	}
+	if b.commit.broken || !m.mayDeployIn(m.jobsOf(b)) {
 		return
 	}
 
@@ -136,7 +139,7 @@ func (m *model) testsOfPush(push *build, isTest func(*job) bool) (tests []status
 }
 
 func (m *model) repeatsNewerBuild(b *build) bool {
-	return m.repeats(b.planJob(), m.jobsOf(b), m.builds)
+	return m.repeats(b.planJob(), m.jobsOf(b), func(*build) bool { return true })
 }
 
 func (m *model) refuseRepeatedJobs() {
@@ -148,7 +151,8 @@ func (m *model) refuseRepeatedJobs() {
 	}
 }
 
-// repeatsNewerJob reports whether j is in a late build, and an earlier build has it and its dependents for newer work.
+// repeatsNewerJob reports whether j is in a late build, and another has it and its dependents for newer work. A later
+// build counts only if it is running the job, or has passed it.
 func (m *model) repeatsNewerJob(j *job) bool {
 	if j.event != workflowRun || j.kind != runsSteps || j.def.Environment != "" || !j.mayPublish() {
 		return false
@@ -159,11 +163,14 @@ func (m *model) repeatsNewerJob(j *job) bool {
 
 	isOwn := func(other *job) bool { return other == j }
 	jobs := slices.DeleteFunc(slices.Clone(j.jobs), func(other *job) bool { return !other.dependsOn(isOwn) })
-	return m.repeats(j, append(jobs, j), m.builds[:j.id-1])
+	return m.repeats(j, append(jobs, j), func(other *build) bool {
+		same := other.job(j.declared + j.suffix)
+		return other.id < j.id || other.id > j.id && same != nil && (same.status == running || same.status == passed)
+	})
 }
 
-// repeats reports whether one of the builds has all the jobs, for work that j must not replace.
-func (m *model) repeats(j *job, jobs []*job, builds []*build) bool {
+// repeats reports whether one of the selected builds has all the jobs, for work that j must not replace.
+func (m *model) repeats(j *job, jobs []*job, selected func(*build) bool) bool {
 	if j.activity.pushedAt == 0 || j.activity.result != "success" {
 		return false
 	}
@@ -171,8 +178,8 @@ func (m *model) repeats(j *job, jobs []*job, builds []*build) bool {
 		return false
 	}
 
-	for _, other := range slices.Backward(builds[j.activity.pushedAt:]) {
-		if other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(j.activity) {
+	for _, other := range slices.Backward(m.builds[j.activity.pushedAt:]) {
+		if !selected(other) || other.event != workflowRun || len(other.jobs) == 0 || !other.activity.isLike(j.activity) {
 			continue
 		}
 		if slices.ContainsFunc(jobs, func(own *job) bool { return own.mayPublish() && !other.hasDecided(own) }) {

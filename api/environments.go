@@ -72,8 +72,8 @@ type Deployment struct {
 	RollbackBy   string `json:"rollback_by,omitempty" doc:"For a rollback: the user who requested it"`
 	Warning      string `json:"warning,omitempty" doc:"Present if the job deployed an older commit without a rollback, or was stopped for that reason"`
 
-	SourceRepo string `json:"source_repo,omitempty" doc:"If a trigger started the build: the repository of the first trigger"`
-	SourceSHA  string `json:"source_sha,omitempty" doc:"The commit of that trigger"`
+	SourceRepo string `json:"source_repo,omitempty" doc:"The repository of the first trigger that led to the build, or that of a workflow_run whose commit is not the deployed one"`
+	SourceSHA  string `json:"source_sha,omitempty" doc:"The commit of that trigger or run"`
 }
 
 // Trigger describes the event or user that started the deployment, such as "push by ann" or "ci-bot".
@@ -335,7 +335,9 @@ func deploymentView(repo, environment string, d *fsm.Deployment) *Deployment {
 	case s == nil:
 	case s.Trigger != "":
 		v.SourceRepo, v.SourceSHA = s.Repo, s.SHA
-	default: // a workflow_run is listed with the commit of its run
+	case d.UsedBuild && s.SHA != d.SHA:
+		v.SourceRepo, v.SourceSHA = s.Repo, s.SHA
+	default: // without the build's files, a job can only deploy those of its run
 		v.SHA, v.Ref, v.Verified = s.SHA, s.Ref, s.Verified
 		v.Message, v.Author = s.Message, s.Author
 	}

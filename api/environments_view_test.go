@@ -9,8 +9,10 @@ import (
 
 func TestDeploymentNamesTheCommitOfItsSource(t *testing.T) {
 	for stored, want := range map[string][2]string{
-		`{"sha": "head", "source": {"sha": "run"}}`:                    {"run", ""},
-		`{"sha": "head", "source": {"sha": "app", "trigger": "ship"}}`: {"head", "app"},
+		`{"sha": "head", "source": {"sha": "run"}}`:                     {"run", ""},
+		`{"sha": "head", "source": {"sha": "app", "trigger": "ship"}}`:  {"head", "app"},
+		`{"sha": "head", "used_build": true, "source": {"sha": "run"}}`: {"head", "run"},
+		`{"sha": "run", "used_build": true, "source": {"sha": "run"}}`:  {"run", ""},
 	} {
 		var d fsm.Deployment
 		if err := json.Unmarshal([]byte(stored), &d); err != nil {

@@ -79,6 +79,8 @@ type Deployment struct {
 
 	Of     string       `json:"of,omitempty"`     // the job's matrix
 	Source *buildSource `json:"source,omitempty"` // of the build
+	// UsedBuild is true if the job, or an earlier link of its chain of runs, has checked out the commit of its own build.
+	UsedBuild bool `json:"used_build,omitempty"`
 	// Began is when the job was requested, and RolledBack when the last rollback of its service was.
 	Began      moment `json:"began,omitzero"`
 	RolledBack moment `json:"rolled_back,omitzero"`

@@ -153,6 +153,7 @@ func (tx *txn) recordDeployment(j *Job) {
 			d.Status = Skipped
 		}
 	}
+	d.UsedBuild = d.Source != nil && tx.usesBuildAfterRun(j)
 	if d.Status == Passed {
 		current := *d
 		env.Current = &current

@@ -82,6 +82,29 @@ func withFailedWorkflows(plan *pipeline.Pipeline, jobs []*Job, message string) (
 	return &next, othersRun
 }
 
+// usesBuildAfterRun reports whether j, or a run between it and the first of its chain, has the files of its own build.
+func (tx *txn) usesBuildAfterRun(j *Job) bool {
+	b := tx.buildOf(j)
+	if b.givesFilesAfterRun(j) {
+		return true
+	}
+
+	for run := b.Commit.run(); run != nil && len(run.Chain) > 1; {
+		link, ok := tx.builds.Get(BuildID(run.Build).key())
+		if !ok {
+			break
+		}
+
+		name := run.Chain[len(run.Chain)-1]
+		hasFiles := func(j *Job) bool { return link.givesFilesAfterRun(j) && j.runName() == name }
+		if slices.ContainsFunc(collect(&tx.jobs, link.ID.key()), hasFiles) {
+			return true
+		}
+		run = link.Commit.run()
+	}
+	return false
+}
+
 // givesFilesAfterRun reports whether b follows a run, and j works with the files of b's commit.
 func (b *Build) givesFilesAfterRun(j *Job) bool {
 	run := b.Commit.run()

@@ -229,3 +229,29 @@ func TestFailedHeadStopsNoReport(t *testing.T) {
 	env.wantCommit(retry, "b")
 	env.wantJobs(retry.ID, Queued, Queued)
 }
+
+func TestDeploymentRecordsWhetherItHasTheFilesOfItsBuild(t *testing.T) {
+	f := runFormats()["workflow"]
+	branch := linearBranch{"a", "b"}
+	ofHead := withCheckout(f.deploy, jobspec.Checkout{})
+
+	for name, tt := range map[string]struct {
+		chain []pipeline.Job
+		want  bool
+	}{
+		"the head":                      {[]pipeline.Job{ofHead}, true},
+		"the run's commit or artifacts": {[]pipeline.Job{f.deploy}, false},
+		"artifacts from the head":       {[]pipeline.Job{withCheckout(f.other, jobspec.Checkout{}), f.deploy}, true},
+		"artifacts through a chain":     {[]pipeline.Job{f.other, f.deploy}, false},
+	} {
+		env := passOtherRef(t, f, Passed, "refs/tags/v1")
+		for _, j := range tt.chain {
+			env.passCreating(env.planFollower(branch, j))
+		}
+
+		production, _ := env.Environment("acme/api", f.deploy.Environment)
+		if d := production.Current; d.SHA != "b" || d.Source.SHA != "x" || d.UsedBuild != tt.want {
+			t.Errorf("%s: the deployment of %s after %s has UsedBuild = %t", name, d.SHA, d.Source.SHA, d.UsedBuild)
+		}
+	}
+}

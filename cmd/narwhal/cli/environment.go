@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -144,7 +143,12 @@ func showEnvironments(w io.Writer, all []api.Environment) {
 
 		if len(env.Jobs) > 1 {
 			for _, d := range env.Jobs {
-				commit := fmt.Sprintf("%s: %.10s (job %s)", d.JobName, cmp.Or(d.SourceSHA, d.SHA), d.Job)
+				sha := d.SHA
+				if d.SourceRepo != "" && d.SourceRepo != d.Repo { // a trigger
+					sha = d.SourceSHA
+				}
+
+				commit := fmt.Sprintf("%s: %.10s (job %s)", d.JobName, sha, d.Job)
 				terminal.Row(w, env.Repo, env.Name, "", "", commit, d.Trigger(), terminal.Age(d.EndedAt), "")
 			}
 		}
@@ -205,9 +209,12 @@ func deploymentsCommand() *cobra.Command {
 	}))
 }
 
-// deploymentNote joins the rollback, the comment and the warning of a deployment.
+// deploymentNote joins the rollback, the run, the comment and the warning of a deployment.
 func deploymentNote(d *api.Deployment) string {
-	notes := []string{"", d.Comment, d.Warning}
+	notes := []string{"", "", d.Comment, d.Warning}
+	if d.SourceSHA != "" && d.SourceRepo == d.Repo {
+		notes[1] = fmt.Sprintf("after the run of %.10s", d.SourceSHA)
+	}
 	if d.RollbackFrom != "" {
 		notes[0] = fmt.Sprintf("rollback from %.10s by %s", d.RollbackFrom, d.RollbackBy)
 	}

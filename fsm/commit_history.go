@@ -72,6 +72,21 @@ func (h *CommitHistory) hasAncestor(sha string) bool {
 	return false
 }
 
+// isFarFrom reports whether h, the history of sha, is cut off before it reaches any commit of other, so that the commit
+// of other may be an ancestor that h does not record. Both may be nil. It is false before state version 12.
+func (h *CommitHistory) isFarFrom(other *CommitHistory, sha string) bool {
+	if !h.listsJobs() || other == nil || len(h.Ancestors) < MaxAncestors*ancestorDigestLen || other.hasAncestor(sha) {
+		return false
+	}
+
+	for digest := range slices.Chunk(other.Ancestors, ancestorDigestLen) {
+		if bytes.Contains(h.Ancestors, digest) {
+			return false
+		}
+	}
+	return true
+}
+
 // without returns the logged commits that are neither sha nor among its ancestors, which other records. more is true
 // if the log may end before the last such commit. Both histories may be nil.
 func (h *CommitHistory) without(sha string, other *CommitHistory) (commits []LoggedCommit, more bool) {
@@ -150,6 +165,10 @@ func (b *Build) olderThan(d *Deployment, pushes pushHistory) bool {
 	if d.History.hasAncestor(c.SHA) || b.History != nil && slices.Contains(b.History.Descendants, d.SHA) {
 		return true
 	}
+	if b.ID < d.Job.Build && d.Ref != c.Ref && d.History.isFarFrom(b.History, d.SHA) { // its plan may not have known d
+		return true
+	}
+
 	own, other := max(b.headAt(), pushes.lastPushOf(c.SHA)), pushes.lastPushOf(d.SHA)
 	if d.Ref == c.Ref {
 		other = max(other, d.headAt())

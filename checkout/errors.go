@@ -44,7 +44,7 @@ func classify(stderr string) error {
 		{ErrAuth, []string{
 			"authentication failed", "could not read username", "could not read password", "permission denied (",
 			"returned error: 401", "returned error: 403", "host key verification failed", "not allowed to download",
-			"git credentials for",
+			"git credentials for", "authorization error",
 		}},
 		{ErrNotFound, []string{
 			"not our ref", "not found", "not be found", "couldn't find remote ref", "cannot find repository",

@@ -62,3 +62,11 @@ func TestPermanentOutputs(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalOfAnLFSServerIsNoTransportError(t *testing.T) {
+	t.Parallel()
+	const forbidden = "batch response: Authorization error: https://git.test/a.git/info/lfs/objects/batch" // for 403
+	if got := classify(forbidden); !errors.Is(got, ErrAuth) {
+		t.Errorf("got %v, want %v", got, ErrAuth)
+	}
+}

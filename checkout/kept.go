@@ -95,7 +95,7 @@ func (w *workspace) switchFrom(ctx context.Context, old string) error {
 	if err := os.Chtimes(index, later, later); err != nil {
 		return err
 	}
-	return w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", old, w.commit.SHA)
+	return w.readTree(ctx, old, w.commit.SHA)
 }
 
 // packCommit updates the packs for a step's repository. They have no other objects, because a job may publish its git

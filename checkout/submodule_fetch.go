@@ -23,9 +23,8 @@ func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 		return err
 	}
 
-	inv := invocation{gitDir: w.gitDir(), workTree: w.dir}
-	if err := w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", sub.sha+"^{commit}"); err != nil {
-		return localError(err)
+	if err := w.readTree(ctx, sub.sha+"^{commit}"); err != nil {
+		return err
 	}
 	if w.clone.LFS {
 		if err := w.pullSubmoduleLFS(ctx, server); err != nil {

@@ -111,9 +111,8 @@ func (w *workspace) writeFiles(ctx context.Context) error {
 		return err
 	}
 	if !plain {
-		inv := invocation{gitDir: w.gitDir(), workTree: w.dir}
-		if err := w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", w.commit.SHA); err != nil {
-			return localError(err)
+		if err := w.readTree(ctx, w.commit.SHA); err != nil {
+			return err
 		}
 	}
 	switch {

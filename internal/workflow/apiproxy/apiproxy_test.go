@@ -156,3 +156,21 @@ func TestGHSocket(t *testing.T) {
 		j.want(gh, newJob(t, temp).API.String()+"/repos/acme/api/actions/runs", "asset", "runs own asset") // another host
 	}
 }
+
+func TestGHReachesTheNodeOnOtherForges(t *testing.T) {
+	j := newJob(t, t.TempDir())
+	j.API.Path = "/api/v1" // Gitea's
+	j.start("gh run list")
+
+	for path, want := range map[string]string{
+		"/api/v3/repos/acme/api/actions/runs":    "node " + j.API.String() + "/repos/acme/api/actions/runs",
+		"/api/v1/repos/acme/api/actions/runs":    "node ", // the link to the next page
+		"/api/v3/repos/acme/api/actions/secrets": "forge /api/v3/",
+	} {
+		response := httptest.NewRecorder()
+		j.serveGH(response, httptest.NewRequestWithContext(t.Context(), http.MethodGet, j.apiRoot()+path, nil))
+		if got := response.Body.String(); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+}

@@ -24,6 +24,7 @@ const (
 	ghConfigVariable = "GH_CONFIG_DIR"
 	ghConfigFile     = "config.yml"
 	ghSocketKey      = "http_unix_socket:"
+	ghAPIPath        = "/api/v3" // gh assumes it for every host but github.com
 )
 
 // ghEnv returns the variable that selects the job's configuration of gh. A container that inherits the variable either
@@ -132,8 +133,24 @@ func (p *Proxy) serveGH(w http.ResponseWriter, r *http.Request) {
 	case isLocal:
 		p.forward(w, r, &url.URL{Scheme: "http", Host: r.Host}, p.apiRoot())
 	case strings.EqualFold(r.Host, p.API.Host), strings.EqualFold(r.Host, p.API.Hostname()): // gh drops a remote's port
-		p.serveAPI(w, r, p.apiRoot())
+		p.serveAPI(w, p.withForgePath(r), p.apiRoot())
 	default:
 		p.forward(w, r, &url.URL{Scheme: "https", Host: r.Host}, p.apiRoot())
 	}
+}
+
+// withForgePath moves a request for runs below the API's path, which is not ghAPIPath on Gitea and GitLab.
+func (p *Proxy) withForgePath(r *http.Request) *http.Request {
+	rest, found := strings.CutPrefix(r.URL.EscapedPath(), ghAPIPath+"/")
+	if !found {
+		return r
+	}
+
+	moved := r.Clone(r.Context())
+	moved.URL.RawPath = strings.TrimSuffix(p.API.EscapedPath(), "/") + "/" + rest
+	moved.URL.Path, _ = url.PathUnescape(moved.URL.RawPath) // both parts are escaped
+	if p.pathForNode(moved) == "" {
+		return r
+	}
+	return moved
 }

@@ -203,7 +203,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if names := a.work.Spec.SecretNames(); a.work.FromFork() && len(names) > 0 {
 		sysLog.logf("pull requests from forks get no secrets, so these are not set: %s", strings.Join(names, ", "))
 	}
-	for _, notice := range a.work.Notices {
+	for _, notice := range t.Work.Notices {
 		sysLog.logf("%s", notice)
 	}
 	sysLog.maskSecrets(t)

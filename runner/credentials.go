@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -159,5 +160,9 @@ func (r *Runner) readVaultSecrets(ctx context.Context, t *executor.Task) error {
 		secrets[name] = value
 	}
 	t.Secrets = secrets
+
+	if response.Warning != "" {
+		t.Work.Notices = append(slices.Clip(t.Work.Notices), response.Warning)
+	}
 	return nil
 }

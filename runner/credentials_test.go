@@ -110,3 +110,16 @@ func TestJobWaitsForItsForgeToken(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedVaultSecretIsEmpty(t *testing.T) {
+	r, task, _ := newCredentialJob(t)
+	r.cfg.Credentials = func(context.Context, fsm.AttemptRef, credential.Request) (credential.Response, error) {
+		return credential.Response{Secrets: map[string]string{"DB": ""}, Warning: "refused"}, nil
+	}
+	task.Work.VaultSecrets = []string{"DB"}
+
+	err := r.readVaultSecrets(t.Context(), &task)
+	if err != nil || !task.SecretsKnown() || task.Mask() != nil || len(task.Work.Notices) != 1 {
+		t.Errorf("got the secrets %v and the notices %q: %v", task.Secrets, task.Work.Notices, err)
+	}
+}

@@ -89,15 +89,20 @@ func (c *cluster) publish(now time.Time) {
 
 // job plans a verified push to main.
 func (c *cluster) job(spec *credential.Spec) (*fsm.State, *fsm.Build, *fsm.Job) {
+	return c.plan("refs/heads/main", pipeline.Job{Name: "deploy", Credentials: spec})
+}
+
+// plan plans a verified push with one job.
+func (c *cluster) plan(ref string, job pipeline.Job) (*fsm.State, *fsm.Build, *fsm.Job) {
 	commit := fsm.Commit{
-		Repo: "acme/api", CloneURL: cloneURL, SHA: fmt.Sprintf("%040d", c.state.Index()), Ref: "refs/heads/main", Event: fsm.EventPush,
+		Repo: "acme/api", CloneURL: cloneURL, SHA: fmt.Sprintf("%040d", c.state.Index()), Ref: ref, Event: fsm.EventPush,
 	}
 	id := c.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit}}).Build
 	c.apply(fsm.Command{AssignJob: &fsm.AssignJob{Job: fsm.JobID{Build: id}, N: 1, Node: "n", Incarnation: 1}})
 	plan, _ := c.state.Job(fsm.JobID{Build: id})
 	c.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: plan.Ref(plan.Attempts[0]), Outcome: fsm.Outcome{
 		Status: fsm.Passed, Verification: &fsm.RefVerification{Result: fsm.Verified, Head: commit.SHA},
-		Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", Credentials: spec}}},
+		Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{job}},
 	}}})
 	b, _ := c.state.Build(id)
 	j, _ := c.state.Job(fsm.JobID{Build: id, Seq: 1})

@@ -59,14 +59,51 @@ func (i Issuer) VaultSecrets(ctx context.Context, s *fsm.State, b *fsm.Build, j 
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 	defer v.http.CloseIdleConnections()
-	if err := v.login(ctx, text(settings.VaultAuthPath), role, token.Value); err != nil {
-		return credential.Response{}, fmt.Errorf("log in as %s with %s: %w", g.Identity.Subject, describeRole(role), err)
+
+	var secrets map[string]string
+	if err = v.login(ctx, text(settings.VaultAuthPath), role, token.Value); err == nil {
+		secrets, err = v.readAll(ctx, g.Vault)
+	} else {
+		err = fmt.Errorf("log in as %s with %s: %w", g.Identity.Subject, describeRole(role), err)
 	}
-	secrets, err := v.readAll(ctx, g.Vault)
-	if err != nil || !v.leased { // revoking the login would also revoke the dynamic secrets that it has created
+
+	var response credential.Response
+	switch {
+	case err == nil:
+		response.Secrets = secrets
+	case errors.Is(err, errRefused) && runsWithoutSecrets(s, b, j):
+		response = withEmptySecrets(secrets, g.Vault, err)
+		err = nil
+	}
+
+	// Revoking the login would also revoke the dynamic secrets that it has created.
+	if v.token != "" && (err != nil || !v.leased) {
 		_, _ = v.call(ctx, http.MethodPost, "auth/token/revoke-self", nil) // otherwise it expires
 	}
-	return credential.Response{Secrets: secrets}, err
+	return response, err
+}
+
+// runsWithoutSecrets reports whether a secret that Vault refuses is empty for a job, as a restricted secret of the cluster
+// is. A workflow also names the secrets of the steps that it skips. For a protected ref or a deployment, a refusal is
+// more likely a mistake.
+func runsWithoutSecrets(s *fsm.State, b *fsm.Build, j *fsm.Job) bool {
+	return j.Spec.Workflow != nil && j.Environment() == "" && s.Trust(b) != fsm.TrustProtected
+}
+
+// withEmptySecrets returns a response in which those of refs are empty that secrets lacks.
+func withEmptySecrets(secrets, refs map[string]string, refusal error) credential.Response {
+	all := make(map[string]string)
+	var empty []string
+	for _, name := range slices.Sorted(maps.Keys(refs)) {
+		value, ok := secrets[name]
+		if !ok {
+			empty = append(empty, name)
+		}
+		all[name] = value
+	}
+
+	warning := fmt.Sprintf("Vault refuses this job, so these secrets are empty: %s; %v", strings.Join(empty, ", "), refusal)
+	return credential.Response{Secrets: all, Warning: warning}
 }
 
 func describeRole(role string) string {
@@ -108,9 +145,11 @@ func (v *vault) login(ctx context.Context, authPath, role, jwt string) error {
 	return err
 }
 
-// readAll reads each path once, so that the fields of a dynamic secret belong together.
+// readAll reads each path once, so that the fields of a dynamic secret belong together. If the error wraps errRefused,
+// the result has the secrets that were not refused.
 func (v *vault) readAll(ctx context.Context, refs map[string]string) (map[string]string, error) {
 	secrets, byPath := make(map[string]string), make(map[string]vaultFields)
+	var refusal error
 	for _, name := range slices.Sorted(maps.Keys(refs)) {
 		path, field, err := credential.SplitVaultRef(refs[name])
 		if err == nil && byPath[path] == nil {
@@ -119,11 +158,17 @@ func (v *vault) readAll(ctx context.Context, refs map[string]string) (map[string
 		if err == nil {
 			secrets[name], err = byPath[path].text(field)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("%s at %s: %w", name, refs[name], err)
+		if err == nil {
+			continue
 		}
+
+		err = fmt.Errorf("%s at %s: %w", name, refs[name], err)
+		if !errors.Is(err, errRefused) {
+			return nil, err
+		}
+		refusal = cmp.Or(refusal, err)
 	}
-	return secrets, nil
+	return secrets, refusal
 }
 
 func (v *vault) read(ctx context.Context, path string) (vaultFields, error) {
@@ -170,6 +215,9 @@ func (v *vault) call(ctx context.Context, method, path string, body []byte) (vau
 
 // errTransient marks an error after which the same request can succeed.
 var errTransient = errors.New("transient error")
+
+// errRefused marks the response to a login that the role does not admit, or to a read that its policies do not allow.
+var errRefused = errors.New("refused")
 
 // send makes one request. Its errors wrap none of a context, which the caller would take for a change of the leader.
 func (v *vault) send(ctx context.Context, method, path string, body []byte) (response vaultResponse, err error) {
@@ -223,6 +271,11 @@ func statusError(resp *http.Response, messages []string) error {
 	isDown := code/100 == 5 && code != http.StatusNotImplemented
 	if isDown || code == http.StatusPreconditionFailed || code == http.StatusTooManyRequests {
 		return errmark.With(err, errTransient)
+	}
+
+	isLogin := resp.Request.Method == http.MethodPost
+	if code == http.StatusForbidden || code == http.StatusBadRequest && isLogin {
+		return errmark.With(err, errRefused)
 	}
 	return err
 }

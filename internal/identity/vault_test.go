@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -9,9 +10,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/testing/vaulttest"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func (c *cluster) newVault() *vaulttest.Server {
@@ -122,5 +126,54 @@ func TestVaultErrors(t *testing.T) {
 	c.set(settings.VaultURL, redirects.URL)
 	if _, err := c.readVault("", map[string]string{"A": "kv/db#data"}); err == nil || !strings.Contains(err.Error(), "redirects") {
 		t.Errorf("after a redirect, got %v", err)
+	}
+}
+
+// A workflow often tests each branch and publishes only main, in one job.
+func TestWorkflowRunsWithoutARefusedSecret(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.newVault()
+	c.set(settings.Workflows, "true")
+	c.set(settings.VaultRole, "other") // it admits none of these jobs
+	c.apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: "preview", By: "admin"}})
+
+	workflow := &jobspec.Spec{File: ".github/workflows/ci.yml", Key: "test", RunsIf: jobspec.Succeeded}
+	for name, x := range map[string]struct {
+		ref  string
+		job  pipeline.Job
+		runs bool
+	}{
+		"another branch":     {"refs/heads/topic", pipeline.Job{Workflow: workflow}, true},
+		"a protected branch": {"refs/heads/main", pipeline.Job{Workflow: workflow}, false},
+		"a deployment":       {"refs/heads/topic", pipeline.Job{Workflow: workflow, Environment: "preview"}, false},
+		"narwhal.yml":        {"refs/heads/topic", pipeline.Job{}, false},
+	} {
+		x.job.Name = "test"
+		x.job.Credentials = &credential.Spec{Vault: map[string]string{"A": "kv/db#data"}}
+		s, b, j := c.plan(x.ref, x.job)
+
+		got, err := c.VaultSecrets(t.Context(), s, b, j)
+		runs := err == nil && maps.Equal(got.Secrets, map[string]string{"A": ""}) && got.Warning != ""
+		if runs != x.runs || !runs && !errors.Is(err, errRefused) {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
+	}
+}
+
+func TestWorkflowKeepsTheSecretsThatItsPolicyAllows(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/kv/release" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		_, _ = io.WriteString(w, `{"data": {"token": "hidden"}}`)
+	}))
+	defer server.Close()
+
+	v := &vault{url: server.URL, http: server.Client()}
+	got, err := v.readAll(t.Context(), map[string]string{"A": "kv/release#token", "B": "kv/test#token"})
+	if !errors.Is(err, errRefused) || !maps.Equal(got, map[string]string{"B": "hidden"}) {
+		t.Errorf("got %v, %v", got, err)
 	}
 }

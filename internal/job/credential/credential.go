@@ -171,7 +171,7 @@ type Response struct {
 
 	// RenewIn is the time after which a request for a ForgeToken gets a new one.
 	RenewIn time.Duration `json:"renew_in,omitempty"`
-	// Permissions describes a new ForgeToken, and Warning names a permission that the job has asked for in vain.
+	// Permissions describes a new ForgeToken, and Warning names a permission or a secret that was refused.
 	Permissions Permissions `json:"permissions,omitempty"`
 	Warning     string      `json:"warning,omitempty"`
 }

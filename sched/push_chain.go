@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // Limits on the earlier builds that are searched for a chain: those of all repositories, and those of the build's own.
@@ -29,9 +30,18 @@ type pusher struct {
 	protected  bool
 }
 
-// pushChain returns the number of pushes by jobs that have led to b, including its own.
-func pushChain(s *fsm.State, b *fsm.Build) int {
-	var builds []*fsm.Build
+// continuesLoop reports whether too many pushes by jobs have led to b.
+func continuesLoop(s *fsm.State, b *fsm.Build) bool {
+	if pushedByJob(s, b) {
+		return pushChain(s, b) > jobspec.MaxPushChain
+	}
+
+	_, hasStoredToken := s.Secret(b.Commit.Repo, credential.ForgeTokenName)
+	return hasStoredToken && b.IsPush() && commitChain(s, b) > jobspec.MaxPushChain
+}
+
+// recentBuilds returns b and the builds of its repository that may have led to it, oldest first.
+func recentBuilds(s *fsm.State, b *fsm.Build) (builds []*fsm.Build) {
 	for other := range s.Builds(b.ID + 1) {
 		if b.ID-other.ID > maxChainSearch || len(builds) == maxChainBuilds {
 			break
@@ -41,9 +51,15 @@ func pushChain(s *fsm.State, b *fsm.Build) int {
 		}
 	}
 
+	slices.Reverse(builds)
+	return builds
+}
+
+// pushChain returns the number of pushes by jobs that have led to b, including its own.
+func pushChain(s *fsm.State, b *fsm.Build) int {
 	chains := make(map[fsm.BuildID]int)
 	var pushers []pusher
-	for _, next := range slices.Backward(builds) {
+	for _, next := range recentBuilds(s, b) {
 		switch {
 		case next.RetryOf != 0: // a user has started it
 		case pushedByJob(s, next):

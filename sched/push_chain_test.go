@@ -57,6 +57,10 @@ func (r *appRepo) push(login, branch string) (loops bool) {
 		Repo: "acme/api", CloneURL: appRepoURL, SHA: fmt.Sprint(r.state.Index()),
 		Ref: "refs/heads/" + branch, Event: fsm.EventPush, Pusher: login,
 	}
+	return r.pushCommit(c)
+}
+
+func (r *appRepo) pushCommit(c fsm.Commit) (loops bool) {
 	id := r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
 	plan := r.assign(fsm.JobID{Build: id})
 	if Work(r.state, plan).Workflow.Run.Loops {

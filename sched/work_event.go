@@ -18,7 +18,7 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 		Forge: string(site.Kind), ServerURL: site.WebURL, APIURL: site.APIURL, Repository: site.Path,
 		SentByApp: pushedByJob(s, b),
 	}
-	run.Loops = run.SentByApp && b.Jobs == 1 && pushChain(s, b) > jobspec.MaxPushChain
+	run.Loops = b.Jobs == 1 && continuesLoop(s, b)
 	if original, ok := s.Build(first); ok {
 		run.Actor = actorOf(original)
 	}

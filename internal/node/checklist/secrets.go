@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -108,6 +110,12 @@ func (c *checker) checkComputedNames() {
 
 // checkForgeToken finds the jobs that may read the token, and get none. An action reads it unless a step says otherwise.
 func (c *checker) checkForgeToken() {
+	advice := "store a personal token that every branch may read; its pushes start workflows, so put [skip ci] in " +
+		"the commits of jobs"
+	if kind := origin.SiteOf(c.state, c.head).Kind; kind != fsm.KindGitea && kind != fsm.KindGitLab {
+		advice = "connect a GitHub App, or " + advice
+	}
+
 	for _, j := range c.jobs() {
 		asked := j.Spec.Credentials.ForgePermissions()
 		wantsNone := asked != nil && len(asked.Listed()) == 0
@@ -120,8 +128,7 @@ func (c *checker) checkForgeToken() {
 		if namesToken || spec != nil && len(spec.Actions) > 0 {
 			c.add(item{
 				kind: kindSecret, name: credential.ForgeTokenName, isWarning: !namesToken,
-				message: "steps that call the forge's API have no token; connect a GitHub App, or store a personal token " +
-					"that every branch may read",
+				message: "steps that call the forge's API, or fetch or push with git, have no token; " + advice,
 				command: c.command("secret", "set", credential.ForgeTokenName),
 			}, j)
 		}

@@ -1,9 +1,12 @@
 package sched
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -12,7 +15,7 @@ import (
 func buildInfo(s *fsm.State, b *fsm.Build, j *fsm.Job) link.BuildInfo {
 	return link.BuildInfo{
 		DefaultBranch:  strings.TrimPrefix(s.DefaultRef(b.Commit.Repo), "refs/heads/"),
-		PreviousCommit: previousCommit(&b.Commit), CreatedAt: b.CreatedAt,
+		PreviousCommit: cmp.Or(previousCommit(&b.Commit), previousHead(s, b)), CreatedAt: b.CreatedAt,
 		NeedFailed: j.Spec != nil && j.Spec.When.On != pipeline.OnSuccess && s.NeedFailed(j),
 	}
 }
@@ -27,4 +30,20 @@ func previousCommit(c *fsm.Commit) string {
 		return ""
 	}
 	return c.Previous
+}
+
+// previousHead returns the commit that a pull request was built for before the push of b, or "". The webhooks of Gitea
+// and Forgejo do not name it.
+func previousHead(s *fsm.State, b *fsm.Build) string {
+	c := &b.Commit
+	if c.Action != activity.Synchronize || c.Previous != "" {
+		return ""
+	}
+
+	for _, other := range slices.Backward(recentBuilds(s, originalOf(s, b))) {
+		if o := &other.Commit; other.IsPush() && o.Ref == c.Ref && o.CloneURL == c.CloneURL && o.SHA != c.SHA {
+			return o.SHA
+		}
+	}
+	return ""
 }

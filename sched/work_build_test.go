@@ -17,3 +17,22 @@ func TestPreviousCommitIsNotARequestsClaim(t *testing.T) {
 		}
 	}
 }
+
+func TestPullRequestWithoutPreviousHeadInItsWebhook(t *testing.T) {
+	r := newAppRepo(t)
+	for _, tt := range []struct{ ref, action, sha, want string }{
+		{"refs/pull/1/head", "opened", "a", ""},
+		{"refs/pull/2/head", "synchronize", "b", ""},
+		{"refs/pull/1/head", "synchronize", "c", "a"},
+		{"refs/pull/1/head", "synchronize", "d", "c"},
+	} {
+		c := fsm.Commit{
+			Repo: "acme/api", CloneURL: appRepoURL, Event: fsm.EventPullRequest, Ref: tt.ref, Action: tt.action, SHA: tt.sha,
+		}
+		id := r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
+
+		if got := Work(r.state, r.assign(fsm.JobID{Build: id})).Build.PreviousCommit; got != tt.want {
+			t.Errorf("%+v: got %q", tt, got)
+		}
+	}
+}

@@ -17,11 +17,21 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Subscriptions returns the activities that a workflow asks for.
-func Subscriptions(wf *workflow.Workflow) (all activity.Subscriptions) {
+// Subscriptions returns the activities that a workflow asks for, as the forge of w sends them. If w is nil, that is GitHub.
+func Subscriptions(wf *workflow.Workflow, w *link.Work) (all activity.Subscriptions) {
+	forge := forgeOf(w)
 	for i := range wf.On {
 		on := &wf.On[i]
-		actions := slices.DeleteFunc(slices.Clone(typesOf(on)), func(action string) bool { return !activity.Is(on.Name, action) })
+
+		var actions []string
+		for _, action := range typesOf(on) {
+			for _, sent := range []string{action, sentAs(forge, on.Name, action)} {
+				if activity.Is(on.Name, sent) && !slices.Contains(actions, sent) {
+					actions = append(actions, sent)
+				}
+			}
+		}
+
 		if len(actions) > 0 {
 			all = append(all, activity.Subscription{
 				Event: on.Name, Actions: actions,

@@ -24,7 +24,7 @@ func fromGitLab(hook expr.Value, c fsm.Commit) expr.Value {
 		return event.With("issue", fromGitLabIssue(hook, on)).
 			With("comment", expr.Map().With("id", object.Get("id")).With("body", object.Get("note")).With("html_url", object.Get("url")))
 	}
-	return fromGitLabPush(hook, c.SHA)
+	return withTrimmedMessages(fromGitLabPush(hook, c.SHA))
 }
 
 // fromGitLabObject returns the texts of a merge request, an issue or a release.

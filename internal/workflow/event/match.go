@@ -35,6 +35,8 @@ type Result struct {
 	// Inputs is the inputs context, and EventInputs is jobspec.Spec.EventInputs.
 	Inputs      expr.Value
 	EventInputs map[string]string
+	// Action is jobspec.Spec.Action.
+	Action string
 	// Changes is why a path filter matched a push or a pull request.
 	Changes pipeline.Changes
 }
@@ -66,18 +68,23 @@ func Match(wf *workflow.Workflow, w *link.Work, changed ChangedPaths) (Result, e
 	if err != nil {
 		return Result{Failure: fmt.Sprintf("%s:%d: %v", wf.Path, on.Pos.Line, err)}, nil
 	}
-	if skip := cmp.Or(typeMismatch(on, c), runMismatch(on, c), filters.refMismatch(w)); skip != "" {
+
+	implied, wrongType := matchTypes(on, c)
+	if skip := cmp.Or(wrongType, runMismatch(on, c), filters.refMismatch(w)); skip != "" {
 		return Result{Skip: skip + hint(wf, c)}, nil
 	}
 	if !filters.has("paths") || c.Tag() != "" {
-		return Result{Inputs: none}, nil
+		return Result{Inputs: none, Action: implied}, nil
 	}
+
 	paths, known, err := changed()
 	if err != nil {
 		return Result{}, err
 	}
 	result := filters.matchPaths(paths, known)
-	if result.Inputs = none; c.Event != fsm.EventPush && c.Event != fsm.EventPullRequest {
+	result.Inputs = none
+	result.Action = implied
+	if c.Event != fsm.EventPush && c.Event != fsm.EventPullRequest {
 		result.Changes = pipeline.Changes{}
 	}
 	return result, nil
@@ -109,8 +116,8 @@ func hint(wf *workflow.Workflow, c fsm.Commit) string {
 	return " (to run it, use " + strings.Join(flags, " or ") + ")"
 }
 
-// typeMismatch returns why "types" excludes the build, or "".
-func typeMismatch(on *workflow.Event, c fsm.Commit) string {
+// matchTypes returns why "types" excludes the build, or "". implied is set if it lists only one of impliedActions.
+func matchTypes(on *workflow.Event, c fsm.Commit) (implied, mismatch string) {
 	types, candidates := typesOf(on), []string{c.Action}
 	switch {
 	case on.Name == MergeGroup:
@@ -119,12 +126,18 @@ func typeMismatch(on *workflow.Event, c fsm.Commit) string {
 	case on.Name == PullRequest:
 		candidates = activity.PullRequestActions(c.Action)
 	default:
-		return ""
+		return "", ""
 	}
+
 	if slices.ContainsFunc(candidates, func(t string) bool { return slices.Contains(types, t) }) {
-		return ""
+		return "", ""
 	}
-	return fmt.Sprintf("on.%s.types does not list %.40s", on.Name, candidates[0])
+	for _, action := range impliedActions(c) {
+		if slices.Contains(types, action) {
+			return action, ""
+		}
+	}
+	return "", fmt.Sprintf("on.%s.types does not list %.40s", on.Name, candidates[0])
 }
 
 // filters holds the compiled filters of an entry of "on".

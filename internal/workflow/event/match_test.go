@@ -129,7 +129,7 @@ func TestWhichBuildsStartAWorkflow(t *testing.T) {
 			if r.Skip == "" && r.Failure == "" {
 				got = append(got, name)
 			}
-			if c.Activity != nil && r.Skip == "" && !Subscriptions(readOn(t, on)).Match(Name(c), c.Action, c.Activity.Subjects, c.Base) {
+			if c.Activity != nil && r.Skip == "" && !Subscriptions(readOn(t, on), nil).Match(Name(c), c.Action, c.Activity.Subjects, c.Base) {
 				t.Errorf("on: %s starts for %s, but does not subscribe to it", on, name)
 			}
 		}

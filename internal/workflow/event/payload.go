@@ -113,7 +113,7 @@ func pullRequestEvent(w *link.Work, run jobspec.Run, repo expr.Value, action str
 	}
 	event := withLabel(texts("action", action), c).With("number", number).With("pull_request", pull)
 	if action == activity.Synchronize {
-		return event.Merge(texts("before", c.Previous, "after", c.SHA))
+		return event.Merge(texts("before", cmp.Or(c.Previous, w.Build.PreviousCommit, noCommit(c)), "after", c.SHA))
 	}
 	return event
 }

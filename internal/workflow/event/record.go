@@ -54,6 +54,10 @@ func recordOf(c fsm.Commit) record {
 }
 
 func inGitHubForm(hook expr.Value, c fsm.Commit) expr.Value {
+	if c.Forge == string(fsm.KindGitea) {
+		hook = fromGitea(hook)
+	}
+
 	switch {
 	case !hook.Get("object_kind").IsNull():
 		return fromGitLab(hook, c)

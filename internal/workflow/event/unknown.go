@@ -88,7 +88,7 @@ func webhookMembers(w *link.Work, run jobspec.Run) map[string]bool {
 		add(headBranch(c) != "", "pull_request.head.ref")
 		add(!isMerged(c), "pull_request.head.sha")
 		add(c.Action == activity.Closed || !isClosed(c), "pull_request.merged")
-		add(c.Action != activity.Synchronize || c.Previous != "", "before")
+		add(c.Action != activity.Synchronize || cmp.Or(c.Previous, w.Build.PreviousCommit) != "", "before")
 	case MergeGroup:
 		add(hasBase, "merge_group.base_sha")
 		add(false, "merge_group.head_commit.message")
@@ -120,6 +120,9 @@ func (r record) whyUnknown(c fsm.Commit) string {
 	switch {
 	case r.omitted != "":
 		return "the webhook was too large, and was stored without " + display.Line(r.omitted, 100) + advice
+	case r.hasWebhook && actionMembers[c.Action] == "label" && c.Activity.Subject() == "":
+		return "the webhook does not have it, and names no changed label; test the current labels, as in " +
+			"contains(github.event.pull_request.labels.*.name, 'NAME')"
 	case r.hasWebhook:
 		return "the webhook does not have it" + advice
 	case c.Event == activity.WorkflowRun:

@@ -40,6 +40,9 @@ func (s *Spec) Describe(contexts expr.Value) expr.Value {
 	if len(s.EventInputs) > 0 {
 		github = github.With("event", github.Get("event").With("inputs", expr.Strings(s.EventInputs)))
 	}
+	if s.Action != "" {
+		github = github.With("event", github.Get("event").With("action", expr.Str(s.Action)))
+	}
 	for _, name := range []string{"github", "gitea", "forge", "forgejo"} {
 		contexts = contexts.With(name, github)
 	}

@@ -60,6 +60,8 @@ type Spec struct {
 
 	// EventInputs is github.event.inputs: the inputs of a workflow_dispatch as text, with their defaults.
 	EventInputs map[string]string `json:"event_inputs,omitempty"`
+	// Action is github.event.action, if the workflow has asked for another activity type than that of the webhook.
+	Action string `json:"action,omitempty" since:"12" optional:"true"`
 
 	Actions   []Action   `json:"actions,omitempty"`
 	Checkouts []Checkout `json:"checkouts,omitempty"`

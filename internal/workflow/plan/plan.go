@@ -126,7 +126,7 @@ func (r *Result) add(p *planner) error {
 		w = &workflow.Workflow{Path: p.base.File, On: workflow.ReadEvents(data)}
 	}
 	r.Schedules = append(r.Schedules, event.Schedules(w, p.input.Work)...)
-	r.Subscriptions = r.Subscriptions.With(event.Subscriptions(w)...)
+	r.Subscriptions = r.Subscriptions.With(event.Subscriptions(w, p.input.Work)...)
 	match, err := p.match(w)
 	switch {
 	case err != nil:
@@ -200,7 +200,10 @@ func baseOf(w *workflow.Workflow, eventInputs map[string]string) jobspec.Spec {
 
 // start returns the jobs of a workflow that the build starts, and the name of its run.
 func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jobs []pipeline.Job, name string) {
-	p.setBase(p.identify(baseOf(w, match.EventInputs)))
+	base := baseOf(w, match.EventInputs)
+	base.Action = match.Action
+	p.setBase(p.identify(base))
+
 	if match.Failure != "" {
 		return p.failedWorkflow(errors.New(match.Failure)), ""
 	}

@@ -80,7 +80,7 @@ func (e *examples) ofEvent(w *workflow.Workflow, on workflow.Event) {
 		e.dispatches(w)
 	}
 
-	subscriptions := event.Subscriptions(&workflow.Workflow{On: []workflow.Event{on}})
+	subscriptions := event.Subscriptions(&workflow.Workflow{On: []workflow.Event{on}}, nil)
 	for i := range subscriptions { // they have only the prefixes of the patterns
 		subscriptions[i].Subjects, subscriptions[i].Branches = positive(on.Filters["workflows"]), branches
 	}

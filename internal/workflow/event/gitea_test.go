@@ -1,0 +1,58 @@
+package event
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow/payload"
+)
+
+// GitHub sends a webhook for each of these types. The bodies are parts of Forgejo 7.0's.
+func TestOneWebhookStandsForSeveralTypes(t *testing.T) {
+	const (
+		stable = `{"release": {"prerelease": false}}`
+		early  = `{"release": {"prerelease": true}}`
+	)
+	retitled := func(from, to string) string {
+		return `{"changes": {"title": {"from": "` + from + `"}}, "pull_request": {"title": "` + to + `"}}`
+	}
+
+	for _, tt := range []struct{ forge, event, action, body, types, want string }{
+		{"gitea", "release", "published", stable, "created", "created"},
+		{"gitea", "release", "published", stable, "created, published", "published"},
+		{"gitea", "release", "published", stable, "prereleased, released", "released"},
+		{"gitea", "release", "published", early, "prereleased, released", "prereleased"},
+		{"gitea", "release", "published", early, "released", ""},
+		{"gitea", "release", "edited", stable, "created, released", ""},
+		{"gitlab", "release", "published", `{"object_kind": "release"}`, "released", "released"},
+		{"github", "release", "published", stable, "created, released", ""},
+
+		{"gitea", "pull_request", "edited", retitled("WIP: a", "a"), "ready_for_review", "ready_for_review"},
+		{"gitea", "pull_request", "edited", retitled("WIP: a", "a"), "edited", "edited"},
+		{"gitea", "pull_request", "edited", retitled("a", "[wip] a"), "converted_to_draft", "converted_to_draft"},
+		{"gitea", "pull_request", "edited", retitled("WIP: a", "WIP: b"), "ready_for_review, converted_to_draft", ""},
+		{"gitea", "pull_request", "edited", retitled("a", "b"), "ready_for_review, converted_to_draft", ""},
+		{"gitea", "pull_request", "edited", `{"pull_request": {"title": "WIP: a"}}`, "converted_to_draft", ""},
+		{"github", "pull_request", "edited", retitled("WIP: a", "a"), "ready_for_review", ""},
+	} {
+		wf := readOn(t, "{"+tt.event+": {types: ["+tt.types+"]}}")
+		w := workOf(fsm.Commit{
+			Forge: tt.forge, Event: fsm.Event(tt.event), Action: tt.action, Ref: "refs/tags/v1", Base: "main",
+			Activity: &activity.Activity{}, Payload: payload.Pack([]byte(tt.body)),
+		})
+
+		result, err := Match(wf, w, nil)
+		if err != nil || (result.Skip == "") != (tt.want != "") {
+			t.Errorf("%+v: got %+v, %v", tt, result, err)
+		}
+		if tt.want != "" && tt.want != tt.action && result.Action != tt.want {
+			t.Errorf("%+v: the action is %q", tt, result.Action)
+		}
+
+		subscribed := Subscriptions(wf, w).Match(tt.event, tt.action, nil, "")
+		if tt.want != "" && !subscribed || tt.forge == "github" && subscribed {
+			t.Errorf("%+v: subscribed = %t", tt, subscribed)
+		}
+	}
+}

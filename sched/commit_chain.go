@@ -20,12 +20,16 @@ type chainLink struct {
 }
 
 // commitChain returns the number of pushes in a row, up to that of b, whose commits a job of the previous build has created.
+// Only the first push of a commit to a branch counts, because a user may tag it or start a branch at it later.
 func commitChain(s *fsm.State, b *fsm.Build) (chain int) {
 	var links []chainLink
+	pushed := make(map[string]bool)
+
 	for _, next := range recentBuilds(s, b) {
 		chain = 0
-		if next.IsPush() && next.RetryOf == 0 {
-			chain = chainAfter(links, next, s.OnProtectedRef(next.Commit))
+		if c := &next.Commit; next.IsPush() && c.Event == fsm.EventPush && !pushed[c.SHA] {
+			pushed[c.SHA] = true
+			chain = chainAfter(links, next, s.OnProtectedRef(*c))
 		}
 
 		trust := s.Trust(next)
@@ -61,6 +65,6 @@ func chainAfter(links []chainLink, push *fsm.Build, protected bool) int {
 // repeats reports whether c looks like the push that a job has made for the link, whose own jobs may now have made it.
 func (l chainLink) repeats(c *fsm.Commit) bool {
 	own := &l.build.Commit
-	isAlike := c.Pusher == own.Pusher && c.Author == own.Author && c.Ref == own.Ref && c.SHA != own.SHA
+	isAlike := c.Pusher == own.Pusher && c.Author == own.Author && c.Ref == own.Ref
 	return l.chain > 0 && l.isRunning && isAlike
 }

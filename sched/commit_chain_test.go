@@ -49,6 +49,26 @@ func TestChainOfPushesWithStoredTokenEnds(t *testing.T) {
 			if loops != (history[i+1:] == "!") {
 				t.Fatalf("%s: after %s, loops = %t", name, history[:i+1], loops)
 			}
+			if loops {
+				checkOtherRefsRun(t, r, c)
+			}
 		}
+	}
+}
+
+// checkOtherRefsRun checks that a user can still tag the commit of a stopped push, or start a branch at it.
+func checkOtherRefsRun(t *testing.T, r *appRepo, c fsm.Commit) {
+	t.Helper()
+	creator := r.running[len(r.running)-1]
+	r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: creator, Outcome: fsm.Outcome{
+		Status: fsm.Passed, Commits: []string{c.SHA},
+	}}})
+
+	branch, tag := c, c
+	branch.Ref = "refs/heads/fix"
+	tag.Ref = "refs/tags/v1"
+	tag.Event = fsm.EventTag
+	if r.pushCommit(branch) || r.pushCommit(tag) {
+		t.Error("another ref at the commit was stopped")
 	}
 }

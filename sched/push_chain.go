@@ -37,7 +37,7 @@ func continuesLoop(s *fsm.State, b *fsm.Build) bool {
 	}
 
 	_, hasStoredToken := s.Secret(b.Commit.Repo, credential.ForgeTokenName)
-	return hasStoredToken && b.IsPush() && commitChain(s, b) > jobspec.MaxPushChain
+	return hasStoredToken && b.Commit.Event == fsm.EventPush && commitChain(s, b) > jobspec.MaxPushChain
 }
 
 // recentBuilds returns b and the builds of its repository that may have led to it, oldest first.

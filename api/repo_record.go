@@ -85,6 +85,10 @@ func (v *RepoRecord) addForge(s *fsm.State, r *fsm.Repo) {
 		v.ForgeCredentials = !v.HasCredentials && !strings.HasPrefix(r.CloneURL, "ssh:")
 		v.RegisteredWebhook = r.Link.WebhookURL
 	}
+	if pulls := r.PullRequests; pulls != nil && v.RegisteredWebhook != "" && v.PollError == "" {
+		v.PollError = pulls.Error
+		v.PollFailedAt = pulls.FailedAt
+	}
 	if p, ok := health.Undelivered(s, r); ok {
 		v.WebhookWarning = "the webhook has never delivered: " + p.String()
 	}

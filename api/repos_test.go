@@ -103,3 +103,22 @@ func TestCatchUpErrorIsShownWithoutPolling(t *testing.T) {
 		t.Errorf("the error is missing: %s", body)
 	}
 }
+
+func TestErrorOfPullRequestCatchUpIsShown(t *testing.T) {
+	w, n := newSettingsWorld(t, nil, "a")
+	const cloneURL = "https://example.org/acme/api"
+	w.Must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: fsm.NotificationTarget{
+		Name: fsm.ForgeTargetName("example.org"), Kind: fsm.KindGitea, URL: "https://example.org/api/v1",
+		Sealed: []byte("token"), Connection: &fsm.ForgeConnection{WebURL: "https://example.org"},
+	}}})
+
+	link := &fsm.ForgeLink{WebhookURL: "https://ci.example.org/hooks/gitea"}
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: cloneURL, Link: link, By: "t"}})
+	w.Must(fsm.Command{ObserveRepo: &fsm.ObserveRepo{
+		Name: "acme/api", CloneURL: cloneURL, PullRequests: &fsm.PullRequestHeads{Error: "access denied"},
+	}})
+
+	if body := n.Call("GET", "/api/v1/repos/acme/api", "").Want(200).Body; !strings.Contains(body, "access denied") {
+		t.Errorf("the error is missing: %s", body)
+	}
+}

@@ -34,6 +34,9 @@ type PullRequestHeads struct {
 	Baseline int `json:"baseline,omitempty"`
 	// Digests has a digest of the head commit and the base branch, by number.
 	Digests map[int]string `json:"digests,omitempty"`
+	// Error is why the last check failed, and FailedAt is when that began.
+	Error    string    `json:"error,omitempty"`
+	FailedAt time.Time `json:"failed_at,omitzero"`
 }
 
 // Limits on remotes and heads. Above them, the least recently pushed remotes are evicted with their heads.

@@ -191,6 +191,11 @@ func (c *comparison) record(ctx context.Context) error {
 		return nil
 	}
 
+	if old := c.repo.PullRequests; old != nil { // Watcher.report updates these
+		c.next.Error = old.Error
+		c.next.FailedAt = old.FailedAt
+	}
+
 	observed := fsm.ObserveRepo{Name: c.repo.Name, CloneURL: c.repo.CloneURL, PullRequests: &c.next}
 	if _, err := c.Propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
 		return fmt.Errorf("record the open pull requests: %w", err)

@@ -12,6 +12,7 @@
 package pullrequests
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -23,6 +24,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -36,6 +38,8 @@ const (
 	lowQuotaInterval = 30 * time.Minute
 	// scanInterval is the minimum time between two passes over the repositories.
 	scanInterval = 250 * time.Millisecond
+
+	maxErrorLen = 1000 // bytes
 )
 
 // Watcher finds and builds the missed pull requests. Set all its fields before Run.
@@ -159,7 +163,34 @@ func watches(s *fsm.State, r *fsm.Repo) bool {
 func (w *Watcher) checkWithQuota(ctx context.Context, s *fsm.State, r *fsm.Repo) result {
 	var low atomic.Bool
 	more, err := w.Check(forge.WithLowQuota(ctx, func() { low.Store(true) }), s, r)
+	w.report(ctx, r.Name, err)
 	return result{repo: r, more: more, lowQuota: low.Load(), err: err}
+}
+
+// report stores the error of a check, which may be nil, so that the repository's users see it.
+func (w *Watcher) report(ctx context.Context, repo string, checkErr error) {
+	s, _ := w.Watch()
+	r, ok := s.Repo(repo)
+	if !ok || ctx.Err() != nil {
+		return
+	}
+
+	old := cmp.Or(r.PullRequests, new(fsm.PullRequestHeads))
+	next := *old
+	next.Error = ""
+	next.FailedAt = time.Time{}
+	if checkErr != nil {
+		next.Error = display.Line(checkErr.Error(), maxErrorLen)
+		next.FailedAt = cmp.Or(old.FailedAt, time.Now())
+	}
+	if next.Error == old.Error {
+		return
+	}
+
+	observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, PullRequests: &next}
+	if _, err := w.Propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
+		w.Log.Warn("cannot record the result of checking for missed pull requests", "repo", repo, "error", err)
+	}
 }
 
 // reschedule sets the time of a repository's next check. watched is the number of repositories.

@@ -49,3 +49,28 @@ func TestSchedule(t *testing.T) {
 		})
 	}
 }
+
+func TestRepositoryShowsTheError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t, &forgetest.Forge{Kind: "gitea", Token: "right", URL: "http://forge.test"})
+		client := new(emptyForge)
+		fx.Client = func(*fsm.ForgeCredentials) (forge.Client, error) { return client, nil }
+
+		for _, err := range []error{forge.ErrNoPullRequestAccess, nil, &forge.Error{Code: http.StatusBadGateway}, nil} {
+			client.err = err
+			index := fx.state.Index()
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			runErr := fx.Run(ctx)
+			cancel()
+
+			r, _ := fx.state.Repo(repo)
+			if runErr != nil || r.PullRequests == nil || (r.PullRequests.Error != "") != (err != nil) {
+				t.Fatalf("%v: the record is %+v; error: %v", err, r.PullRequests, runErr)
+			}
+			if writes := fx.state.Index() - index; writes > 2 {
+				t.Errorf("%v: %d log entries", err, writes)
+			}
+		}
+	})
+}

@@ -103,6 +103,11 @@ func (c *commitStatuses) decide(sources func(*sourceID) bool, jobs jobSelector) 
 	return v, c.source.Level.rank() >= v.rank
 }
 
+// isOverridden reports whether an override may be why the verdict is a skip, although the build's own status is not.
+func (c *commitStatuses) isOverridden(own Status) bool {
+	return severity(own) > 0 && len(c.results.Overrides) > 0
+}
+
 // ofBuilds returns a build whose result is the status of the sources, or nil if the build must not send it.
 func (c *commitStatuses) ofBuilds(sources func(*sourceID) bool) *Build {
 	v, counts := c.decide(sources, nil)
@@ -114,7 +119,7 @@ func (c *commitStatuses) ofBuilds(sources func(*sourceID) bool) *Build {
 		pending := *v.running
 		pending.Verdict = ""
 		return &pending
-	case job == nil && severity(c.build.Result()) > 0: // see override
+	case job == nil && c.isOverridden(c.build.Result()):
 		return &Build{ID: c.build.ID, Commit: c.build.Commit, Status: Passed, Verdict: Skipped, EndedAt: c.tx.now}
 	case job == nil:
 		return c.build
@@ -160,7 +165,7 @@ func (c *commitStatuses) ofGroup(own *JobStatus, wasSent bool, sources func(*sou
 	case status == Skipped && own.Status == Skipped && c.source.Level.rank() < v.topRank:
 		s.Job, s.Message = v.top.Job, v.top.Message
 		return &s
-	case status == Skipped && severity(own.Status) > 0 && len(v.jobs) > 0: // see override
+	case status == Skipped && len(v.jobs) > 0 && c.isOverridden(own.Status):
 		s = *statusGroup{name: own.Name, pipeline: own.Pipeline, jobs: []*Job{v.jobs[0].asJob()}}.status(nil)
 		s.Workflow = own.Workflow
 		return &s

@@ -118,6 +118,9 @@ func (c *commitStatuses) ofBuilds(sources func(*sourceID) bool) *Build {
 	case status == Running:
 		pending := *v.running
 		pending.Verdict = ""
+		if pending.Commit.SHA == "" { // see override
+			pending.Commit = c.build.Commit
+		}
 		return &pending
 	case job == nil && c.isOverridden(c.build.Result()):
 		return &Build{ID: c.build.ID, Commit: c.build.Commit, Status: Passed, Verdict: Skipped, EndedAt: c.tx.now}

@@ -3,15 +3,19 @@ package fsm
 // This file lets a later event of a pull request end a failure of its commit. A check of the title, the labels or the
 // draft state fails on purpose, and a retry would repeat the old event. Such a failure ends if the job passes for a later
 // event, or if the pull request's new state excludes the job. No other skip replaces it.
+//
+// The reverse also holds, so that a required check does not stay green: the pull request's own status fails with a job
+// that fails for a later event, and is pending while such an event runs a job that it has skipped, as after a draft.
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
-// override is a pass or a skip in an activity's build that counts for earlier builds of its pull request and commit.
+// override is the state of a job in an activity's build that counts for earlier builds of its pull request and commit.
 type override struct {
 	Source sourceID   `json:"source"`
 	Result *jobRecord `json:"result"`
@@ -20,7 +24,17 @@ type override struct {
 // covers reports whether the override is about a job that an earlier event has started.
 func (o override) covers(source *sourceID, r *jobRecord) bool {
 	isEarlier := source.Event == EventPullRequest && source.Ref == o.Source.Ref && r.Origin < o.Result.Origin
-	if !isEarlier || source.Level.outranks(o.Source.Level) || r.Status == Passed || r.Status == Skipped || r.Allowed {
+	if !isEarlier || source.Level.outranks(o.Source.Level) {
+		return false
+	}
+
+	isOwn := !source.Activity && source.Base == o.Source.Base
+	switch {
+	case o.withholdsPass() && r.Status == Skipped:
+		return isOwn && nameStandsFor(r.Name, o.Result.Name)
+	case o.withholdsPass():
+		return isOwn && r.Name == o.Result.Name && o.Result.hasFailed() && !r.hasFailed() && o.Result.replaces(r)
+	case r.Status == Passed || r.Status == Skipped || r.Allowed:
 		return false
 	}
 
@@ -29,13 +43,22 @@ func (o override) covers(source *sourceID, r *jobRecord) bool {
 	}
 
 	// The activities share a source, in which the pass replaces the failure itself.
-	isSameJob := r.Name == o.Result.Name && source.Base == o.Source.Base && !source.Activity
-	return isSameJob && r.Status.Terminal() && o.Result.replaces(r)
+	return isOwn && r.Name == o.Result.Name && r.Status.Terminal() && o.Result.replaces(r)
 }
 
+// withholdsPass reports whether the override's job has failed, or has yet to end.
+func (o override) withholdsPass() bool { return o.Result.Status == Queued || o.Result.hasFailed() }
+
 // endsWith reports whether a result of the same or a later event makes the override obsolete.
-func (o override) endsWith(source sourceID, r *jobRecord) bool {
+func (o override) endsWith(source sourceID, r *jobRecord, isWaived bool) bool {
 	isLater := source.Ref == o.Source.Ref && r.Origin >= o.Result.Origin && !o.Source.Level.outranks(source.Level)
+	switch {
+	case o.Result.Status == Queued:
+		return r.Job == o.Result.Job
+	case o.Result.hasFailed():
+		hasRunAgain := r.Name == o.Result.Name && isRealResult(r.Status)
+		return isLater && (hasRunAgain || isWaived && nameStandsFor(r.Name, o.Result.Name))
+	}
 	return isLater && nameStandsFor(o.Result.Name, r.Name) && (o.Result.Status == Skipped || r.hasFailed())
 }
 
@@ -44,8 +67,16 @@ func (r *commitRecord) applyOverrides() {
 	for _, o := range r.Overrides {
 		for _, s := range r.Sources {
 			for i, old := range s.Jobs {
-				if old.Status.Terminal() && o.covers(&s.ID, old) {
-					r.modify(s.ID).Jobs[i] = old.withResultOf(o.Result)
+				if !old.Status.Terminal() || !o.covers(&s.ID, old) {
+					continue
+				}
+
+				changed := r.modify(s.ID)
+				if next := old.withResultOf(o.Result); next.Status == Queued {
+					changed.open = append(slices.Clip(changed.open), next)
+					changed.running = cmp.Or(changed.running, &Build{ID: next.Job.Build, Status: Running})
+				} else {
+					changed.Jobs[i] = next
 				}
 			}
 		}
@@ -90,8 +121,10 @@ func (tx *txn) updateOverrides(id BuildID) {
 	jobs := collect(&tx.jobs, id.key())
 
 	var changed []BuildID
+	behind := tx.behindApproval(jobs)
 	for _, j := range jobs[1:] {
-		if slices.Contains(tx.endedJobs, j.ID) {
+		isNew := slices.Contains(tx.endedJobs, JobID{Build: id, Seq: j.Parent}) && !j.Status.Terminal() && !behind(j)
+		if isNew || slices.Contains(tx.endedJobs, j.ID) {
 			changed = append(changed, results.updateOverride(source, newJobRecord(b, origin, j), isWaived(j, jobs))...)
 		}
 	}
@@ -112,17 +145,18 @@ func (tx *txn) updateOverrides(id BuildID) {
 // updateOverride applies one result, and returns the builds whose statuses that changes.
 func (r *commitRecord) updateOverride(source sourceID, result *jobRecord, isWaived bool) (changed []BuildID) {
 	r.Overrides = slices.DeleteFunc(r.Overrides, func(o override) bool {
-		ends := o.endsWith(source, result)
+		ends := result.Status != Queued && o.endsWith(source, result, isWaived)
 		if ends {
 			changed = append(changed, r.buildsCoveredBy(o)...)
 		}
 		return ends
 	})
-	if result.Status != Passed && !isWaived {
+
+	o := override{source, result}
+	if result.Status != Passed && !isWaived && !o.withholdsPass() {
 		return changed
 	}
 
-	o := override{source, result}
 	covered := r.buildsCoveredBy(o)
 	if len(covered) > 0 {
 		r.Overrides = append(r.Overrides, o)

@@ -72,6 +72,26 @@ func TestLaterEventEndsFailureOfPullRequest(t *testing.T) {
 		env.wantPullStatuses(Passed, Skipped)
 	})
 
+	t.Run("job that was skipped for a draft", func(t *testing.T) {
+		env := open(t, skipped, unit)
+		env.run(second, Passed)
+
+		ready := env.label(check)
+		env.wantPullStatuses(Running, Queued)
+		env.run(ready, Failed)
+		env.wantPullStatuses(Failed, Failed)
+
+		env.run(env.label(check), Passed)
+		env.wantPullStatuses(Passed, Passed)
+	})
+
+	t.Run("failure after a pass", func(t *testing.T) {
+		env := open(t, check)
+		env.run(first, Passed)
+		env.run(env.label(check), Failed)
+		env.wantPullStatuses(Failed, Failed)
+	})
+
 	t.Run("late failure", func(t *testing.T) {
 		env := open(t, check, unit)
 		env.label(waived)

@@ -139,7 +139,10 @@ func poolWait(s *fsm.State, now time.Time, p *fsm.Pool) string {
 	case s.UnconfirmedRestore() != "" && !p.Spec.External:
 		return text + "; " + s.UnconfirmedRestore()
 	case total >= p.Spec.Max && p.Status.Demand > c.Starting+c.Busy+c.Idle:
-		return text + "; the pool is at its maximum of " + display.Count(p.Spec.Max, "machine")
+		text += "; the pool is at its maximum of " + display.Count(p.Spec.Max, "machine")
+		if p.Status.CleanupError != "" { // its text is not for everyone who can see the job
+			text += ", and cannot list or destroy its machines; see `narwhal pools`"
+		}
 	case p.Spec.External:
 		return text + ", which another system scales"
 	}

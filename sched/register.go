@@ -36,6 +36,9 @@ func UnstartedAttempts(s *fsm.State, hello *link.Hello) []fsm.Command {
 			continue
 		}
 		message := "its node restarted before it started"
+		if a.Status != fsm.Assigned { // another copy of its data directory has reported the start
+			message = "its node restarted, and has no record of it"
+		}
 		if a.Token.Epoch < s.Epoch() {
 			message = "the cluster was restored or recovered, and its node no longer runs it"
 		}

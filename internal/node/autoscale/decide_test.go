@@ -260,6 +260,19 @@ func TestCleanupErrorsAreReported(t *testing.T) {
 	}
 }
 
+func TestJobWaitsForAMachineThatCannotBeDestroyed(t *testing.T) {
+	l := newLeader(t, testPool("ci", func(p *Pool) { p.Max = 1 }))
+	l.queue(1, false, pipeline.Job{})
+	l.joinAll(machineSize)
+	l.finishAll()
+	l.errs[opDestroy] = errors.New("denied")
+	l.run(time.Hour)
+
+	build := l.queue(1, false, pipeline.Job{})
+	l.run(2 * time.Second)
+	l.wantWhy(build, "cannot list or destroy its machines", false)
+}
+
 func TestEmptyingAndRemovingAPool(t *testing.T) {
 	l := newLeader(t, testPool("ci", nil))
 	l.queue(4, false, pipeline.Job{})

@@ -172,8 +172,7 @@ var mayImport = map[string]string{
 
 	"internal/workflow/plan": `fsm internal/workflow internal/workflow/dockerflags
 		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline
-		internal/job/credential
-		internal/workflow/preview`,
+		internal/forge/activity internal/job/credential internal/workflow/preview`,
 	"internal/workflow/dockerflags": "",
 	"internal/workflow/obstacles":   "internal/workflow internal/workflow/jobspec internal/workflow/runnertools internal/workflow/runson pipeline",
 	"internal/workflow/runson":      "internal/workflow pipeline",
@@ -339,8 +338,8 @@ var mayImport = map[string]string{
 
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
-		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/lib/filehole internal/peer
-		internal/lib/stateversion internal/storage/logindex internal/storage/replication joblog runner`,
+		internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/errmark internal/lib/filehole
+		internal/peer internal/lib/stateversion internal/storage/logindex internal/storage/replication joblog runner`,
 	"internal/storage/replication": "blob fsm",
 	"blob":                         "fsm internal/lib/atomicfile",
 	"bucket":                       "fsm internal/backup/destination internal/lib/backoff",

@@ -37,7 +37,7 @@ func (nt *Notifier) setComment(ctx context.Context, client forge.Client, project
 		nt.addCauses(ctx, &r, s, b)
 	}
 
-	adds := failed || b.Commit.Fork && b.Commit.Forge == string(fsm.KindGitLab)
+	adds := failed || b.FromFork() && b.Commit.Forge == string(fsm.KindGitLab)
 	return http.StatusOK, forge.UpdateComment(ctx, client, project, b.Commit.PullRequest, r.text(maxComment), adds)
 }
 

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -125,7 +126,9 @@ func (s *Starter) start(ctx context.Context, id fsm.JobID, slots *semaphore.Weig
 func (s *Starter) resolve(ctx context.Context, state *fsm.State, j *fsm.Job) (c fsm.TriggerBuild, err error) {
 	delay := &fsm.TriggerBuild{Job: j.ID, Delayed: true}
 	resolved := make(chan fsm.TriggerBuild)
-	go func() { resolved <- s.Resolve(ctx, state, j) }()
+	var resolving sync.WaitGroup
+	defer resolving.Wait()
+	resolving.Go(func() { resolved <- s.Resolve(ctx, state, j) })
 
 	select {
 	case c = <-resolved:

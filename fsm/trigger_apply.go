@@ -47,8 +47,9 @@ func (tx *txn) recordTriggerDelay(j *Job) {
 	own, grouped := j.Group()
 
 	for _, other := range collect(&tx.queued, nil) {
-		c, _ := other.Group()
-		isAffected := other.ID == j.ID || grouped && other.IsTrigger() && c.Group == own.Group
+		c, hasGroup := other.Group()
+		sharesGroup := grouped && hasGroup && c.Group == own.Group
+		isAffected := other.ID == j.ID || other.IsTrigger() && sharesGroup
 		if isAffected && !other.Delayed {
 			next := *other
 			next.Delayed = true

@@ -90,8 +90,8 @@ func (l *logBuffer) count(substr string) int {
 	return strings.Count(l.text.String(), substr)
 }
 
-// TestDiskFillsUp fills a real file system. The least recently used data across all sources is evicted. If that is
-// not enough, the node accepts no jobs until space is free. The files of a running job are never evicted.
+// TestDiskFillsUp fills a real file system. The least recently used data across all sources is evicted, and logs
+// last. If that is not enough, the node accepts no jobs until space is free. The files of a running job are never evicted.
 func TestDiskFillsUp(t *testing.T) {
 	n := newTestNode(t)
 	n.dir = smallDisk(t)
@@ -138,13 +138,15 @@ func TestDiskFillsUp(t *testing.T) {
 	n.exec.awaitRun(t, a)
 	work := filepath.Join(n.r.workspace(a), "work")
 
-	// With 24 MiB of blobs and 8 MiB of logs, 25 MiB more brings usage to 89%, so 14% must be evicted.
+	// With 24 MiB of blobs and 8 MiB of logs, 25 MiB more brings usage to 89%, so one or two blobs must be evicted,
+	// depending on when the node measures it.
 	fill(t, work, 25*mib)
-	n.leader.await(t, "the old log and the oldest blob to be evicted", func() bool {
+	hasOldLog := func() bool {
 		_, err := os.Stat(old)
-		return errors.Is(err, os.ErrNotExist) && !store.Has(blobs[0])
-	})
-	if !store.Has(blobs[1]) || !store.Has(blobs[2]) {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	n.leader.await(t, "the oldest blob to be evicted", func() bool { return !store.Has(blobs[0]) })
+	if !hasOldLog() || !store.Has(blobs[2]) {
 		t.Error("evicted more than necessary")
 	}
 	if n.r.disk.Full() {
@@ -153,7 +155,9 @@ func TestDiskFillsUp(t *testing.T) {
 
 	// Another 29 MiB is more than eviction can free.
 	fill(t, filepath.Join(n.r.workspace(a), "more"), 29*mib)
-	n.leader.await(t, "a heartbeat that reports a full disk", func() bool { return n.leader.load.DiskFull && !store.Has(blobs[2]) })
+	n.leader.await(t, "a heartbeat that reports a full disk", func() bool {
+		return n.leader.load.DiskFull && !store.Has(blobs[2]) && !hasOldLog()
+	})
 	n.leader.check(func() { n.leader.disconnect() })
 	n.leader.await(t, "a hello that reports a full disk", func() bool {
 		return len(n.leader.hellos) > 1 && n.leader.hellos[len(n.leader.hellos)-1].DiskFull

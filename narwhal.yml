@@ -22,7 +22,7 @@ jobs:
     needs: [vet, unit]
     image: narwhal/release:local
     timeout: 1h
-    resources: {cpu: 1, memory: 6Gi}
+    resources: {memory: 6Gi}
     steps:
       - name: dist
         command: make dist VERSION="$NARWHAL_TAG" NFPM=/usr/local/bin/nfpm

@@ -10,10 +10,9 @@ time_limit=2h
 . "$(dirname "$0")/testlib.sh"
 
 tag=v0.0.0-scratch
-net=127.0.75 # node N listens on $net.N, and the registry on $net.9
-registry=$net.9:5000
-base=$registry/library/debian:local
-servers=() cluster=""
+net=127.0.75 # node N listens on $net.N
+base=$net.1:5000/library/debian:local
+servers=() cluster="" registry=""
 
 clean_up() {
   local status=$?
@@ -33,13 +32,23 @@ narwhal() { NARWHAL_ADDR=http://$net.1:9797 NARWHAL_DATA_DIR=$work/node1 "$work/
 has_three_nodes() { [ "$(narwhal nodes --template '{{len .}}' 2>/dev/null)" = 3 ]; }
 has_build() { narwhal build "$1" >/dev/null 2>&1; }
 
-# start_registry serves the base of the container image to the job's private engine.
-start_registry() {
-  printf '{version: 0.1, storage: {filesystem: {rootdirectory: %s}}, http: {addr: "%s"}}\n' \
-    "$work/registry" "$registry" >"$work/registry.yml"
-  docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
+# serve_registry ADDRESS starts a server. All of them have the same images.
+serve_registry() {
+  local name=$work/registry-$1
+  printf '{version: 0.1, storage: {filesystem: {rootdirectory: %s}}, http: {addr: "%s"}}\n' "$work/registry" "$1" >"$name.yml"
+  docker-registry serve "$name.yml" >"$name.log" 2>&1 &
   servers+=($!)
-  eventually 30 "the registry did not start" grep -q 'listening on' "$work/registry.log"
+  eventually 30 "the registry did not start" grep -qs 'listening on' "$name.log"
+}
+
+# start_registry serves the base of the container image. Docker pushes without TLS only to loopback, and the job's private
+# engine reaches the host only at its address on the default bridge.
+start_registry() {
+  local subnet
+  subnet=$(docker network inspect --format '{{(index .IPAM.Config 0).Subnet}}' bridge)
+  registry=${subnet%.*}.1:5075
+  serve_registry "$net.1:5000"
+  serve_registry "$registry"
 
   docker tag narwhal/debian:local "$base"
   docker push --quiet "$base" >/dev/null

@@ -91,6 +91,8 @@ func (m *model) addRetry(old *build, e *event) *build {
 func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 	b, copies := m.addRetry(old, e), make(map[*job]*job)
 	b.partial = true
+	b.activeAt = 0 // until a job runs, it is as old as the results that it takes
+
 	var all, open []*job
 	for _, j := range old.jobs {
 		if j.parent == nil || copies[j.parent] != nil && !again(j.parent) {
@@ -115,6 +117,9 @@ func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 		} else {
 			c.run, c.taken, c.downstream, b.jobs = j.run, true, nil, append(b.jobs, c)
 			c.before, c.lastResult = j.before, j.lastResult
+			if j.status != skipped {
+				b.activeAt = max(b.activeAt, j.endedAt)
+			}
 		}
 	}
 	m.add(b, open)

@@ -68,8 +68,13 @@ func (c *stepCheckout) fetch(ctx context.Context, temp string) error {
 	if len(specs) == 0 || !c.mayBeOutdated() {
 		return c.fetchStaged(ctx, temp)
 	}
-	if _, err := c.listRemote(ctx, "HEAD"); err != nil {
+
+	tags, err := c.listRemote(ctx, tagPrefix+"*")
+	if err != nil {
 		return c.fetchWithoutRemote(ctx, temp)
+	}
+	if tags == "" && slices.Equal(specs, []string{allTags}) { // a shallow fetch fails if it matches no ref
+		return c.fetchStaged(ctx, temp)
 	}
 
 	// The staged objects save a transfer, unless an earlier checkout has as much history as the step wants.

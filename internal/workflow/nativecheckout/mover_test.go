@@ -256,3 +256,19 @@ func TestOriginURL(t *testing.T) {
 		}
 	}
 }
+
+// A shallow fetch fails if its patterns match no ref.
+func TestFetchTagsWithoutTags(t *testing.T) {
+	j := newJob(t)
+	j.uses = "actions/checkout@v7"
+	j.onRemote("git tag -d $(git tag)")
+	j.stage("fetch-tags=true", "fetch-tags=true")
+	j.started = true
+
+	j.run("fetch-tags=true")
+	j.want("git log --format=%s; git tag", "three")
+
+	j.onRemote("git tag pushed main~")
+	j.run("fetch-tags=true")
+	j.want("git log --format=%s -1; git tag", "three pushed")
+}

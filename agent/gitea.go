@@ -36,6 +36,8 @@ type giteaEvent struct {
 		User      giteaUser   `json:"user"`
 		Head      giteaBranch `json:"head"`
 		Base      giteaBranch `json:"base"`
+		State     string      `json:"state"`
+		Flow      int         `json:"flow"` // 1 for AGit; only newer versions of Forgejo send it
 		Merged    bool        `json:"merged"`
 		MergeBase string      `json:"merge_base"`
 	} `json:"pull_request"`
@@ -58,9 +60,10 @@ type giteaUser struct {
 }
 
 type giteaBranch struct {
-	Ref  string    `json:"ref"`
-	SHA  string    `json:"sha"`
-	Repo giteaRepo `json:"repo"` // empty if the repository was deleted
+	Label string    `json:"label"`
+	Ref   string    `json:"ref"`
+	SHA   string    `json:"sha"`
+	Repo  giteaRepo `json:"repo"` // empty if the repository was deleted
 }
 
 func (u *giteaUser) displayName() string { return author(u.Login, u.Username, u.Name) }
@@ -104,6 +107,14 @@ func (e *giteaEvent) pullRequest() fsm.Commit {
 	if p.Merged { // the base is now the result of the merge, so it would show no changed files
 		p.Base.SHA = validSHA(p.MergeBase)
 	}
+
+	// After the branch is deleted, the ref is that of the pull request, and only the label has the branch's name. A pull
+	// request from AGit has a label only in the versions that send the flow.
+	hadBranch := p.State == activity.Closed && p.Head.Label != "" && p.Flow == 0
+	if hadBranch && strings.HasPrefix(p.Head.Ref, "refs/pull/") {
+		p.Head.Ref = p.Head.Label
+	}
+
 	return fsm.Commit{
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: p.Head.SHA, Event: fsm.EventPullRequest,
 		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: nonZeroSHA(p.Base.SHA),

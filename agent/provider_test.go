@@ -119,15 +119,29 @@ func TestForgeForks(t *testing.T) {
 	}
 }
 
-// A reader of a repository can open a pull request inside it, by pushing to refs/for/BRANCH.
-func TestAGitPullRequestIsAFork(t *testing.T) {
-	body := editedPayload(t, "gitea_pull_request_opened", `"ref": "quick"`, `"ref": "refs/pull/7/head"`)
-	var q recordingQueue
-	config := testConfig()
-	config.Forks = true
-	post(t, config, &q, forgeRequest("gitea", "pull_request", body, acmeSecret))
-	if len(q.commits) != 1 || !q.commits[0].Fork {
-		t.Errorf("queued %+v, want a fork's commit", q.commits)
+// A reader of a repository can open a pull request inside it, by pushing to refs/for/BRANCH (AGit). Its head is the ref
+// of the pull request. So is that of one which the forge has closed because its branch was deleted.
+func TestPullRequestWithoutABranch(t *testing.T) {
+	for _, tt := range []struct {
+		name, action, state, label string
+		fork                       bool
+	}{
+		{"AGit", "opened", `"open"`, "", true},
+		{"AGit, closed", "closed", `"closed"`, "", true},
+		{"AGit with its topic, closed", "closed", `"closed", "flow": 1`, "reader/quick", true},
+		{"open", "opened", `"open"`, "quick", true},
+		{"deleted branch", "closed", `"closed"`, "quick", false},
+		{"deleted branch, with the flow", "closed", `"closed", "flow": 0`, "quick", false},
+	} {
+		body := editedPayload(t, "gitea_pull_request_opened", `"ref": "quick"`, `"ref": "refs/pull/7/head"`,
+			`"opened"`, `"`+tt.action+`"`, `"open"`, tt.state, `"label": "quick"`, `"label": "`+tt.label+`"`)
+		event, err := parseGitea("pull_request", []byte(body))
+		if err != nil {
+			t.Fatalf("%s: %v", tt.name, err)
+		}
+		if c := event.commit; c.Fork != tt.fork || !c.Fork && c.SourceBranch != tt.label {
+			t.Errorf("%s: fork = %t, branch = %q", tt.name, c.Fork, c.SourceBranch)
+		}
 	}
 }
 

@@ -3,23 +3,54 @@ package event
 // This file gives the webhooks of Gitea and Forgejo the meaning of GitHub's.
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
-// fromGitea returns a webhook with the members that GitHub's would have.
-func fromGitea(hook expr.Value) expr.Value {
-	pull := hook.Get("pull_request")
-	if title := pull.Get("title"); !title.IsNull() && pull.Get("draft").IsNull() { // only newer versions send it
-		hook = hook.With("pull_request", pull.With("draft", expr.Boolean(isDraftTitle(title.String()))))
+// fromGitea returns a webhook with the members that GitHub's would have. branch is the source of a pull request.
+func fromGitea(hook expr.Value, branch string) expr.Value {
+	if pull := hook.Get("pull_request"); pull.Kind() == expr.Object {
+		hook = hook.With("pull_request", fromGiteaPull(pull, branch))
 	}
 
 	if repo := hook.Get("repository"); !repo.Get("template").IsNull() {
 		repo = repo.With("is_template", repo.Get("template")).With("visibility", expr.Str(visibilityOf(repo)))
 		hook = hook.With("repository", repo)
 	}
-	return withTrimmedMessages(hook)
+	return withOldestCommitFirst(withTrimmedMessages(hook))
+}
+
+func fromGiteaPull(pull expr.Value, branch string) expr.Value {
+	if title := pull.Get("title"); !title.IsNull() && pull.Get("draft").IsNull() { // only newer versions send it
+		pull = pull.With("draft", expr.Boolean(isDraftTitle(title.String())))
+	}
+	if branch != "" { // the webhook does not have a deleted branch there
+		pull = pull.With("head", pull.Get("head").With("ref", expr.Str(branch)))
+	}
+	if before := pull.Get("merge_base"); pull.Get("merged").Truthy() && before.Truthy() { // the base includes the merge
+		pull = pull.With("base", pull.Get("base").With("sha", before))
+	}
+
+	for _, key := range []string{"head", "base"} {
+		side := pull.Get(key)
+		if login := side.Get("repo", "owner", "login").String(); login != "" {
+			pull = pull.With(key, side.With("label", expr.Str(login+":"+side.Get("ref").String())))
+		}
+	}
+	return pull
+}
+
+// withOldestCommitFirst returns a push whose last commit is its head.
+func withOldestCommitFirst(push expr.Value) expr.Value {
+	commits := slices.Clone(push.Get("commits").Items())
+	if len(commits) < 2 || commits[0].Get("id").String() != push.Get("head_commit", "id").String() {
+		return push
+	}
+
+	slices.Reverse(commits)
+	return push.With("commits", expr.List(commits...))
 }
 
 func visibilityOf(repo expr.Value) string {

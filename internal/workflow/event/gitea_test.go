@@ -1,6 +1,7 @@
 package event
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -53,6 +54,29 @@ func TestOneWebhookStandsForSeveralTypes(t *testing.T) {
 		subscribed := Subscriptions(wf, w).Match(tt.event, tt.action, nil, "")
 		if tt.want != "" && !subscribed || tt.forge == "github" && subscribed {
 			t.Errorf("%+v: subscribed = %t", tt, subscribed)
+		}
+	}
+}
+
+// The bodies are parts of Forgejo 7.0's.
+func TestMembersMeanWhatTheyDoAtGitHub(t *testing.T) {
+	const closed = `{"pull_request": {"merged": true, "merge_base": "old",
+		"base": {"label": "main", "ref": "main", "sha": "merged", "repo": {"owner": {"login": "acme"}}},
+		"head": {"label": "topic", "ref": "refs/pull/2/head", "repo": {"owner": {"login": "otter"}}}}}`
+
+	for _, tt := range []struct{ body, path, want string }{
+		{closed, "pull_request.head.ref", "topic"},
+		{closed, "pull_request.head.label", "otter:topic"},
+		{closed, "pull_request.base.label", "acme:main"},
+		{closed, "pull_request.base.sha", "old"},
+		{`{"pull_request": {"merge_base": "old", "base": {"sha": "tip"}}}`, "pull_request.base.sha", "tip"},
+		{`{"head_commit": {"id": "b"}, "commits": [{"id": "b"}, {"id": "a"}]}`, "commits", `[{"id":"a"},{"id":"b"}]`},
+		{`{"head_commit": {"id": "b"}, "commits": [{"id": "a"}, {"id": "b"}]}`, "commits", `[{"id":"a"},{"id":"b"}]`},
+	} {
+		c := fsm.Commit{Forge: "gitea", SourceBranch: "topic", Payload: payload.Pack([]byte(tt.body))}
+		got, _ := recordOf(c).sent.Get(strings.Split(tt.path, ".")...).MarshalJSON()
+		if strings.Trim(string(got), `"`) != tt.want {
+			t.Errorf("%s is %s, want %s", tt.path, got, tt.want)
 		}
 	}
 }

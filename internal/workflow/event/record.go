@@ -55,7 +55,7 @@ func recordOf(c fsm.Commit) record {
 
 func inGitHubForm(hook expr.Value, c fsm.Commit) expr.Value {
 	if c.Forge == string(fsm.KindGitea) {
-		hook = fromGitea(hook)
+		hook = fromGitea(hook, c.SourceBranch)
 	}
 
 	switch {

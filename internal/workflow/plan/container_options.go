@@ -114,6 +114,10 @@ func (c *container) apply(f dockerflags.Flag) (err error) {
 			return fmt.Errorf("--env %.60s has no value; write NAME=VALUE", name)
 		}
 		return c.setVariable(name, value)
+	case "--link": // every service is reachable under its name
+		if name, alias, ok := strings.Cut(f.Value, ":"); ok && alias != name {
+			return fmt.Errorf("--link cannot give the service %.60q another name; rename the service", name)
+		}
 	case "--no-healthcheck":
 		c.health.disabled = true
 	case "--init", "--interactive", "--tty", "--rm", "--shm-size":

@@ -28,7 +28,7 @@ jobs:
         image: postgres
         env: {P: "${{ env.PASSWORD }}", U: "${{ env.USER }}"}
         ports: [5432, "53:5353/udp"]
-        options: --health-cmd "pg_isready -q" --health-interval 10s --health-timeout=5s --health-retries 5 --entrypoint run
+        options: --health-cmd "pg_isready -q" --health-interval 10s --health-timeout=5s --health-retries 5 --entrypoint run --link cache
     steps: [{run: make}]
 `})
 	j := runnable(t, in)[0]

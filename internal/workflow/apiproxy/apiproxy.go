@@ -1,5 +1,6 @@
 // Package apiproxy receives the requests of a job's steps to the forge's API. It passes those about narwhal's runs to the
-// node, and all others to the forge. gh reaches it through a socket, and other clients through GITHUB_API_URL.
+// node, and all others to the forge. It gives Gitea's list of a pull request's files the form of GitHub's. gh reaches it
+// through a socket, and other clients through GITHUB_API_URL.
 //
 // Invariant: the proxy adds no credential to a request, and sends none to the node. Its port needs a secret in the path,
 // and only the job can use its socket.
@@ -127,6 +128,10 @@ var (
 func (p *Proxy) needsPort(command string, env variables) bool {
 	if workflow.EngineCommand(command) != "" {
 		return false
+	}
+
+	if p.mayListPullFiles(command, env) {
+		return true
 	}
 
 	asksForRuns := func(code string) bool { // a link to a run's page is no request

@@ -45,6 +45,11 @@ func (p *Proxy) pathForNode(r *http.Request) string {
 
 // serveAPI serves a request for the API's host. root is the URL under which the client knows that host.
 func (p *Proxy) serveAPI(w http.ResponseWriter, r *http.Request, root string) {
+	if p.asksForPullFiles(r) {
+		p.servePullFiles(w, r, root)
+		return
+	}
+
 	var response channel.APIResponse
 	if path := p.pathForNode(r); path != "" {
 		var err error

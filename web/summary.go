@@ -5,8 +5,8 @@ package web
 import (
 	"bytes"
 	"html/template"
-	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -18,7 +18,7 @@ import (
 	"github.com/yuin/goldmark/v2/util"
 )
 
-// summaryParser has no parsers for HTML, so HTML in a summary is shown as text.
+// summaryParser reads CommonMark with a limit on nesting, and the tables, deletions and bare links of GitHub.
 var summaryParser = sync.OnceValue(func() parser.Parser {
 	return parser.New(
 		parser.WithDefaultParsers(false),
@@ -26,9 +26,11 @@ var summaryParser = sync.OnceValue(func() parser.Parser {
 			parser.NewSetextHeadingParser(), parser.NewThematicBreakParser(), depthLimited{parser.NewListParser()},
 			parser.NewListItemParser(), parser.NewCodeBlockParser(), parser.NewATXHeadingParser(),
 			parser.NewFencedCodeBlockParser(), depthLimited{parser.NewBlockquoteParser()},
-			parser.NewParagraphParser())...),
+			parser.NewHTMLBlockParser(), parser.NewParagraphParser())...),
+		parser.WithParagraphTransformers(inOrder(parser.LinkReferenceParagraphTransformer)...),
 		parser.WithInlineParsers(inOrder(
-			parser.NewCodeSpanParser(), parser.NewLinkParser(), parser.NewAutoLinkParser(), parser.NewEmphasisParser())...),
+			parser.NewCodeSpanParser(), parser.NewLinkParser(), parser.NewAutoLinkParser(), parser.NewRawHTMLParser(),
+			parser.NewEmphasisParser())...),
 		parser.WithExtensions(extension.NewTableParser(), extension.NewStrikethroughParser(), newLinkifyParser()),
 	)
 })
@@ -46,10 +48,11 @@ func newLinkifyParser() parser.Extension {
 	)
 }
 
-// summaryRenderer aligns tables by an attribute, because the Content-Security-Policy forbids inline styles.
+// summaryRenderer aligns tables by an attribute, because the Content-Security-Policy forbids inline styles. Its
+// output has the HTML of the summary, and must pass sanitizeHTML.
 var summaryRenderer = sync.OnceValue(func() html.Renderer {
 	table := extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))
-	return html.New(html.WithExtensions(table, extension.NewStrikethroughHTMLRenderer()))
+	return html.New(html.WithUnsafe(), html.WithExtensions(table, extension.NewStrikethroughHTMLRenderer()))
 })
 
 // maxSummaryDepth limits the nesting of blocks. A list and its item are two blocks.
@@ -79,27 +82,50 @@ func inOrder[P any](parsers ...P) (all []util.PrioritizedValue[P]) {
 	return all
 }
 
+// maxSummaryGrowth limits the size of the HTML, relative to that of its summary.
+const maxSummaryGrowth = 64
+
 // renderSummary converts a summary to HTML. The result loads nothing, and links only to web and mail addresses.
 func renderSummary(markdown string) template.HTML {
-	if !tooComplex(markdown) {
-		source := []byte(markdown)
-		doc := summaryParser().Parse(source)
-		sanitize(doc, source)
-
-		var out bytes.Buffer
-		if summaryRenderer().Render(&out, source, doc) == nil {
-			return template.HTML(out.String()) //nolint:gosec // the renderer escapes all text
-		}
+	if page, ok := markdownToHTML(markdown); ok {
+		return template.HTML(page) //nolint:gosec // see sanitizeHTML
 	}
 	return template.HTML("<pre>" + template.HTMLEscapeString(markdown) + "</pre>") //nolint:gosec // escaped
 }
 
+// markdownToHTML returns sanitized HTML. ok is false if that would take too much time or memory.
+func markdownToHTML(markdown string) (page string, ok bool) {
+	if tooComplex(markdown) {
+		return "", false
+	}
+
+	source := []byte(markdown)
+	limit := maxSummaryGrowth * len(source)
+	doc := summaryParser().Parse(source)
+
+	var unsafe bytes.Buffer
+	if !linksFit(doc, source, limit) || summaryRenderer().Render(&unsafe, source, doc) != nil {
+		return "", false
+	}
+
+	page, err := sanitizeHTML(&unsafe, limit)
+	return page, err == nil
+}
+
 // tooComplex reports whether rendering could take far more time or memory than the size of the text suggests. The parser
-// pads each row of a table to the width of its header, and is quadratic in the markup of a line.
+// pads each row of a table to the width of its header, and is quadratic in the markup of a line, and in comments without an end.
 func tooComplex(markdown string) bool {
-	const maxLineMarkup = 500
+	const maxLineMarkup, maxComments = 500, 100
+	if strings.Count(markdown, "<!")+strings.Count(markdown, "<?") > maxComments {
+		return true
+	}
+
 	width, padding := 0, 0 // in cells
 	for line := range strings.Lines(markdown) {
+		if startsHTMLBlock(line) { // @actions/core writes a whole table on one line
+			continue
+		}
+
 		markup := 0
 		for _, mark := range []string{"[", "<", ">", "*", "~", "- ", "+ ", ". ", ") "} {
 			markup += strings.Count(line, mark)
@@ -117,69 +143,29 @@ func tooComplex(markdown string) bool {
 	return false
 }
 
-// sanitize turns images into links and unsafe links into text, and moves the headings below those of the page.
-func sanitize(n ast.Node, source []byte) {
-	for child := n.FirstChild(); child != nil; {
-		next := child.NextSibling()
-		sanitize(child, source)
-		switch c := child.(type) {
-		case *ast.Heading:
-			c.Level = min(c.Level+3, 6)
+// startsHTMLBlock reports whether a line starts with one of the common tags after which the parser reads no Markdown.
+func startsHTMLBlock(line string) bool {
+	tag, _, _ := strings.Cut(line, ">")
+	return slices.Contains([]string{"<table", "<ul", "<ol", "<details"}, tag) && len(tag) < len(line)
+}
+
+// linksFit reports whether the addresses and titles of all links have at most limit bytes. Many links can refer to one
+// long definition.
+func linksFit(doc ast.Node, source []byte, limit int) bool {
+	_ = ast.Walk(doc, func(n ast.Node, _ bool) (ast.WalkStatus, error) { // the function returns no error
+		switch link := n.(type) {
 		case *ast.Link:
-			replaceWithLink(c, c.Destination, source)
+			limit -= len(link.Destination.Str(source)) + len(link.Title.Str(source))
 		case *ast.Image:
-			replaceWithLink(c, c.Destination, source)
-		case *ast.AutoLink:
-			if !safeLink(c.Destination.Str(source)) {
-				label := text.NewSingleLineValueFromString(c.Label.Str(source), text.NewDecoder())
-				n.ReplaceChild(c, ast.NewText(label))
-			}
+			limit -= len(link.Destination.Str(source)) + len(link.Title.Str(source))
 		}
-		child = next
-	}
-}
 
-// replaceWithLink replaces a link or an image by a link with the same text, or by only the text if that is not safe or
-// would nest links.
-func replaceWithLink(n ast.Node, destination text.SingleLineValue, source []byte) {
-	if hasNoText(n) {
-		n.AppendChild(ast.NewText(destination))
-	}
-
-	parent := n.Parent()
-	isNested := parent.Kind() == ast.KindLink || parent.Kind() == ast.KindImage
-	if isNested || !safeLink(destination.Str(source)) {
-		for n.HasChildren() {
-			parent.InsertBefore(n, n.FirstChild())
+		if limit < 0 {
+			return ast.WalkStop, nil
 		}
-		parent.RemoveChild(n)
-		return
-	}
-
-	link := ast.NewLink(destination)
-	link.SetAttribute("rel", text.NewMultiLineValueFromString("nofollow noreferrer", text.IdentityDecoder))
-	for n.HasChildren() {
-		link.AppendChild(n.FirstChild())
-	}
-	parent.ReplaceChild(n, link)
-}
-
-// hasNoText reports whether a link or an image has nothing between its brackets. The parser can give it an empty child.
-func hasNoText(n ast.Node) bool {
-	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
-		t, isText := child.(*ast.Text)
-		if !isText || !t.Value.IsEmpty() || t.SoftLineBreak() || t.HardLineBreak() {
-			return false
-		}
-	}
-	return true
-}
-
-// safeLink reports whether a destination is a web or mail address. It takes the text as written, so it rejects a scheme
-// with escapes or character references.
-func safeLink(destination string) bool {
-	u, err := url.Parse(destination)
-	return err == nil && (u.Scheme == "https" || u.Scheme == "http" || u.Scheme == "mailto")
+		return ast.WalkContinue, nil
+	})
+	return limit >= 0
 }
 
 // SummaryHTML returns the job's rendered summary.

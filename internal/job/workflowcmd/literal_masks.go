@@ -1,6 +1,9 @@
 package workflowcmd
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // AddMask precedes a value to mask.
 const AddMask = "::add-mask::"
@@ -11,15 +14,22 @@ const minLiteralMask = 4
 // HideLiteralMasks replaces the values that a script passes literally to AddMask with stars. The log shows a script
 // before it runs, when those values are not masked yet.
 func HideLiteralMasks(script string) string {
-	var pairs []string
+	var values []string
 	for before, rest, found := strings.Cut(script, AddMask); found; before, rest, found = strings.Cut(rest, AddMask) {
 		if value := literalAfter(before, rest); len(value) >= minLiteralMask {
-			pairs = append(pairs, value, "***")
+			values = append(values, value)
 		}
 	}
 
-	if pairs == nil {
+	if values == nil {
 		return script
+	}
+
+	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) }) // one value can be the start of another
+
+	var pairs []string
+	for _, value := range values {
+		pairs = append(pairs, value, "***")
 	}
 	return strings.NewReplacer(pairs...).Replace(script)
 }

@@ -11,6 +11,7 @@ func TestHideLiteralMasks(t *testing.T) {
 		`echo '::add-mask::pa$$word'`:                     `echo '::add-mask::***'`,
 		"echo ::add-mask::first\necho ::add-mask::second": "echo ::add-mask::***\necho ::add-mask::***",
 		`echo ::add-mask::"quoted value" >&2`:             `echo ::add-mask::"***" >&2`,
+		"echo ::add-mask::user ::add-mask::user:password": "echo ::add-mask::*** ::add-mask::***",
 
 		`echo "::add-mask::$token"`:              "",
 		`echo "::add-mask::$(cat file)"`:         "",

@@ -24,7 +24,7 @@ func (j *Job) siblingOf(other *Job) bool {
 
 // cancelSiblings applies fail_fast after a job has ended.
 func (tx *txn) cancelSiblings(ended *Job) {
-	if ended.Cause == CauseRejected && ended.lacksApproval() && tx.version >= stateversion.SafeDefaults {
+	if ended.endsSequence() && tx.version >= stateversion.SafeDefaults {
 		tx.cancelLaterCombinations(ended)
 	}
 	if !ended.hasFailed() {
@@ -37,18 +37,24 @@ func (tx *txn) cancelSiblings(ended *Job) {
 	}
 }
 
-// cancelLaterCombinations applies fail-fast to the combinations that max-parallel has kept behind a rejected job.
-// Otherwise, rejecting one environment would deploy the next.
-func (tx *txn) cancelLaterCombinations(rejected *Job) {
-	failed := *rejected
+// endsSequence reports whether a user has rejected j, or has canceled only this deployment.
+func (j *Job) endsSequence() bool {
+	isCanceledDeployment := j.CanceledAlone && j.RunCanceled == nil && j.Environment() != ""
+	return isCanceledDeployment || j.Cause == CauseRejected && j.lacksApproval()
+}
+
+// cancelLaterCombinations applies fail-fast to the combinations that max-parallel has kept behind a stopped job.
+// Otherwise, rejecting or canceling one environment would deploy the next.
+func (tx *txn) cancelLaterCombinations(stopped *Job) {
+	failed := *stopped
 	failed.Status = Failed
 
-	for _, g := range rejected.gates() {
-		isLater := tx.laterCombinations(rejected, g)
-		for _, old := range tx.inStopOrder(rejected.ID.Build) {
+	for _, g := range stopped.gates() {
+		isLater := tx.laterCombinations(stopped, g)
+		for _, old := range tx.inStopOrder(stopped.ID.Build) {
 			j, _ := tx.jobs.Get(old.ID.key())
 			if other, ok := j.otherCombination(g); ok && isLater[other.holder] && failed.failsFast(j) {
-				tx.cancelSibling(j, rejected)
+				tx.cancelSibling(j, stopped)
 			}
 		}
 	}

@@ -87,8 +87,8 @@ func (tx *txn) jobsToRerun(old *Build, retried ...uint32) map[uint32]bool {
 		add(seq)
 		for _, j := range jobs {
 			canceled := j.Cause == CauseFailFast || j.FailedSibling != "" && !j.Status.Terminal()
-			followsRejection := jobs[seq].Cause == CauseRejected && j.FailedSibling == jobs[seq].Name
-			if canceled && (followsRejection || jobs[seq].failsFast(j)) {
+			wasBehind := jobs[seq].endsSequence() && j.FailedSibling == jobs[seq].Name && tx.version >= stateversion.SafeDefaults
+			if canceled && (wasBehind || jobs[seq].failsFast(j)) {
 				add(j.ID.Seq)
 			}
 		}

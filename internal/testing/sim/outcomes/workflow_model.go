@@ -112,6 +112,8 @@ type unit struct {
 	rejected bool
 	outputs  map[string]string
 	endedAt  int
+
+	canceledAlone bool // a user has canceled the job, and not its run
 }
 
 func (u *unit) parent() *unit {

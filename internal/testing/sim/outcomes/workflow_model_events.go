@@ -143,7 +143,7 @@ func (m *workflowModel) apply(e *event, w *webhook) {
 		j.status, j.rejected = canceled, true
 		j.stopLaterCombinations()
 	case e.Do == doCancel && j != nil:
-		j.stop()
+		j.cancelAlone()
 	case e.Do == doCancel:
 		b.cancel()
 	default:
@@ -237,6 +237,7 @@ func (u *unit) finish(e *event, now int) {
 	u.status, u.endedAt, u.canceled = passed, now, u.isCanceled()
 	if u.stopping {
 		u.status = canceled
+		u.endSequence()
 		return
 	}
 	if isHostFailure(e.Exit) {
@@ -389,7 +390,21 @@ func (u *unit) takenSlots() (n int) {
 	return n
 }
 
-// stopLaterCombinations applies fail-fast to the combinations that wait behind a rejected job.
+// cancelAlone applies a user's cancellation of one job.
+func (u *unit) cancelAlone() {
+	u.canceledAlone = u.canceledAlone || !u.stopping
+	u.stop()
+	u.endSequence()
+}
+
+// endSequence stops the combinations behind a deployment that a user has canceled, once it has ended.
+func (u *unit) endSequence() {
+	if u.canceledAlone && u.status == canceled && u.def.Environment != "" && !u.isCanceled() {
+		u.stopLaterCombinations()
+	}
+}
+
+// stopLaterCombinations applies fail-fast to the combinations that wait behind a rejected or canceled job.
 func (u *unit) stopLaterCombinations() {
 	for _, outer := range u.path()[1:] {
 		for _, later := range outer.of.units[slices.Index(outer.of.units, outer)+1:] {

@@ -153,13 +153,22 @@ func imageUsers(t Task, image string) (step string, allowed bool) {
 // imageRequest returns the attempt's request for an image.
 func (d *Docker) imageRequest(t Task, name string) imagestore.Request {
 	r := imagestore.Request{
-		Name: name, Policy: pullPolicyOf(t.Work.Spec, name),
+		Name: name, Policy: pullPolicyOf(t.Work.Spec, name), FollowTag: namedByWorkflow(t.Work.Spec, name),
 		Report: func(text string) { t.logf(d.cfg.LogLimit, "%s", text) },
 	}
 	if creds, ok := t.Registries[imagestore.RegistryOf(name)]; ok {
 		r.Credentials = new(imagestore.Credentials(creds))
 	}
 	return r
+}
+
+// namedByWorkflow reports whether an image is a workflow's container, service or Docker action. GitHub's runner pulls
+// those for each job, and a workflow has no key to ask for that.
+func namedByWorkflow(job *pipeline.Job, image string) bool {
+	isContainer := image == job.Image && !replacesRunner(job)
+	isService := slices.ContainsFunc(job.Services, func(s pipeline.Service) bool { return s.Image == image })
+
+	return job.Workflow != nil && (isContainer || isService || slices.Contains(dockerUse(job).Images, image))
 }
 
 // isRoot reports whether a value of USER means root.

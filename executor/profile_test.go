@@ -137,6 +137,7 @@ func TestJobsPullPolicy(t *testing.T) {
 		node          executor.PullPolicy
 		job           pipeline.PullPolicy
 		anonymous     bool
+		workflow      bool // the image is a workflow's container
 		passes, pulls bool
 	}{
 		{node: executor.PullIfNotPresent, job: pipeline.PullNever},
@@ -145,6 +146,8 @@ func TestJobsPullPolicy(t *testing.T) {
 		{node: executor.PullIfNotPresent, job: pipeline.PullAlways, passes: true, pulls: true},
 		{node: executor.PullIfNotPresent, job: pipeline.PullNever, passes: true},
 		{node: executor.PullIfNotPresent, job: pipeline.PullNever, anonymous: true},
+		{node: executor.PullIfNotPresent, passes: true},
+		{node: executor.PullIfNotPresent, workflow: true, passes: true, pulls: true},
 		{node: executor.PullAlways, job: pipeline.PullNever},
 		{node: executor.PullAlways, job: pipeline.PullIfNotPresent, anonymous: true, pulls: true},
 	} {
@@ -152,6 +155,9 @@ func TestJobsPullPolicy(t *testing.T) {
 			nodes[c.node] = newDocker(t, func(cfg *executor.DockerConfig) { cfg.PullPolicy, cfg.Dir = c.node, dir })
 		}
 		task := nodes[c.node].task(t, "true")
+		if c.workflow {
+			task = nodes[c.node].workflowTask(t, "true")
+		}
 		task.Work.Spec.Image, task.Work.Spec.Container = name, &pipeline.Container{Pull: c.job}
 		if !c.anonymous {
 			task.Registries = map[string]executor.Credentials{r.Host: {Username: "ci", Password: "pa55"}}

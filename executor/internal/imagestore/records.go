@@ -193,6 +193,13 @@ func (r *records) has(id string) bool {
 	return known
 }
 
+// wasPulledAs reports whether narwhal has pulled the image under a name.
+func (r *records) wasPulledAs(id, name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return candidate{id, r.images[id]}.hasName(name)
+}
+
 func (r *records) isHeld(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

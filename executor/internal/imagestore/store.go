@@ -76,6 +76,9 @@ type Request struct {
 	Policy      pipeline.PullPolicy // the job's; may be empty
 	Checked     bool                // an earlier Ensure has applied the policy for this attempt
 	Report      func(string)        // writes a line to the job log
+	// FollowTag asks for the image that the tag names now. It applies to an image that narwhal has pulled, because
+	// others may be in no registry.
+	FollowTag bool
 }
 
 // Ensure makes an image available and adds it to hold. It returns failed if the job cannot have the image, and err if
@@ -98,7 +101,7 @@ func (s *Store) Ensure(
 	switch {
 	case err != nil:
 		return none, invalidNameOutcome(r.Name, err), ignoreInvalidName(err)
-	case allowed && policy != pipeline.PullAlways:
+	case allowed && policy != pipeline.PullAlways && !s.mustCheckTag(r, policy, found.ID):
 		s.records.markUsed(found.ID, time.Now())
 		return found, nil, nil
 	case policy == pipeline.PullNever:
@@ -112,6 +115,15 @@ func (s *Store) Ensure(
 		return none, s.pullFailure(r.Name, errors.New("it was removed or replaced right after the pull")), nil
 	}
 	return found, nil, err
+}
+
+// mustCheckTag reports whether the registry must confirm that the local image id still has the requested tag. A local run
+// does not ask, so that it works without a network.
+func (s *Store) mustCheckTag(r Request, policy pipeline.PullPolicy, id string) bool {
+	mayPull := policy == pipeline.PullIfNotPresent && !r.Checked && !s.cfg.Standalone
+	hasDigest := strings.Contains(r.Name, "@")
+
+	return r.FollowTag && mayPull && !hasDigest && s.records.wasPulledAs(id, r.Name)
 }
 
 // localImage looks up the requested image. allowed is true if it is present and the job may use it.

@@ -62,6 +62,15 @@ func (r *run) firstForgeToken(ctx context.Context) {
 	r.task.SecretValues = secrets
 }
 
+// isForgeToken reports whether a value is the job's stored token, or one that the job has received.
+func (r *run) isForgeToken(value string) bool {
+	t := &r.forgeToken
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	return value == r.task.SecretValues[credential.ForgeTokenName] || slices.Contains(t.issued, value)
+}
+
 // listsPermissions reports whether the job's file asks for access to the forge.
 func (r *run) listsPermissions() bool {
 	return len(r.task.Credentials.ForgePermissions().Listed()) > 0

@@ -26,7 +26,7 @@ func (r *run) startAPIProxy(services *actionServices) (stop func()) {
 		API: api, Repository: github.Get("repository").String(), RunID: runID, Temp: job.Temp,
 		AllSteps: listsActions && !r.mayStartContainers(), HasToken: r.task.SecretValues[credential.ForgeTokenName] != "",
 		Call: r.node.CallAPI, DownloadURL: services.downloadURL, Mask: r.mask, Printf: r.log.Printf,
-		FallbackRoots: r.nodeRoots,
+		FallbackRoots: r.nodeRoots, IsToken: r.isForgeToken, Server: github.Get("server_url").String(),
 	})
 	return r.apiProxy.Close
 }

@@ -33,6 +33,9 @@ type Config struct {
 	// AllSteps directs every step to the proxy, and not only those that appear to ask for runs.
 	AllSteps bool
 	HasToken bool // github.token is not empty
+	// IsToken reports whether a value is github.token, now or before a renewal.
+	IsToken func(string) bool
+	Server  string // github.server_url
 
 	Call func(context.Context, channel.APIRequest) (channel.Response, error)
 	// DownloadURL returns a URL on the job's loopback interface for the artifact of a response.
@@ -91,6 +94,8 @@ func (p *Proxy) Env(ctx context.Context, step Step) (extra []string, err error) 
 			return nil, fmt.Errorf("configure gh for the API of runs: %w", err)
 		}
 	}
+
+	extra = append(extra, p.ghHostEnv(env)...)
 	if !p.needsPort(step.Command, env) {
 		return extra, nil
 	}

@@ -52,6 +52,7 @@ func newJob(t *testing.T, temp string) job {
 	p := New(Config{
 		API: api, Repository: "acme/api", Temp: temp, Mask: new(mask.Set), Printf: t.Logf,
 		FallbackRoots: func(context.Context) []byte { return nil },
+		IsToken:       func(value string) bool { return value == "job-token" },
 		Call: func(_ context.Context, r channel.APIRequest) (channel.Response, error) {
 			if r.Path == "workflows/7/dispatches" {
 				return channel.Response{API: channel.APIResponse{Path: "workflows/codeql.yml/dispatches"}}, nil
@@ -171,6 +172,26 @@ func TestGHReachesTheNodeOnOtherForges(t *testing.T) {
 		j.serveGH(response, httptest.NewRequestWithContext(t.Context(), http.MethodGet, j.apiRoot()+path, nil))
 		if got := response.Body.String(); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+}
+
+// Without GH_HOST, gh sends GH_TOKEN to github.com.
+func TestGHSendsTheJobsTokenOnlyToItsForge(t *testing.T) {
+	const own = "https://git.example.com:3000"
+	j := newJob(t, t.TempDir())
+	for _, c := range []struct{ server, env, wantHost, wantToken string }{
+		{own, "GH_TOKEN=job-token", "git.example.com", "job-token"},
+		{own, "GITHUB_TOKEN=job-token GH_CONFIG_DIR=/gh", "git.example.com", "job-token"},
+		{own, "GH_TOKEN=job-token GH_ENTERPRISE_TOKEN=other", "git.example.com", ""},
+		{own, "GH_TOKEN=other GITHUB_TOKEN=job-token", "", ""},
+		{own, "GH_TOKEN=job-token GH_HOST=github.com", "", ""},
+		{"https://github.com", "GH_TOKEN=job-token", "", ""},
+	} {
+		j.Server = c.server
+		got := j.start("gh release list", strings.Fields(c.env)...)
+		if got["GH_HOST"] != c.wantHost || got["GH_ENTERPRISE_TOKEN"] != c.wantToken {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

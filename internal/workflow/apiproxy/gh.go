@@ -52,6 +52,26 @@ func (p *Proxy) ghEnv(ctx context.Context, env variables) ([]string, error) {
 	return extra, writeGHConfig(dir, usual, listener.Addr().String())
 }
 
+// ghHostEnv returns the variables that direct gh to the job's forge, if the step has given it the token for that forge
+// and no host. gh would otherwise send that token to github.com.
+func (p *Proxy) ghHostEnv(env variables) []string {
+	server, err := url.Parse(p.Server)
+	if err != nil || server.Hostname() == "" || server.Hostname() == "github.com" {
+		return nil
+	}
+
+	token := cmp.Or(env["GH_TOKEN"], env["GITHUB_TOKEN"])
+	if env["GH_HOST"] != "" || token == "" || !p.IsToken(token) {
+		return nil
+	}
+
+	extra := []string{"GH_HOST=" + server.Hostname()} // with a port, gh matches no remote
+	if env["GH_ENTERPRISE_TOKEN"] == "" && env["GITHUB_ENTERPRISE_TOKEN"] == "" {
+		extra = append(extra, "GH_ENTERPRISE_TOKEN="+token)
+	}
+	return extra
+}
+
 // writeGHConfig writes a configuration that has the socket, and the settings and logins in gh's usual directory.
 func writeGHConfig(dir, usual, socket string) error {
 	settings, err := os.ReadFile(filepath.Join(usual, ghConfigFile))

@@ -82,10 +82,15 @@ func (nt *Notifier) link(b *fsm.Build) string {
 // respond with 401 to an invalid token. They respond with 403 to a valid one whose scopes exclude that request.
 func (nt *Notifier) CheckToken(ctx context.Context, target *fsm.NotificationTarget) fsm.DeliveryResult {
 	defer nt.forges.CloseIdleConnections() // otherwise only Run closes them, and it runs only on the leader
-	return nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
+	result := nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
 		_, err := client.User(ctx)
 		return http.StatusOK, err
 	})
+
+	if result.Code == http.StatusNotFound { // statuses may be retried, but the probable cause is a wrong URL
+		result.Fate = fsm.Rejected
+	}
+	return result
 }
 
 // callForge calls a forge's API and classifies the result. call returns the HTTP status of a successful response.

@@ -47,7 +47,7 @@ func classifyRefusal(target *fsm.NotificationTarget, e *forge.Error) fsm.Deliver
 	case e.RateLimited && e.RetryAfter == 0 && target.Kind == fsm.KindGitHub:
 		// GitHub asks for at least a minute, and longer each time.
 		result.Fate, result.Spare = fsm.DeliveryFailed, time.Minute<<min(target.Fails, 3)
-	case e.RateLimited, transient(target, e.Code):
+	case e.RateLimited, e.Unrouted(), transient(target, e.Code):
 		result.Fate, result.Spare = fsm.DeliveryFailed, e.RetryAfter
 	default:
 		result.Fate = fsm.Rejected

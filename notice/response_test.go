@@ -45,9 +45,26 @@ func TestClassifyResponse(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		respondWith(test.status, test.header...)(w)
+		_, _ = w.WriteString("{}")
 		result := classifyResponse(&fsm.NotificationTarget{Kind: test.kind}, w.Result(), "secret")
 		if result.Fate != test.want || (result.Spare > 0) != test.wantsWait || result.Spare > fsm.MaxRetryAfter || result.Code != test.status {
 			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, result, test.want)
+		}
+	}
+}
+
+// Traefik and Envoy respond with 404 while the forge behind them restarts.
+func TestNotFoundFromAProxyIsRetried(t *testing.T) {
+	for body, want := range map[string]fsm.DeliveryStatus{
+		"404 page not found\n": fsm.DeliveryFailed, "": fsm.DeliveryFailed, `{"message": "Not Found"}`: fsm.Rejected,
+	} {
+		for _, kind := range []fsm.TargetKind{fsm.KindGitHub, fsm.KindGitLab, fsm.KindGitea} {
+			w := httptest.NewRecorder()
+			respondWithBody(http.StatusNotFound, body)(w)
+
+			if result := classifyResponse(&fsm.NotificationTarget{Kind: kind}, w.Result(), "secret"); result.Fate != want {
+				t.Errorf("%s, %q: %+v, want %s", kind, body, result, want)
+			}
 		}
 	}
 }

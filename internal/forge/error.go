@@ -39,6 +39,10 @@ func (e *Error) Error() string {
 	return strings.TrimSuffix(http.StatusText(e.Code)+": "+e.Message, ": ")
 }
 
+// Unrouted reports whether e is a 404 that no forge's API has sent. A proxy such as Traefik or Envoy has no route to a
+// forge that is restarting.
+func (e *Error) Unrouted() bool { return e.Code == http.StatusNotFound && !e.isJSON }
+
 // ReadError reads an error response. If the response quotes secret, it is masked.
 func ReadError(resp *http.Response, secret string) *Error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes)) // a partial body is good enough

@@ -49,7 +49,14 @@ func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) (remote, 
 	for _, r := range remotes {
 		r.superproject = policy.origin.url
 		w.commit = fsm.Commit{CloneURL: r.url, SHA: sub.sha}
-		err := w.fetchPinned(ctx, r)
+		err := w.fetchPinned(ctx, r, false)
+		if needsAllHistory(err) {
+			if err := os.RemoveAll(w.gitDir()); err != nil {
+				return remote{}, err
+			}
+			err = w.fetchPinned(ctx, r, true)
+		}
+
 		if err == nil {
 			return r, nil
 		}
@@ -61,9 +68,16 @@ func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) (remote, 
 	return remote{}, fmt.Errorf("fetch commit %s: %w", shortSHA(sub.sha), first)
 }
 
-// fetchPinned creates the submodule's git directory with the commit, its history up to
-// clone.depth, and the tags that point into that history.
-func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
+// needsAllHistory reports whether a server has refused a fetch because it sends only the tips of its refs, or no part of
+// a history.
+func needsAllHistory(err error) bool {
+	gitErr, ok := errors.AsType[*gitError](err)
+	return ok && containsAny(gitErr.stderr, "unadvertised object", "does not support shallow")
+}
+
+// fetchPinned creates the submodule's git directory with the commit, its history up to clone.depth, and the tags that
+// point into that history. If allHistory is set, it gets the commit with the history of all branches and tags instead.
+func (w *workspace) fetchPinned(ctx context.Context, r remote, allHistory bool) error {
 	write := func(name, text string) error {
 		return os.WriteFile(filepath.Join(w.gitDir(), name), []byte(text), 0o644)
 	}
@@ -75,7 +89,7 @@ func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
 		return err
 	}
 	args := []string{"fetch", "--quiet", "--no-write-fetch-head", "--no-auto-maintenance", "--no-recurse-submodules"}
-	if w.clone.Depth > 0 {
+	if w.clone.Depth > 0 && !allHistory {
 		args = append(args, "--depth="+strconv.Itoa(w.clone.Depth))
 	} else {
 		args = append(args, "--update-shallow") // the remote itself may be shallow
@@ -91,6 +105,13 @@ func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
 			return err
 		}
 		options = []string{"--no-tags"}
+	}
+
+	if allHistory {
+		err := fetch([]string{"--no-tags"}, "+refs/heads/*:refs/narwhal/heads/*", "+refs/tags/*:refs/narwhal/tags/*")
+		if err != nil {
+			return err
+		}
 	}
 
 	// git follows tags only if the refspec has a destination.

@@ -98,3 +98,32 @@ func TestSubmoduleDepthLimitsTheTransfer(t *testing.T) {
 		t.Errorf("the server sent %d bytes for two commits", got)
 	}
 }
+
+// With version 0 of the protocol, a server sends only the tips of its refs. A server of static files has no depths.
+func TestSubmoduleOnALimitedServer(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	lib := originAt(t, root, "lib.git", "sha1")
+	pinned := lib.git("rev-parse", lib.chain("refs/heads/main", 3)+"~1")
+	lib.git("update-server-info")
+
+	o := originAt(t, root, "api.git", "sha1")
+	sha := o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + pinned})
+
+	for _, static := range []bool{false, true} {
+		server := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+			r.Header.Del("Git-Protocol")
+			if static && strings.HasPrefix(r.URL.Path, "/lib.git/") {
+				next = http.FileServer(http.Dir(root))
+			}
+			next.ServeHTTP(w, r)
+		})
+		c := o.commitAt(sha, "refs/heads/main")
+		c.CloneURL = server.URL + "/api.git"
+
+		dir := newWorkspace(t, open(t), c, pipeline.Clone{Submodules: true, Depth: 1}) + "/lib"
+		if got := strings.TrimSpace(stepGit(t, dir, "show-ref", "--head")); got != pinned+" HEAD" {
+			t.Errorf("static: %t: the refs are %q", static, got)
+		}
+	}
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -391,6 +392,11 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 	}
 	if data, err := os.ReadFile(filepath.Join(to, "dist/app")); err != nil || string(data) != "binary" {
 		t.Errorf("unpacked file = %q, %v", data, err)
+	}
+	fx.blobStore.err = failedstart.ErrOutage
+	err = fx.fetchInputs(context.Background(), &test, fx.logf)
+	if o := erroredOutcome(err, fsm.CauseConfig); !o.FailedStart.Waits() {
+		t.Errorf("the bucket is down: outcome = %+v", o)
 	}
 	fx.blobStore.err = ErrNoBlob
 	err = fx.fetchInputs(context.Background(), &test, fx.logf)

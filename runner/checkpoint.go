@@ -207,6 +207,8 @@ func (r *Runner) fetchCheckpoint(ctx context.Context, t *executor.Task, logf log
 // can succeed.
 type unreachableError struct{ error }
 
+func (e unreachableError) Unwrap() error { return e.error }
+
 func (unreachableError) Cause() fsm.Cause { return fsm.CauseNodeLost }
 
 // stageCheckpoint decrypts a checkpoint into the job's input directory.

@@ -14,10 +14,13 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/workflow/results/channel"
 	"github.com/codepr/narwhal/pipeline"
@@ -104,7 +107,7 @@ func (s *channelServer) openArtifacts(ctx context.Context, stored fsm.Blob) (*os
 		return f, nil
 	}
 
-	path, err := s.blobs.Path(ctx, stored)
+	path, err := s.awaitBlob(ctx, stored)
 	if err != nil {
 		return nil, err
 	}
@@ -113,6 +116,23 @@ func (s *channelServer) openArtifacts(ctx context.Context, stored fsm.Blob) (*os
 	}
 	s.verified[stored.Digest] = path
 	return os.Open(path)
+}
+
+// maxBucketWait limits how long a running step waits for a bucket that is down.
+const maxBucketWait = 30 * time.Minute
+
+// awaitBlob is Blobs.Path for a step, whose job cannot return to the queue during an outage of the bucket.
+func (s *channelServer) awaitBlob(ctx context.Context, b fsm.Blob) (string, error) {
+	path, err := s.blobs.Path(ctx, b)
+	if errors.Is(err, failedstart.ErrOutage) {
+		s.logf("waiting for the bucket: %v", err)
+	}
+
+	deadline := time.Now().Add(maxBucketWait)
+	for errors.Is(err, failedstart.ErrOutage) && time.Now().Before(deadline) && backoff.Sleep(ctx, failedstart.RetryInterval) {
+		path, err = s.blobs.Path(ctx, b)
+	}
+	return path, err
 }
 
 // copyArtifact writes an archive with one artifact of a stored archive.

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/bucket"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/internal/lib/errmark"
 )
@@ -118,7 +119,7 @@ func (b *Bucket) fetch(ctx context.Context, holder fsm.NodeID, kind fsm.BlobKind
 	case errors.Is(err, bucket.ErrNotFound):
 		return nil, errmark.With(err, blob.ErrNotFound)
 	case err != nil:
-		return nil, errmark.With(err, api.ErrBucket)
+		return nil, errmark.With(err, api.ErrBucket, failedstart.ErrOutage)
 	}
 	return bucketBody{body}, nil
 }
@@ -129,7 +130,7 @@ type bucketBody struct{ io.ReadCloser }
 func (b bucketBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = errmark.With(err, api.ErrBucket)
+		err = errmark.With(err, api.ErrBucket, failedstart.ErrOutage)
 	}
 	return n, err
 }

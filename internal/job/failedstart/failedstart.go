@@ -5,6 +5,7 @@
 package failedstart
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,9 @@ const (
 	// RetryInterval is how often a server is tried during an outage.
 	RetryInterval = 10 * time.Second
 )
+
+// ErrOutage marks an error that narwhal's own client has classified: the job waits for the server.
+var ErrOutage = errors.New("the server is down")
 
 // outagePhrases come from git, curl, ssh, container engines and Go. Go's "no such host" is not among them, because it
 // means that a name server has responded.

@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/diskusage"
 )
 
@@ -32,5 +33,10 @@ func Outcome(err error, cause fsm.Cause) fsm.Outcome {
 		cause = c.Cause()
 	}
 	p, ok := errors.AsType[permanentError](err)
-	return fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: err.Error(), Permanent: ok && p.Permanent()}
+
+	o := fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: err.Error(), Permanent: ok && p.Permanent()}
+	if errors.Is(err, failedstart.ErrOutage) {
+		o.FailedStart = failedstart.Remote
+	}
+	return o
 }

@@ -327,7 +327,7 @@ func checkStatus(resp *http.Response) (*http.Response, error) {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblemSize))
 	p := &api.Problem{}
 	if json.Unmarshal(text, p) != nil || p.Detail == "" {
-		err := fmt.Errorf("%s responded with %s; check that it is a narwhal node", resp.Request.URL.Host, resp.Status)
+		err := fmt.Errorf("%s responded with %s; %s", resp.Request.URL.Host, resp.Status, proxyHint(resp))
 		return nil, classify(resp, err)
 	}
 	p.Status = resp.StatusCode
@@ -338,6 +338,19 @@ func checkStatus(resp *http.Response) (*http.Response, error) {
 		return nil, classify(resp, p)
 	}
 	return nil, p
+}
+
+// proxyHint returns the fix for an error response that is not from narwhal.
+func proxyHint(resp *http.Response) string {
+	if resp.StatusCode == http.StatusRequestEntityTooLarge {
+		return "raise the proxy's limit for requests, such as nginx's client_max_body_size"
+	}
+
+	to, err := resp.Location()
+	if err == nil && resp.StatusCode/100 == 3 && to.Scheme == "https" && to.Path == resp.Request.URL.Path {
+		return "use https://" + to.Host + " as the address"
+	}
+	return "check that it is a narwhal node"
 }
 
 func decode(resp *http.Response, out any) error {

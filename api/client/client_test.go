@@ -217,6 +217,21 @@ func TestErrorResponses(t *testing.T) {
 	}
 }
 
+func TestResponsesOfAProxyNameTheFix(t *testing.T) {
+	for status, want := range map[int]string{
+		http.StatusRequestEntityTooLarge: "client_max_body_size", http.StatusMovedPermanently: "use https://ci.example.com as",
+	} {
+		proxy := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Location", "https://ci.example.com"+r.URL.Path)
+			http.Error(w, "<html>nginx", status)
+		})
+
+		if _, err := newClient(t, proxy).Build(t.Context(), 1); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("status %d: got %v, want %q", status, err, want)
+		}
+	}
+}
+
 // roundTrip is a transport without a network, for tests in virtual time.
 type roundTrip func(*http.Request) (*http.Response, error)
 

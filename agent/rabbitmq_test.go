@@ -126,6 +126,7 @@ func TestRabbitMQ(t *testing.T) {
 	t.Run("requests", func(t *testing.T) { testRequestsViaBroker(t, url) })
 	t.Run("a blocked broker", func(t *testing.T) { testBlockedBroker(t, url, server) })
 	t.Run("relay", func(t *testing.T) { testRelay(t, url) })
+	t.Run("relay reports a replaced queue", func(t *testing.T) { testRelayReportsReplacedQueue(t, url) })
 	t.Run("relay keeps the order", func(t *testing.T) { testRelayKeepsOrder(t, url) })
 	t.Run("relay yields to the leader", func(t *testing.T) { testRelayYields(t, url) })
 	t.Run("poison", func(t *testing.T) { testPoison(t, url) })

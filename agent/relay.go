@@ -160,10 +160,19 @@ func (r *Relay) watch(ctx context.Context, i int, conn *amqp.Connection, ready f
 
 	var stuck *message // the last message, if the leader could not store it
 	var request chan<- bool
+	declared := time.Now()
 	for {
 		q, err := ch.QueueDeclarePassive(r.cfg.Publisher.names.commits, true, false, false, false, nil)
 		if err != nil {
 			return fmt.Errorf("inspect the commit queue: %w", err)
+		}
+
+		// A queue that was replaced with other arguments keeps the leader from consuming. Only a declaration shows that.
+		if q.Consumers == 0 && time.Since(declared) >= relayInterval {
+			if err := r.cfg.Publisher.names.declare(ch); err != nil {
+				return err
+			}
+			declared = time.Now()
 		}
 
 		isUnused := q.Consumers == 0 && q.Messages == 0

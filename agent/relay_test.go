@@ -81,6 +81,25 @@ func testRelay(t *testing.T, url string) {
 	f.raftLog.mustWaitFor(t, "the last commit is built", hasBuild(5))
 }
 
+// testRelayReportsReplacedQueue gives a queue other arguments, with which no leader can start to consume.
+func testRelayReportsReplacedQueue(t *testing.T, url string) {
+	f := newBrokerFixture(t, url, "relay-replaced")
+	node := startFollower(t, f.broker, f.raftLog)
+	stop := f.consume(t, f.raftLog)
+	node.await(t, "the leader's consumer", func(s []BrokerStatus) bool { return s[0].Consumed })
+
+	name := f.broker.topology().dead
+	if _, err := f.ch.QueueDelete(name, false, false, false); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.ch.QueueDeclare(name, true, false, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+
+	node.await(t, "the broker's error", func(s []BrokerStatus) bool { return strings.Contains(s[0].Error, "PRECONDITION_FAILED") })
+}
+
 // testRelayKeepsOrder sends a commit to a follower just after another node has queued one, as happens in a failover.
 func testRelayKeepsOrder(t *testing.T, url string) {
 	f := newBrokerFixture(t, url, "relay-order")

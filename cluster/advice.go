@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,7 +46,7 @@ func adviceWithLog(name string, stats Stats, lastTerm uint64) string {
 			voters++
 		}
 		if s.Voter && s.State != Alive {
-			unreachable = append(unreachable, cmp.Or(s.Name, s.ID)+" at "+s.Addr)
+			unreachable = append(unreachable, describeVoter(s))
 		}
 	}
 
@@ -55,9 +56,19 @@ func adviceWithLog(name string, stats Stats, lastTerm uint64) string {
 	}
 	return fmt.Sprintf("%s cannot reach these voters: %s\n"+
 		"start them or repair the network, and the cluster continues with all its data\n"+
+		"if their addresses have changed, restart this node with --join HOST\n"+
 		"if they are permanently lost, stop all nodes and run `narwhal recover` on the one with the newest log\n"+
 		"%s has the log up to term %d, entry %d; compare the terms first",
 		name, strings.Join(unreachable, ", "), name, lastTerm, stats.LastIndex)
+}
+
+// describeVoter omits the placeholder that a restore or recovery records as the address of its first node.
+func describeVoter(s ServerStats) string {
+	name := cmp.Or(s.Name, s.ID)
+	if _, _, err := net.SplitHostPort(s.Addr); err != nil {
+		return name
+	}
+	return name + " at " + s.Addr
 }
 
 func adviceWithoutLog(name string, unreachable []string) string {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func TestVirtualNoLeaderAdvice(t *testing.T) {
@@ -38,5 +40,13 @@ func TestNoRecoveryIsAdvisedDuringAnElection(t *testing.T) {
 	stats := Stats{Servers: []ServerStats{alive, alive, {Voter: true, State: Dead}}}
 	if got := adviceWithLog("a", stats, 2); strings.Contains(got, "recover") {
 		t.Errorf("advice with two of three voters: %s", got)
+	}
+}
+
+func TestAdviceAfterChangedAddresses(t *testing.T) {
+	restored := ServerStats{ID: "b", Addr: string(raft.NewInmemAddr()), Voter: true, State: Dead}
+	stats := Stats{Servers: []ServerStats{{Voter: true, State: Alive}, restored}}
+	if got := adviceWithLog("a", stats, 2); !strings.Contains(got, "--join") || strings.Contains(got, restored.Addr) {
+		t.Errorf("advice about a restored voter without an address: %s", got)
 	}
 }

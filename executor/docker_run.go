@@ -38,6 +38,7 @@ type dockerRun struct {
 
 	init       *initProcess // nil if only the engine can report the container's exit
 	unreleased bool         // Result has left the containers to Release
+	lostEngine bool         // Result could not connect to the engine at some point
 	killed     []string     // IDs of the sidecars that Result has killed
 
 	stopEngineWatch func() // set by Result
@@ -68,6 +69,8 @@ func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 			o = r.outcomeDespite(err)
 			return nil
 		}
+
+		r.lostEngine = r.lostEngine || client.IsErrConnectionFailed(err)
 		return err
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errEngineDown) {
@@ -104,6 +107,9 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	}
 	if hasSidecars(r.t) && !r.t.sidecarsKilled() {
 		if o, err = r.d.sidecarOutcome(ctx, r.t, records, o); err != nil {
+			return o, err
+		}
+		if o, err = r.detectStoppedService(ctx, o); err != nil {
 			return o, err
 		}
 	}

@@ -38,12 +38,12 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 			since = record.At
 		}
 	}
-	known, sent, err := r.sentSignal(ctx, since)
+	known, sent, err := r.sentSignal(ctx, since, r.owns)
 	if err != nil || !known || sent {
 		return o, err
 	}
 	backoff.Sleep(ctx, killEventDelay) // the engine emits the event after it has sent the signal
-	if _, sent, err = r.sentSignal(ctx, since); err != nil || sent {
+	if _, sent, err = r.sentSignal(ctx, since, r.owns); err != nil || sent {
 		return o, err
 	}
 	o.Status, o.Cause = fsm.Failed, fsm.CauseFailure
@@ -54,8 +54,8 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 }
 
 // sentSignal reports whether the engine's event history reaches back to since, and whether it shows a signal to any
-// of the attempt's containers. The engine keeps a few hundred events, and none from before its last start.
-func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sent bool, err error) {
+// of the selected containers. The engine keeps a few hundred events, and none from before its last start.
+func (r *dockerRun) sentSignal(ctx context.Context, since time.Time, selects func(events.Actor) bool) (known, sent bool, err error) {
 	now := time.Now()
 	stream := r.d.api.Events(ctx, client.EventsListOptions{
 		Since: "1", Until: fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond()),
@@ -64,7 +64,7 @@ func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sen
 		select {
 		case m := <-stream.Messages:
 			known = known || time.Unix(0, m.TimeNano).Before(since)
-			sent = sent || m.Action == events.ActionKill && r.owns(m.Actor)
+			sent = sent || m.Action == events.ActionKill && selects(m.Actor)
 		case err := <-stream.Err:
 			if err != nil && !errors.Is(err, io.EOF) {
 				return false, false, fmt.Errorf("read the engine's events: %w", err)

@@ -2,6 +2,7 @@ package executor_test
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/needs"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -140,5 +142,42 @@ func TestSweepRemovesAllAttemptResources(t *testing.T) {
 	}
 	if n, m := count(h.node), count(other.node); n != 0 || m != 0 {
 		t.Errorf("after all jobs ended: %d and %d resources, want none", n, m)
+	}
+}
+
+// TestSweepRemovesThePreviousNode replaces a node by one with the same data directory. The other node has a directory
+// inside that one.
+func TestSweepRemovesThePreviousNode(t *testing.T) {
+	t.Parallel()
+	needs.Docker(t)
+	dir, c := mountableDir(t), engineClient(t)
+	newNodeIn := func(dir string) *harness {
+		attempts := filepath.Join(dir, "attempts")
+		if err := os.MkdirAll(attempts, 0o755); err != nil {
+			t.Fatal(err)
+		}
+
+		h := newDocker(t, func(cfg *executor.DockerConfig) { cfg.Dir = dir })
+		h.attempts = attempts
+		return h
+	}
+
+	previous, other := newNodeIn(dir), newNodeIn(filepath.Join(dir, "other"))
+	for _, h := range []*harness{previous, other} {
+		task := h.task(t, "echo up; sleep 600")
+		task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
+		h.start(t, task)
+		waitForLine(t, task, "up")
+	}
+
+	want := len(nodeResources(t, c, other.node))
+	if err := newNodeIn(dir).ex.Sweep(t.Context(), func(fsm.AttemptRef) bool { return true }); err != nil {
+		t.Fatal(err)
+	}
+	if left := nodeResources(t, c, previous.node); len(left) != 0 {
+		t.Errorf("the previous node has left %v", left)
+	}
+	if left := nodeResources(t, c, other.node); len(left) != want {
+		t.Errorf("the other node has %v, want %d resources", left, want)
 	}
 }

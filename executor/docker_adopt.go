@@ -111,7 +111,7 @@ func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.R
 }
 
 // Sweep removes this node's containers, networks, volumes, cgroups and legacy secret files, except those of attempts
-// for which keep returns true.
+// for which keep returns true. It also removes those of a node that used the data directory before.
 func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -144,6 +144,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		err,
 		errBridges,
 		d.removeAll(ctx, orphans),
+		d.sweepPreviousNodes(ctx),
 		d.namespaces.Sweep(ctx, found.Items),
 		d.sweepMounterImages(ctx),
 		d.sweepTrees(ctx),

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -33,13 +34,26 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 		return nil, buildNotFound(in.ID)
 	}
 
-	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
+	key := buildKey(ctx, h.state, in.Idempotency)
+	if in.Body != nil && (in.Body.Failed || in.Body.Workflow != "") {
+		var p *Problem
+		if state, b, p = latestResults(ctx, b, key); p != nil {
+			return nil, p
+		}
+	}
+
+	retry := retryOf(b, key)
 	if in.Body != nil {
 		if p := in.Body.applyTo(&retry, state, b); p != nil {
 			return nil, p
 		}
 	}
-	return h.addBuild(ctx, retry)
+
+	out, err := h.addBuild(ctx, retry)
+	if p, ok := errors.AsType[*Problem](err); ok && b.ID != in.ID {
+		p.Detail = fmt.Sprintf("build %d has already retried build %d; %s", b.ID, in.ID, p.Detail)
+	}
+	return out, err
 }
 
 // applyTo adds the options to c, which retries b.

@@ -45,11 +45,10 @@ func checkRetries(view *history.View, builds []*fsm.Build, id string) ([]fsm.Add
 	s, retry := view.StateWith(builds[i].ID, latest.ID), retryOf(latest, "")
 	jobs := slices.Collect(s.Jobs(latest.ID))
 	if named, ok := s.Job(job); notJob == nil && ok {
-		k := slices.IndexFunc(jobs, func(j *fsm.Job) bool { return j.Name == named.Name && j.Kind == named.Kind })
-		if k >= 0 && !jobs[k].Status.Terminal() {
+		if same := sameJob(s, latest, named); same != nil && !same.Status.Terminal() {
 			return nil, nil
-		} else if k >= 0 {
-			retry.RetryJob = jobs[k].ID.Seq
+		} else if same != nil {
+			retry.RetryJob = same.ID.Seq
 			return []fsm.AddBuild{retry}, nil
 		}
 	}

@@ -90,7 +90,7 @@ func TestRetryOneWorkflow(t *testing.T) {
 		retry("a", other).WantProblem(409, api.CodeConflict)
 	}
 
-	wantJobStatuses(t, retry("b", `{"workflow":"DOCS"}`).Want(201), fsm.Failed, fsm.Passed, fsm.Queued)
+	wantJobStatuses(t, retry("b", `{"workflow":"DOCS"}`).Want(201), fsm.Queued, fsm.Passed, fsm.Queued)
 }
 
 func TestPartialRetryWithoutAPlanRepeatsNoJob(t *testing.T) {

@@ -71,7 +71,13 @@ func (h *buildHandler) retryJob(ctx context.Context, in *struct {
 		return nil, p
 	}
 
-	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
+	key := buildKey(ctx, h.state, in.Idempotency)
+	b, j, p := jobToRetry(ctx, b, j, key)
+	if p != nil {
+		return nil, p
+	}
+
+	retry := retryOf(b, key)
 	retry.RetryJob = j.ID.Seq // 0 for the plan job, on which all other jobs depend
 	retry.Rollback = in.Body != nil && in.Body.Rollback
 	retry.Debug = in.Body != nil && in.Body.Debug

@@ -59,6 +59,44 @@ func TestCancelAndRetryOneJob(t *testing.T) {
 	wantAudit(t, n, "admin build_retried 1", "admin job_retried 1.1", "admin job_canceled 1.1")
 }
 
+func TestRetryContinuesEarlierRetries(t *testing.T) {
+	w, n := newUpgradedWorld(t)
+	w.Build("test", "lint", "ship:test")
+	finish := func(build fsm.BuildID, seq uint32, status fsm.Status) {
+		w.Assign(apitest.Job(build, seq), "a")
+		w.Finish(apitest.Job(build, seq), fsm.Outcome{Status: status})
+	}
+	retry := func(path, body string, want fsm.BuildID) {
+		t.Helper()
+		var b api.Build
+		n.Call("POST", "/api/v1/"+path+"/retry", body, "Idempotency-Key", path).Want(201).Decode(&b)
+		if b.ID != want {
+			t.Fatalf("the retry of %s is in build %d, want %d", path, b.ID, want)
+		}
+	}
+	finish(1, 1, fsm.Failed)
+	finish(1, 2, fsm.Failed)
+
+	retry("jobs/1.1", "", 2)
+	retry("jobs/1.2", "", 2)
+	n.Call("POST", "/api/v1/jobs/1.1/retry", "").WantProblem(409, api.CodeConflict) // it is queued in build 2
+	finish(2, 1, fsm.Passed)
+	finish(2, 2, fsm.Failed)
+	finish(2, 3, fsm.Passed)
+
+	retry("builds/1", `{"failed": true}`, 3)
+	finish(3, 2, fsm.Passed)
+	if b, _ := n.State().Build(3); b.Status != fsm.Passed {
+		t.Errorf("build 3 is %s, want it to pass without running ship again", b.Status)
+	}
+	n.Call("POST", "/api/v1/builds/1/retry", `{"failed": true}`).WantProblem(409, api.CodeConflict)
+
+	// A client may repeat its requests.
+	retry("jobs/1.1", "", 2)
+	retry("jobs/1.2", "", 2)
+	retry("builds/1", `{"failed": true}`, 3)
+}
+
 func TestRetryWhileOtherJobsRun(t *testing.T) {
 	w, n := newUpgradedWorld(t)
 	id := w.Build("test", "lint", "ship:test")

@@ -6,6 +6,7 @@ package fsm
 //
 // The reverse also holds, so that a required check does not stay green: the pull request's own status fails with a job
 // that fails for a later event, and is pending while such an event runs a job that it has skipped, as after a draft.
+// If that job is canceled, so is the status.
 
 import (
 	"cmp"
@@ -46,15 +47,24 @@ func (o override) covers(source *sourceID, r *jobRecord) bool {
 	return isOwn && r.Name == o.Result.Name && r.Status.Terminal() && o.Result.replaces(r)
 }
 
-// withholdsPass reports whether the override's job has failed, or has yet to end.
-func (o override) withholdsPass() bool { return o.Result.Status == Queued || o.Result.hasFailed() }
+// withholdsPass reports whether the override's job has failed, or has no result.
+func (o override) withholdsPass() bool { return o.lacksResult() || o.Result.hasFailed() }
+
+// lacksResult reports whether the override's job has yet to end, or was canceled.
+func (o override) lacksResult() bool { return o.Result.Status == Queued || o.Result.Status == Canceled }
 
 // endsWith reports whether a result of the same or a later event makes the override obsolete.
 func (o override) endsWith(source sourceID, r *jobRecord, isWaived bool) bool {
 	isLater := source.Ref == o.Source.Ref && r.Origin >= o.Result.Origin && !o.Source.Level.outranks(source.Level)
+	isSameJob := nameStandsFor(r.Name, o.Result.Name) || nameStandsFor(o.Result.Name, r.Name)
+
 	switch {
+	case r.Status == Queued: // it takes the place of a job that its event cancels
+		return isLater && isSameJob && o.lacksResult() && r.Job.Build > o.Result.Job.Build
 	case o.Result.Status == Queued:
 		return r.Job == o.Result.Job
+	case o.Result.Status == Canceled:
+		return isLater && isSameJob && (isRealResult(r.Status) || isWaived)
 	case o.Result.hasFailed():
 		hasRunAgain := r.Name == o.Result.Name && isRealResult(r.Status)
 		return isLater && (hasRunAgain || isWaived && nameStandsFor(r.Name, o.Result.Name))
@@ -144,15 +154,20 @@ func (tx *txn) updateOverrides(id BuildID) {
 
 // updateOverride applies one result, and returns the builds whose statuses that changes.
 func (r *commitRecord) updateOverride(source sourceID, result *jobRecord, isWaived bool) (changed []BuildID) {
+	wasPending := false
 	r.Overrides = slices.DeleteFunc(r.Overrides, func(o override) bool {
-		ends := result.Status != Queued && o.endsWith(source, result, isWaived)
+		ends := o.endsWith(source, result, isWaived)
 		if ends {
+			wasPending = wasPending || o.Result.Status == Queued
 			changed = append(changed, r.buildsCoveredBy(o)...)
 		}
 		return ends
 	})
 
 	o := override{source, result}
+	if result.Status == Canceled && (!wasPending || result.Optional) {
+		return changed
+	}
 	if result.Status != Passed && !isWaived && !o.withholdsPass() {
 		return changed
 	}

@@ -85,6 +85,48 @@ func TestLaterEventEndsFailureOfPullRequest(t *testing.T) {
 		env.wantPullStatuses(Passed, Passed)
 	})
 
+	t.Run("cancellation after a draft", func(t *testing.T) {
+		env := open(t, skipped, unit)
+		env.run(second, Passed)
+
+		env.must(Command{CancelBuild: &CancelBuild{Build: env.label(check).Build, By: "ann"}})
+		env.wantPullStatuses(Canceled, Canceled)
+		env.label(skipped)
+		env.wantPullStatuses(Canceled, Canceled)
+
+		again := env.label(check)
+		env.wantPullStatuses(Running, Queued)
+		env.run(again, Passed)
+		env.wantPullStatuses(Passed, Passed)
+	})
+
+	t.Run("cancellation after a later pass", func(t *testing.T) {
+		env := open(t, skipped, unit)
+		env.run(second, Passed)
+
+		replaced := env.label(check)
+		env.run(env.label(check), Passed)
+		env.must(Command{CancelJob: &CancelJob{Job: replaced, By: "ann"}})
+		env.wantPullStatuses(Passed, Passed)
+	})
+
+	t.Run("cancellation before a draft", func(t *testing.T) {
+		env := open(t, skipped, unit)
+		env.run(second, Passed)
+
+		env.must(Command{CancelJob: &CancelJob{Job: env.label(check), By: "ann"}})
+		env.label(waived)
+		env.wantPullStatuses(Passed, Skipped)
+	})
+
+	t.Run("cancellation after a pass", func(t *testing.T) {
+		env := open(t, check)
+		env.run(first, Passed)
+
+		env.must(Command{CancelJob: &CancelJob{Job: env.label(check), By: "ann"}})
+		env.wantPullStatuses(Passed, Passed)
+	})
+
 	t.Run("failure after a pass", func(t *testing.T) {
 		env := open(t, check)
 		env.run(first, Passed)

@@ -69,15 +69,15 @@ func (tx *txn) stopIfOutwaited(id BuildID) {
 	}
 }
 
-// maxClosingSearch is how many builds closingsOf reads.
-const maxClosingSearch = 1000
+// maxLateBuilds is how many builds can lie between the closing of a pull request and a late webhook of it.
+const maxLateBuilds = 1000
 
-// closingsOf yields the builds before an ID that have closed the pull request of c since its last reopening, newest first.
-func (tx *txn) closingsOf(c *Commit, before BuildID) iter.Seq[*Build] {
+// closingsOf yields the builds between two IDs that have closed the pull request of c since its last reopening, newest first.
+func (tx *txn) closingsOf(c *Commit, after, before BuildID) iter.Seq[*Build] {
 	return func(yield func(*Build) bool) {
-		for id := before - 1; id > 0 && before-id <= maxClosingSearch; id-- {
-			b, ok := tx.builds.Get(id.key())
-			if !ok || b.RetryOf != 0 || !sameRef(c, &b.Commit) {
+		it := tx.builds.Root().ReverseIterator()
+		for _, b, ok := it.Previous(); ok && b.ID > after; _, b, ok = it.Previous() {
+			if b.ID >= before || b.RetryOf != 0 || !sameRef(c, &b.Commit) {
 				continue
 			}
 			if b.Commit.Reopened || b.Commit.closesPullRequest() && !yield(b) {
@@ -95,7 +95,7 @@ func (tx *txn) whyTooLate(b *Build) string {
 		return ""
 	}
 
-	for closing := range tx.closingsOf(c, b.ID) {
+	for closing := range tx.closingsOf(c, b.ID-min(b.ID, maxLateBuilds+1), b.ID) {
 		if cmp.Or(closing.Commit.Activity.Head, closing.Commit.SHA) == c.SHA {
 			return fmt.Sprintf("skipped: the pull request was already closed at this commit, in build %d", closing.ID)
 		}
@@ -119,9 +119,8 @@ func (tx *txn) checkRetryAfterClosing(add *AddBuild) error {
 		return nil
 	}
 
-	for closing := range tx.closingsOf(&pull, tx.nextBuild) {
-		cleansUp := !closing.Status.Terminal() || !nothingRan(tx.jobs.Get, closing)
-		if began < closing.ID && cleansUp {
+	for closing := range tx.closingsOf(&pull, began, tx.nextBuild) {
+		if cleansUp := !closing.Status.Terminal() || !nothingRan(tx.jobs.Get, closing); cleansUp {
 			return fmt.Errorf("%w: the pull request is closed, and the retry could undo the clean-up of build %d; "+
 				"reopen it, or run `narwhal retry %d --rollback`", ErrRollback, closing.ID, retried.ID)
 		}

@@ -131,8 +131,14 @@ func (c *testCluster) run(add *fsm.AddBuild, outcome fsm.Outcome) fsm.BuildID {
 // runPlan adds a build with the given jobs, and ends the first ones with the given outcomes.
 func (c *testCluster) runPlan(add *fsm.AddBuild, jobs []pipeline.Job, outcomes ...fsm.Outcome) fsm.BuildID {
 	c.t.Helper()
+	return c.runPipeline(add, &pipeline.Pipeline{Jobs: jobs}, outcomes...)
+}
+
+// runPipeline is runPlan for a whole plan.
+func (c *testCluster) runPipeline(add *fsm.AddBuild, plan *pipeline.Pipeline, outcomes ...fsm.Outcome) fsm.BuildID {
+	c.t.Helper()
 	id := c.must(fsm.Command{AddBuild: add}).Build
-	for seq, o := range slices.Insert(outcomes, 0, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}}) {
+	for seq, o := range slices.Insert(outcomes, 0, fsm.Outcome{Status: fsm.Passed, Plan: plan}) {
 		job := fsm.JobID{Build: id, Seq: uint32(seq)}
 		c.must(fsm.Command{AssignJob: &fsm.AssignJob{Job: job, N: 1, Node: []fsm.NodeID{"n1", "n2"}[id%2]}})
 		ref := fsm.AttemptRef{Job: job, N: 1, Token: fsm.Token{Index: c.state.Index()}}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 )
 
 // fsm.Apply sees only the state. Before the leader proposes a command that depends on an archived build, it therefore
@@ -14,7 +15,7 @@ import (
 const (
 	// recentPushes is how many of a ref's latest builds can matter for ordering and planning the next push.
 	recentPushes = 20
-	// maxHeadCandidates limits the builds that lastSeenHead decodes. Those that it skips are mostly retries.
+	// maxHeadCandidates limits the builds of a ref that lastSeenHead and closings decode.
 	maxHeadCandidates = 200
 	// recallTimeout limits the wait for a missing segment. A commit is then accepted without consulting it.
 	recallTimeout = 3 * time.Second
@@ -79,6 +80,9 @@ func (v *View) recalls(commands []fsm.Command) (recalls []fsm.Command) {
 			recall(v.ByKey(add.Key))
 			if add.RetryOf != 0 {
 				recall(v.lastSeenHead(&add.Commit))
+				for _, e := range v.closings(&add.Commit) {
+					recall(e, true)
+				}
 			}
 		}
 	}
@@ -164,4 +168,30 @@ func (v *View) lastSeenHead(c *fsm.Commit) (Entry, bool) {
 		}
 	}
 	return Entry{}, false
+}
+
+// closings returns the builds that have closed the pull request of c since its last reopening, and that reopening. A
+// retry must not undo their clean-up.
+func (v *View) closings(c *fsm.Commit) (found []Entry) {
+	q := Query{Repo: c.Repo, Ref: c.Ref, Event: fsm.EventPullRequest}
+	if a := c.Activity; a != nil && a.Run != nil && a.Run.PullRequest != 0 {
+		q.Ref = a.Run.Ref
+	} else if c.Event != fsm.EventPullRequest {
+		return nil
+	}
+
+	candidates := 0
+	for e := range v.Find(q) {
+		b, ok := v.Build(e)
+		isOriginal := ok && b.RetryOf == 0
+		if isOriginal && (b.Commit.Reopened || b.Commit.Action == activity.Closed) {
+			found = append(found, e)
+		}
+
+		candidates++
+		if isOriginal && b.Commit.Reopened || candidates == maxHeadCandidates {
+			break
+		}
+	}
+	return found
 }

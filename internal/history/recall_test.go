@@ -1,10 +1,13 @@
 package history
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // A retry of an older commit must not set the branch's status, also if no push has reported the head.
@@ -63,6 +66,45 @@ func TestRetryIsComparedWithAnArchivedHead(t *testing.T) {
 					t.Errorf("ref state = %q, want %q", b.RefState, test.want)
 				}
 			})
+		}
+	}
+}
+
+func TestRetryIsComparedWithAnArchivedCleanup(t *testing.T) {
+	for reopens, want := range map[bool]error{false: fsm.ErrRollback, true: nil} {
+		c := newTestCluster(t, 1)
+		pull := func(commit int) *fsm.AddBuild {
+			add := push("acme/api", "", commit)
+			add.Commit.Event, add.Commit.Ref, add.Commit.PullRequest = fsm.EventPullRequest, "refs/pull/1/head", 1
+			add.Key = add.Commit.Key()
+			return add
+		}
+
+		first := c.run(pull(1), passed)
+		subscribed := &pipeline.Pipeline{Jobs: []pipeline.Job{testJob}, Subscriptions: activity.Subscriptions{{Event: "pull_request"}}}
+		c.runPipeline(pull(2), subscribed, passed)
+
+		closed := pull(2)
+		closed.Commit.Action, closed.Commit.Activity = activity.Closed, &activity.Activity{ID: "closed", Writer: true}
+		closed.Key = closed.Commit.Key()
+		last := c.run(closed, passed)
+		if reopens {
+			reopened := pull(3)
+			reopened.Commit.Reopened = true
+			last = c.run(reopened, passed)
+		}
+
+		c.fill("acme/web", "main", 3)
+		c.settle(c.archiver.Archive)
+		c.wantArchived(last)
+
+		retry := pull(1)
+		retry.Key, retry.RetryOf = "retry", first
+		commands := []fsm.Command{{AddBuild: retry}}
+		commands = append(c.view().recalls(commands), commands...)
+		_, results := fsm.Apply(c.state, c.state.Index()+1, 1, commands)
+		if err := results[len(results)-1].Err; !errors.Is(err, want) {
+			t.Errorf("reopened %t: the retry returned %v, want %v", reopens, err, want)
 		}
 	}
 }

@@ -283,12 +283,18 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 	if commands = replaceDelayed(s, &r.queue, place); len(commands) > 0 {
 		return commands, time.Time{}
 	}
+
+	commands, nextCancel := cancelBeforeClosing(s, now)
+	if len(commands) > 0 {
+		return commands, time.Time{}
+	}
+
 	for i := range place {
 		commands = append(commands, fsm.Command{AssignJob: &place[i]})
 	}
 
 	health, nextResume := healthChanges(s, obs.Fleet, now)
-	return append(commands, health...), earliest(r.due, nextFire, nextResume)
+	return append(commands, health...), earliest(r.due, nextFire, nextResume, nextCancel)
 }
 
 // removeNode returns the commands that remove a departed node: first they declare its attempts lost, then they

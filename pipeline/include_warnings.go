@@ -180,16 +180,41 @@ func (l *loader) warnReplacedDefault(in includedJobs, root *yaml.Node, key strin
 	}
 }
 
-// warnSameName reports two definitions of one job or template. withSteps names the entries of "jobs" that have steps.
-func (m merger) warnSameName(name string, base, over *yaml.Node, withSteps map[string]bool) {
+// extendedNames returns the names that the entries of "jobs" extend.
+func extendedNames(jobs *yaml.Node) map[string]bool {
+	names := make(map[string]bool)
+	for _, job := range pairs(jobs) {
+		for _, parent := range asList(childOf(job.value, "extends")) {
+			names[parent.Value] = true
+		}
+	}
+	return names
+}
+
+// warnSameTemplate reports two definitions of one template, unless the second looks like an adjustment of the first.
+// bothExtend is true if each of the merged files extends it.
+func (m merger) warnSameTemplate(name string, base, over *yaml.Node, bothExtend bool) {
 	first, _ := m.files.locate(base)
 	second, _ := m.files.locate(over)
+	if len(m.warnings) == maxErrors || first.name == second.name || sameTree(base, over) {
+		return
+	}
+
+	switch {
+	case bothExtend, m.siblings && m.definesJobs(first.name) && m.definesJobs(second.name):
+		m.warnf(over, "template %s is also defined at %s, and the jobs of both files get the merged one; rename one",
+			quote(name), m.files.position(base))
+	case m.siblings && hasKey(base, "steps") && hasKey(over, "steps"):
+		m.warnf(over, "template %s is also defined at %s, and these steps replace those; rename one",
+			quote(name), m.files.position(base))
+	}
+}
+
+// warnSameName reports two definitions of one job. withSteps names the entries of "jobs" that have steps.
+func (m merger) warnSameName(name string, base, over *yaml.Node, withSteps map[string]bool) {
 	bothDefine := definesJob(entry{key: name, value: base}) && definesJob(entry{key: name, value: over})
 	switch {
 	case len(m.warnings) == maxErrors || sameTree(base, over):
-	case isTemplate(name) && m.siblings && first.name != second.name && m.definesJobs(first.name) && m.definesJobs(second.name):
-		m.warnf(over, "template %s is also defined at %s, and the jobs of both files get the merged one; rename one",
-			quote(name), m.files.position(base))
 	case bothDefine && m.siblings:
 		m.warnf(over, "job %s is also defined at %s, and the two are merged into one job; rename one to run both",
 			quote(name), m.files.position(base))

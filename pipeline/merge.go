@@ -31,8 +31,14 @@ func (m merger) jobs(base, over *yaml.Node) *yaml.Node {
 	for _, e := range slices.Concat(pairs(base), pairs(over)) {
 		withSteps[e.key] = withSteps[e.key] || hasKey(e.value, "steps")
 	}
+
+	usedByBase, usedByOver := extendedNames(base), extendedNames(over)
 	return m.maps(base, over, func(name string, base, over *yaml.Node) *yaml.Node {
-		m.warnSameName(name, base, over, withSteps)
+		if isTemplate(name) {
+			m.warnSameTemplate(name, base, over, usedByBase[name] && usedByOver[name])
+		} else {
+			m.warnSameName(name, base, over, withSteps)
+		}
 		return m.job(base, over)
 	})
 }

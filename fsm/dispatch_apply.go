@@ -20,7 +20,11 @@ const (
 // addRequestedBuild applies the command AddBuild.
 func (tx *txn) addRequestedBuild(c *AddBuild) Result {
 	if c.Dispatcher == nil || tx.version < stateversion.SafeDefaults {
-		return tx.addBuild(c)
+		r := tx.addBuild(c)
+		if c.Missed && r.Err == nil && !r.Known && tx.mayRepeatMissedPush(c.Commit.Repo) {
+			tx.markInterrupted(r.Build)
+		}
+		return r
 	}
 
 	j, err := tx.dispatchingJob(c)

@@ -151,7 +151,7 @@ func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 	// The check may be out of date, so the new build repeats it.
 	tx.insertBuild(&Build{
 		Key: c.Key(), Commit: c, RefState: RefUnchecked, Missed: true, Unreported: c.Forge != "",
-		Interrupted: tx.restoreUnconfirmed,
+		Interrupted: tx.mayRepeatMissedPush(c.Repo),
 	}, nil)
 }
 

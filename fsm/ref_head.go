@@ -15,6 +15,8 @@ type Remote struct {
 	// Looked is true once the remote has been fully polled. All its refs, up to MaxRepoHeads, are then stored, so an
 	// unknown ref is a new one.
 	Looked bool `json:"looked,omitempty"`
+	// Restored is true from a restore or recovery until every push that the state lacked has a build.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // Head is the last known commit of a branch or tag on a remote.

@@ -32,6 +32,7 @@ func (tx *txn) recordHead(b *Build, missed bool) {
 		next.PushedAt = tx.now
 	case ok:
 		next.Looked = old.Looked
+		next.Restored = old.Restored
 	case missed:
 		return // the remote has been evicted in the meantime
 	default:
@@ -133,11 +134,12 @@ func (tx *txn) updateRefs(c *UpdateRefs) error {
 			}
 		}
 	}
-	if c.Done && !r.Looked {
+	if c.Done && (!r.Looked || r.Restored) {
 		next := *r
 		next.Looked = true
+		next.Restored = false
 		tx.remotes.Insert(nameKey(c.Repo), &next)
-		if tx.version >= stateversion.Outcomes && len(c.Heads) > 0 && repoHeads > 1 {
+		if !r.Looked && tx.version >= stateversion.Outcomes && len(c.Heads) > 0 && repoHeads > 1 {
 			refs := fmt.Sprintf("%d existing branches and tags", repoHeads)
 			tx.audit(AuditEvent{Did: auditRefsRecorded, By: ByCatchUp, On: refs, Repo: c.Repo})
 		}

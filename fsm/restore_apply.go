@@ -33,7 +33,23 @@ func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 	if tx.version >= stateversion.SafeDefaults {
 		tx.restoreUnconfirmed = tx.wasRestored()
 		tx.endAllPreparations()
+		tx.markRemotesRestored()
 	}
+}
+
+func (tx *txn) markRemotesRestored() {
+	for _, r := range collect(&tx.remotes, nil) {
+		next := *r
+		next.Restored = tx.wasRestored()
+		tx.remotes.Insert(nameKey(r.Repo), &next)
+	}
+}
+
+// mayRepeatMissedPush reports whether a push that is found on the remote of repo may have had a build already. The
+// original of an unconfirmed cluster finds the same push, and the lost entries had those from before the restore.
+func (tx *txn) mayRepeatMissedPush(repo string) bool {
+	r, ok := tx.remotes.Get(nameKey(repo))
+	return tx.restoreUnconfirmed || ok && r.Restored
 }
 
 func (tx *txn) confirmRestore(c *ConfirmRestore) {
@@ -54,16 +70,21 @@ func (tx *txn) confirmRestore(c *ConfirmRestore) {
 	}
 }
 
-// leavesStatusToOriginal reports whether a build of an unconfirmed cluster sends no commit status now. The original may
-// have reported a failed deployment, which neither a pending status nor a success without that job may replace.
+// leavesStatusToOriginal reports whether an interrupted build sends no commit status now. The original may have reported
+// a failed deployment, which a success without that job must not replace until a user has decided on the job. An
+// unconfirmed cluster sends no pending status either.
 func (tx *txn) leavesStatusToOriginal(b *Build) bool {
-	if !tx.restoreUnconfirmed || !b.Interrupted || severity(b.Result()) >= severity(Failed) {
+	if tx.version < stateversion.SafeDefaults || !b.Interrupted || severity(b.Result()) >= severity(Failed) {
 		return false
 	}
 
-	isPending := !b.Status.Terminal() && b.Verdict == ""
-	return isPending || slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), func(j *Job) bool {
-		return j.Interrupted && j.Environment() != "" && !j.CountsAsPassed() && j.RejectedBy == ""
+	if isPending := !b.Status.Terminal() && b.Verdict == ""; isPending {
+		return tx.restoreUnconfirmed
+	}
+
+	return slices.ContainsFunc(collect(&tx.jobs, b.ID.key()), func(j *Job) bool {
+		lacksDeployment := j.Environment() != "" && !j.CountsAsPassed() && j.RejectedBy == ""
+		return j.Interrupted && (j.Status == Held || tx.restoreUnconfirmed && lacksDeployment)
 	})
 }
 
@@ -113,12 +134,19 @@ func (tx *txn) markInterrupted(id BuildID) {
 }
 
 // needsConfirmation reports whether a job of an interrupted build may start only after a new approval. That applies to
-// deployments, to manual jobs, and to a retry from a step whose checkpoint is gone, which would repeat earlier steps.
+// deployments, manual jobs, missed tags, and a retry from a step whose checkpoint is gone, which would repeat steps.
 func (tx *txn) needsConfirmation(j *Job) bool {
 	if j.Kind != KindRun || j.Spec.Deferred != nil || !tx.buildOf(j).Interrupted {
 		return false
 	}
-	return j.deploysOrIsManual() || j.FromStep > 0 && len(j.Checkpoints) == 0
+	return j.deploysOrIsManual() || j.FromStep > 0 && len(j.Checkpoints) == 0 || tx.startsMissedTag(j)
+}
+
+// startsMissedTag reports whether j is one of the first jobs for a tag that was found on the remote. The build of a tag
+// often publishes a release without naming an environment.
+func (tx *txn) startsMissedTag(j *Job) bool {
+	b := tx.buildOf(j)
+	return tx.version >= stateversion.SafeDefaults && b.Missed && b.Commit.Event == EventTag && len(j.Spec.Needs) == 0
 }
 
 func (j *Job) deploysOrIsManual() bool { return j.Environment() != "" || j.Spec.When.Manual }

@@ -87,3 +87,82 @@ func TestCopyRepeatsNoDeployment(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreRepeatsNoTag(t *testing.T) {
+	for listed, want := range map[bool]Status{false: Held, true: Queued} {
+		env, _ := newStatusEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
+		b, _ := env.plan(request(EventPush, mainRef, nil), atHead, pipeline.Job{Name: "test"})
+		env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+		env.must(Command{ConfirmRestore: &ConfirmRestore{By: "ann"}})
+		if listed {
+			env.must(Command{SeeHeads: &UpdateRefs{Repo: b.Commit.Repo, CloneURL: b.Commit.CloneURL, Done: true}})
+		}
+
+		tag := request(EventTag, "refs/tags/v1", func(a *AddBuild) { a.Missed = true })
+		b, pack := env.plan(tag, atHead, pipeline.Job{Name: "pack"}, pipeline.Job{Name: "publish", Needs: []string{"pack"}})
+		if pack.Status != want {
+			t.Fatalf("listed %t: the first job is %s, want %s", listed, pack.Status, want)
+		}
+
+		if want == Held {
+			env.must(Command{DecideJob: &DecideJob{Job: pack.ID, Approve: true, By: "ann"}})
+		}
+		env.run(pack.ID, Passed)
+		if publish, _ := env.Job(JobID{Build: b.ID, Seq: 2}); publish.Status != Queued {
+			t.Errorf("listed %t: the second job is %s", listed, publish.Status)
+		}
+	}
+}
+
+// The held job may have failed after the backup, and the forge then shows that failure.
+func TestRestoreSendsNoSuccessWithoutAHeldJob(t *testing.T) {
+	manual := pipeline.Job{Name: "ship", When: pipeline.When{Manual: true}}
+	deployment := pipeline.Job{Name: "ship", Environment: "staging"}
+
+	for name, c := range map[string]struct {
+		job                   pipeline.Job
+		testedBefore, approve bool
+	}{
+		"held before the backup":     {job: manual, testedBefore: true, approve: true},
+		"queued before the backup":   {job: deployment, testedBefore: true, approve: true},
+		"tested after the restore":   {job: deployment, approve: true},
+		"rejected after the restore": {job: manual, testedBefore: true},
+	} {
+		env, forge := newStatusEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
+		env.must(Command{SetEnvironment: &SetEnvironment{Repo: "acme/api", Name: "staging"}})
+		b, test := env.plan(request(EventPush, mainRef, nil), atHead, pipeline.Job{Name: "test"}, c.job)
+		ship := JobID{Build: b.ID, Seq: 2}
+		if c.testedBefore {
+			env.run(test.ID, Passed)
+		}
+
+		var lastOfBackup uint64
+		for n := range env.Notifications(forge) {
+			lastOfBackup = max(lastOfBackup, n.Seq)
+		}
+		sentSuccess := func() bool {
+			return slices.ContainsFunc(slices.Collect(env.Notifications(forge)), func(n *Notification) bool {
+				return n.Job == nil && n.Build.Result().Terminal() && n.Seq > lastOfBackup
+			})
+		}
+
+		env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+		env.must(Command{ConfirmRestore: &ConfirmRestore{By: "ann"}})
+		if !c.testedBefore {
+			env.run(test.ID, Passed)
+		}
+		if sentSuccess() {
+			t.Errorf("%s: the forge got a success while the job was held", name)
+		}
+
+		env.must(Command{DecideJob: &DecideJob{Job: ship, Approve: c.approve, By: "ann"}})
+		if c.approve {
+			env.run(ship, Passed)
+		}
+		if !sentSuccess() {
+			t.Errorf("%s: the forge got no result after the decision", name)
+		}
+	}
+}

@@ -185,6 +185,7 @@ func (p *Poller) newComparison(s *fsm.State, r *fsm.Repo, st pollState) comparis
 	c := comparison{remote: remote, stored: knownHeads(s, r.Name), check: p.watcher.cfg.Check}
 	if stored, ok := s.Remote(r.Name); ok && stored.CloneURL == r.CloneURL && stored.Looked {
 		remote.Looked, c.missed, c.unstored = true, true, st.unstored
+		remote.Restored = stored.Restored
 	}
 	return c
 }

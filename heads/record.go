@@ -51,14 +51,14 @@ func (w *Watcher) apply(ctx context.Context, c *comparison, d decision, listed i
 		delete(d.unstored, ref)
 	}
 	d.Seen = slices.DeleteFunc(d.Seen, func(u fsm.RefUpdate) bool { return rejected[u.Ref] })
-	if err := w.recordRefs(ctx, c.remote, d.Seen); err != nil {
+	left := d.Left + len(rejected)
+	if err := w.recordRefs(ctx, c.remote, d.Seen, left); err != nil {
 		return checkResult{}, err
 	}
 	if !c.remote.Looked {
 		log.Info("recorded the remote's branches and tags", "heads", listed)
 	}
 	c.unstored = d.unstored
-	left := d.Left + len(rejected)
 	if err != nil {
 		err = fmt.Errorf("waiting to build %s: %w", display.Count(left, "ref"), err)
 		if len(rejected) == len(d.Build) {
@@ -162,9 +162,10 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 }
 
 // recordRefs proposes the ref updates in batches that fit in a log entry. The last batch marks the remote as
-// checked.
-func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, updates []fsm.RefUpdate) error {
-	if len(updates) == 0 && r.Looked {
+// checked. After a restore, it does so only if no refs are left, because those may have been deployed too.
+func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, updates []fsm.RefUpdate, left int) error {
+	marksChecked := !r.Looked || r.Restored && left == 0
+	if len(updates) == 0 && !marksChecked {
 		return nil
 	}
 	var commands []fsm.Command
@@ -176,7 +177,7 @@ func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, updates []fsm.R
 		}
 		done = n == len(updates)
 		commands = append(commands, fsm.Command{SeeHeads: &fsm.UpdateRefs{Repo: r.Repo, CloneURL: r.CloneURL,
-			Heads: updates[:n], Done: done}})
+			Heads: updates[:n], Done: done && marksChecked}})
 		updates = updates[n:]
 	}
 	// Propose in sequence, so that the remote is marked as checked only after all its refs are recorded.

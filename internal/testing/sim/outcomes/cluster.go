@@ -159,6 +159,7 @@ func (c *cluster) submit(e *event, w *webhook) error {
 	case e.Do == doRestore:
 		c.restore(e.Survive)
 		c.must(fsm.Command{ConfirmRestore: &fsm.ConfirmRestore{By: key}})
+		c.listRemotes()
 	case e.Do == doFinish:
 		c.finish(j, e)
 	case e.Do == doApprove || e.Do == doReject:

@@ -3,6 +3,7 @@ package outcomes
 // This file restores the real state.
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -31,15 +32,47 @@ func (c *cluster) restore(survive bool) {
 	}
 }
 
-// checkBackup restores an earlier state in a copy of the cluster, and lets all jobs pass without an action of a user.
-// The environments keep what was deployed since, so any deployment could go backwards, and none may start.
+// listRemotes records a catch-up that has found nothing.
+func (c *cluster) listRemotes() {
+	for r := range c.state.Remotes() {
+		c.must(fsm.Command{SeeHeads: &fsm.UpdateRefs{Repo: r.Repo, CloneURL: r.CloneURL, Done: true}})
+	}
+}
+
+// findLostPushes submits the pushes whose builds only the original has, as catch-up does.
+func (c *cluster) findLostPushes(original *fsm.State) {
+	backup := c.state
+	for _, b := range slices.Backward(slices.Collect(original.Builds(0))) {
+		_, isWatched := backup.Remote(b.Commit.Repo)
+		if _, isKnown := backup.Build(b.ID); isKnown || !isWatched || !b.IsPush() {
+			continue
+		}
+
+		commit := b.Commit
+		commit.Delivery = ""
+		c.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: commit.Key(), Commit: commit, Missed: true}})
+	}
+}
+
+// checkBackup restores an earlier state in a copy of the cluster, and lets all jobs pass without an approval. The
+// environments keep what was deployed since, so any deployment could go backwards, and none may start. That also holds
+// for the lost pushes if an admin confirms the restore before they are found.
 func (c *comparison) checkBackup(back int) error {
+	return errors.Join(c.checkRestored(back, false), c.checkRestored(back, true))
+}
+
+func (c *comparison) checkRestored(back int, confirm bool) error {
 	restored := *c.cluster
 	restored.state, restored.attempts = c.backups[max(0, len(c.backups)-1-back)], map[fsm.JobID]*attempt{}
 	restored.now, restored.calendar = restored.now.Add(time.Hour), sched.NewCalendar()
 	restored.restore(false)
 	restored.settle()
-	restored.now = restored.now.Add(time.Hour) // schedules become due in the copy
+	if confirm {
+		restored.must(fsm.Command{ConfirmRestore: &fsm.ConfirmRestore{By: "admin"}})
+		restored.findLostPushes(c.cluster.state)
+	} else {
+		restored.now = restored.now.Add(time.Hour) // schedules become due in the copy
+	}
 
 	for {
 		restored.settle()

@@ -44,11 +44,12 @@ func checkStatuses(before, after *fsm.State) error {
 }
 
 // mayBePending reports whether a build has no result yet, waits in the middle of a job, or cannot pass without an approval.
+// After a restore, that applies to any held job.
 func mayBePending(s *fsm.State, b *fsm.Build) bool {
 	nothingRan := b.Result() == fsm.Skipped || b.Result() != fsm.Passed && !hasOwnVerdict(s, b)
 
 	for j := range s.Jobs(b.ID) {
-		if j.Status.Placed() || !j.Status.Terminal() && (nothingRan || j.Spec != nil && j.Spec.Blocking) {
+		if j.Status.Placed() || !j.Status.Terminal() && (nothingRan || j.Interrupted || j.Spec != nil && j.Spec.Blocking) {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/refname"
@@ -58,4 +59,20 @@ func mayBeOtherPackage(ref, other string) bool {
 
 	own, theirs := cutRef(ref, "refs/tags/"), cutRef(other, "refs/tags/")
 	return own != "" && theirs != "" && name(own) != name(theirs)
+}
+
+// isLowerVersion reports whether a tag is a pre-release of another, or has lower numbers.
+func isLowerVersion(tag, other string) bool {
+	if strings.HasPrefix(tag, other+"-") || strings.HasPrefix(other, tag+"-") {
+		return len(tag) > len(other)
+	}
+
+	numbers := func(tag string) (list []uint64) {
+		for digits := range strings.FieldsFuncSeq(tag, func(r rune) bool { return r < '0' || r > '9' }) {
+			n, _ := strconv.ParseUint(digits, 10, 64) // the maximum if it is too long
+			list = append(list, n)
+		}
+		return list
+	}
+	return slices.Compare(numbers(tag), numbers(other)) < 0
 }

@@ -41,3 +41,21 @@ func TestRefusedTagOfAnotherPackageIsAnError(t *testing.T) {
 		env.wantStatus(env.push(tt.tag, "a", deploys), tt.want)
 	}
 }
+
+func TestLaterTagOfAnOlderCommitIsAnError(t *testing.T) {
+	for _, tt := range []struct {
+		deployed, tag string
+		want          Status
+	}{
+		{"v1.9", "v1.10", Errored},
+		{"v2", "v2", Errored},
+		{"v2-rc2", "v2", Errored},
+		{"v2", "v2-rc2", Canceled},
+		{"v1.10", "v1.9", Canceled},
+		{"main", "v1", Canceled},
+	} {
+		env := newRollbackEnv(t, StateVersion)
+		env.deploy(tt.deployed, "ab")
+		env.wantStatus(env.push(tt.tag, "a", deploys), tt.want)
+	}
+}

@@ -118,3 +118,18 @@ func (tx *txn) isForcedBack(env *Environment, j *Job) bool {
 		return d.Ref == b.Commit.Ref && pushes.lastPushOf(d.SHA) != 0 && tx.rollbackOver(j, d) == nil
 	})
 }
+
+// isTaggedBack reports whether j is for the push or release of a tag, and must not replace the commit of an earlier tag.
+// A lower version does not count, because the webhooks for several tags arrive in any order.
+func (tx *txn) isTaggedBack(env *Environment, j *Job) bool {
+	b := tx.buildOf(j)
+	if tx.version < stateversion.SafeDefaults || b.Commit.Tag() == "" || b.Commit.Event == EventManual || b.RetryOf != 0 {
+		return false
+	}
+
+	return slices.ContainsFunc(tx.newerDeployments(env, j), func(d *Deployment) bool {
+		deployed := cutRef(d.Ref, "refs/tags/")
+		isLater := deployed != "" && d.Job.Build < b.ID && !isLowerVersion(b.Commit.Tag(), deployed)
+		return isLater && tx.rollbackOver(j, d) == nil
+	})
+}

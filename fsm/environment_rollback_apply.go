@@ -163,7 +163,7 @@ func (tx *txn) refuseOlder(j *Job) bool {
 	}
 
 	o := refusedOutcome(notDeployed + c.refusal("retry", j.ID))
-	if tx.isForcedBack(c.env, j) { // otherwise the branch would be green without running its head
+	if tx.isForcedBack(c.env, j) || tx.isTaggedBack(c.env, j) { // otherwise the newest request would be green, and not deployed
 		o.Status, o.Cause = Errored, CauseDenied
 	}
 	if tx.mayBeOtherService(c.env, j) {

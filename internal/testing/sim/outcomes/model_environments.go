@@ -79,12 +79,19 @@ func (m *model) stopOvertaken(env environment, d *job) {
 }
 
 // refuse ends a deployment that newer work has replaced. That is an error if a forced push has made its commit the head,
-// or if the newer work may be another service.
+// if its tag came after the deployed one, or if the newer work may be another service.
 func (m *model) refuse(j *job) {
 	env, _ := j.environment()
 	pushes := m.pushes[j.ref]
 	wasRemoved := func(d *job) bool { return m.conflicts(j, d) && d.ref == j.ref && m.lastPush(j.ref, d.commit) != 0 }
 	if j.event == doPush && pushes[len(pushes)-1] == j.build && !m.undoesRollback(j) && slices.ContainsFunc(m.deployments(env), wasRemoved) {
+		m.end(j, errored, 0)
+		return
+	}
+
+	isEarlierTag := func(d *job) bool { return m.conflicts(j, d) && d.ref.isTag() && d.build.id < j.build.id }
+	isNewTag := j.ref.isTag() && (j.event == doTag || j.event == doRelease) && j.retryOf == nil
+	if isNewTag && !m.undoesRollback(j) && slices.ContainsFunc(m.deployments(env), isEarlierTag) {
 		m.end(j, errored, 0)
 		return
 	}

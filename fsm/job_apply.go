@@ -314,6 +314,7 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 // endJob sets a job's terminal status and unblocks or ends its dependents. If it was the last open job, endJob also
 // ends the build.
 func (tx *txn) endJob(j *Job, o Outcome) {
+	o = tx.gateOutcome(j, o)
 	j.Status, j.Cause, j.Message, j.EndedAt = o.Status, o.Cause, o.Message, tx.now
 	j.EndIndex = tx.endIndex()
 	tx.putJob(j)

@@ -117,6 +117,8 @@ func newJobRecord(b *Build, origin BuildID, j *Job) *jobRecord {
 		r.Status = Queued
 	case j.Status == Skipped && j.Cause == CauseNeeds:
 		r.Status = Canceled
+	case j.isUncounted():
+		r.Status = Skipped
 	case j.workflow() != nil && b.Commit.Event == EventPullRequest: // a check of labels passes by skipping its step
 	case j.Status == Passed && j.SkipsAllSteps():
 		r.Status, r.Message = Skipped, "its conditions excluded every step"

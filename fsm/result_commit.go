@@ -161,6 +161,9 @@ func (tx *txn) addResults(r *commitRecord, b *Build) {
 			open.mayNotReport = slices.ContainsFunc(unapproved, j.sharesStatusWith)
 			s.open = append(s.open, &open)
 		}
+		if j.isUncounted() {
+			s.dropCancellation(tx.jobs.Get, j)
+		}
 		s.add(result)
 	}
 

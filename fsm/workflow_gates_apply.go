@@ -109,6 +109,10 @@ func (tx *txn) enterGroup(j *Job, g gate) {
 	own := contender{groupClaim{Name: g.name, Holder: g.holder, CancelInProgress: g.cancel, Level: tx.policy().trust(b)}, b}
 	others := tx.contenders(j.Repo, g.name)
 	retried := slices.ContainsFunc(j.EarlierRuns, func(r earlierRun) bool { return r.Key != "" })
+	if !retried && tx.yieldToEndedPush(j, own) {
+		return
+	}
+
 	for _, c := range others {
 		if c.build.ID > b.ID && !retried && (!c.Granted || c.CancelInProgress) && tx.mayReplaceClaim(c, own) {
 			tx.replaceClaim(own, c)

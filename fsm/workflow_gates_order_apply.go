@@ -1,7 +1,7 @@
 package fsm
 
-// This file gives a workflow's concurrency group to the earlier of two builds, while the later one has not started. The
-// scheduler relies on it to keep the order of pushes after an outage.
+// This file keeps the order of two builds in a workflow's concurrency group. The earlier one gets the group while the later
+// one has not started, which the scheduler relies on after an outage. It is canceled if the later one has done its work.
 
 import (
 	"slices"
@@ -66,4 +66,32 @@ func (tx *txn) unusedInnerGroups(c contender) (inner []gate, unused bool) {
 		inner = append(inner, slices.DeleteFunc(gates[i+1:], func(g gate) bool { return g.limit > 0 })...)
 	}
 	return inner, true
+}
+
+// yieldToEndedPush cancels the holder of own and reports true, if a newer push to its ref has already passed j in that
+// group with cancel-in-progress. The newer push would have canceled the holder if they had met in the group.
+func (tx *txn) yieldToEndedPush(j *Job, own contender) bool {
+	p, b := tx.policy(), own.build
+	if tx.version < stateversion.SafeDefaults || !b.IsPush() || tx.rollbackOf(j) != nil {
+		return false
+	}
+
+	cancels := func(g gate) bool { return g.cancel && own.isFor(g) }
+	for _, newer := range tx.pushesOf(&b.Commit) {
+		if newer.ID <= b.ID {
+			break
+		}
+
+		same := jobNamed(collect(&tx.jobs, newer.ID.key()), j.Name)
+		hasPassed := same != nil && same.Status == Passed && slices.ContainsFunc(same.gates(), cancels)
+		if !hasPassed || newer.Commit.SHA == b.Commit.SHA || !p.mayReplace(newer, b) || p.trust(b).outranks(p.trust(newer)) {
+			continue
+		}
+
+		if !slices.ContainsFunc(tx.members(own), func(member *Job) bool { return !tx.mayStop(newer, same, b, member) }) {
+			tx.replaceClaim(own, contender{own.groupClaim, newer})
+			return true
+		}
+	}
+	return false
 }

@@ -306,11 +306,35 @@ func (m *workflowModel) advanceClaims() bool {
 		}
 	}
 	for _, j := range all {
-		if j.status == queued && j.nextGate() != nil && !j.yieldsSlot() && j.nextGate().enter(all) {
+		if j.status != queued || j.nextGate() == nil || j.yieldsSlot() {
+			continue
+		}
+
+		if j.comesTooLate(all) {
+			j.nextGate().replace()
+			return true
+		}
+		if j.nextGate().enter(all) {
 			return true
 		}
 	}
 	return false
+}
+
+// comesTooLate reports whether a job reaches a group with cancel-in-progress after it has passed there for a newer push.
+// At GitHub, it would run.
+func (u *unit) comesTooLate(all []*unit) bool {
+	gate, b := u.nextGate(), u.build
+	isPush := func(b *workflowBuild) bool { return b.reused == nil && !b.manual && b.event != onSchedule }
+	if gate.needsSlot() || gate.claim != unclaimed || !gate.def.Group.Cancel || !isPush(b) {
+		return false
+	}
+
+	return slices.ContainsFunc(all, func(same *unit) bool {
+		newer := same.build
+		isNewer := newer.id > b.id && isPush(newer) && newer.ref == b.ref && newer.event == b.event && newer.commit != b.commit
+		return isNewer && newer.level >= b.level && same.entries == nil && same.name == u.name && same.status == passed
+	})
 }
 
 // yieldsSlot reports whether another combination gets the slot for which a job waits. GitHub defines no order. In

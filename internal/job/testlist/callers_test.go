@@ -85,6 +85,10 @@ func TestHandledFailures(t *testing.T) {
 		[ -z "$(narwhal split)" ] && exit 0 ¶ narwhal split | xargs echo
 		[ "$(narwhal split)" ] && echo run || touch skipped
 		if narwhal split | grep -q .; then echo run; fi
+		if false; then :; elif [ -n "$(narwhal split)" ]; then narwhal split | cat; fi
+		if false; then :; elif ! narwhal split | grep -q .; then :; else narwhal split | cat; fi
+		while [ -n "$(narwhal split)" ]; do narwhal split | cat; done
+		until [ -z "$(narwhal split)" ]; do narwhal split | cat; done
 		if ! cat none | narwhal split | grep -q .; then exit 0; fi; cat none | narwhal split | cat
 		t=$(narwhal split | sort) || t=
 		run() { echo "$@"; "$@"; }; run narwhal split || touch skipped
@@ -162,6 +166,10 @@ func TestUnhandledFailures(t *testing.T) {
 		[ -z "$(narwhal split | xargs -r echo)" ] || exit 1
 		if narwhal split | xargs -r echo | grep -q .; then exit 1; fi
 		if narwhal split | grep -q slow; then :; fi
+		set +e; t=$(narwhal split); if true; then echo $t; elif [ -z "$t" ]; then :; fi
+		if true; then :; elif [ -z "$(narwhal split)" ]; then exit 0; fi; narwhal split | cat
+		while [ -n "$(narwhal split)" ]; do :; done; narwhal split | cat
+		while [ -n "$(BROKEN=1 narwhal split)" ]; do :; done
 		if narwhal split | grep -q .; then :; fi; narwhal split | cat
 		if [ -z "$(narwhal split)" ]; then narwhal split | cat; fi
 		./t.sh | cat § [ -n "$(narwhal split)" ] || exit 1

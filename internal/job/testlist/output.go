@@ -11,11 +11,22 @@ import (
 
 // findOutputTest adds to t.tested if stmts[i] branches on whether a command has printed anything.
 func (t *tracer) findOutputTest(stmts []*syntax.Stmt, i int, p position) {
-	cond, ifOutput, ifEmpty := branches(stmts[i])
+	t.findTestOf(stmts[i], stmts[:i], stmts[i+1:], p)
+
+	// An earlier branch can skip the test of an "elif", so that covers only its own command and branches.
+	clause, _ := stmts[i].Cmd.(*syntax.IfClause)
+	for ; clause != nil && clause.Else != nil; clause = clause.Else {
+		t.findTestOf(&syntax.Stmt{Cmd: clause.Else}, nil, nil, p)
+	}
+}
+
+// findTestOf is findOutputTest for the first condition of stmt, which runs between before and after.
+func (t *tracer) findTestOf(stmt *syntax.Stmt, before, after []*syntax.Stmt, p position) {
+	cond, ifOutput, ifEmpty := branches(stmt)
 	if cond == nil {
 		return
 	}
-	producer, trueIfEmpty := testedCommand(cond, stmts[:i])
+	producer, trueIfEmpty := testedCommand(cond, before)
 	if producer == nil {
 		return
 	}
@@ -24,10 +35,10 @@ func (t *tracer) findOutputTest(stmts []*syntax.Stmt, i int, p position) {
 		ifOutput, ifEmpty = ifEmpty, ifOutput
 	}
 	if slices.ContainsFunc(ifEmpty, func(s *syntax.Stmt) bool { return isCallOf(s, "exit", "return", "continue") }) {
-		ifOutput = slices.Concat(ifOutput, stmts[i+1:])
+		ifOutput = slices.Concat(ifOutput, after)
 	}
 
-	found := t.handler(stmts[i], p)
+	found := t.handler(stmt, p)
 	t.tested[lastOfPipe(producer)] = found
 
 	// The test also covers a repetition of the command that runs only if there was output.
@@ -52,6 +63,13 @@ func branches(stmt *syntax.Stmt) (cond *syntax.Stmt, ifTrue, ifFalse []*syntax.S
 		}
 		if len(cmd.Cond) == 1 {
 			return cmd.Cond[0], cmd.Then, ifFalse
+		}
+	case *syntax.WhileClause:
+		if len(cmd.Cond) == 1 && cmd.Until {
+			return cmd.Cond[0], nil, cmd.Do
+		}
+		if len(cmd.Cond) == 1 {
+			return cmd.Cond[0], cmd.Do, nil
 		}
 	case *syntax.BinaryCmd:
 		if cond, ifTrue, ifFalse = branches(cmd.X); cond != nil {

@@ -81,7 +81,7 @@ steps:
 const loginClient = `#!/bin/sh
 for word; do
 	case $previous in -p | --password) password=$word ;; esac
-	case $word in --password-stdin) password=$(cat) ;; --password=*) password=$word ;; esac
+	case $word in --password-stdin) password=$(cat) ;; --password=* | -p?*) password=$word ;; esac
 	previous=$word
 done
 echo "= $1 $# ${password##*-}"; exit "${CODE:-0}"`
@@ -111,11 +111,16 @@ steps:
 		docker login --password="$TOKEN" ghcr.io
 		printenv TOKEN | docker login --password-stdin ghcr.io.example
 		printenv TOKEN | docker login -u ghcr.io --password-stdin other.example
+		docker login -p="$TOKEN" ghcr.io
+		docker login -p"$TOKEN" ghcr.io --authfile auth.json
+		docker login --insecure ghcr.io --cert-dir certs -p "$TOKEN"
+		docker login --insecure other.example --cert-dir ghcr.io -p "$TOKEN"
 		echo its-own | CODE=3 docker login --password-stdin ghcr.io || echo "= code $?"
 		docker run -p "$TOKEN" ghcr.io/acme/tool login`)
 	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
 
 	j.expectPrinted("login 5 person", "login 6 person", "login 3 person", "login 3 app", "login 5 app",
+		"login 3 person", "login 5 person", "login 7 person", "login 7 app",
 		"login 3 own", "code 3", "run 5 app", "0 0")
 }
 
@@ -130,6 +135,17 @@ steps:
 	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
 
 	j.expectPrinted("login 4 own", "code 127")
+}
+
+// A container has neither the wrapper's directory nor the client behind it.
+func TestMountOfARegistryClientGetsTheRealOne(t *testing.T) {
+	j := newLoginJob(t, `
+steps:
+  - run: docker run -p "$(command -v docker):/usr/bin/docker" | grep -v _login | sed 's, [^ ]*/docker:, real:,'
+    env: {TOKEN: "${{ github.token }}"}`)
+	j.runWithForgeTokens(slices.Repeat([]string{"ghs_token-app"}, 20)...)
+
+	j.expectPrinted("run 3 real:/usr/bin/docker")
 }
 
 func TestLoginWithoutTheAppsToken(t *testing.T) {

@@ -10,22 +10,50 @@ if ! program=$(PATH=${later##*"${0%/*}":} command -v "${0##*/}"); then
 	exit 127
 fi
 
-# host prints the registry of a login, or nothing for another command.
-host() {
-	is_login= address= previous=
+# A container cannot use this script, so a mount such as "$(which docker):/usr/bin/docker" gets the real client.
+case $* in
+*"${0%/*}"/*)
 	for word; do
-		case $previous in
-		-u | --user | --username | -p | --pass | --password) ;;
-		*)
+		shift
+		for wrapper in "${0%/*}"/*; do
 			case $word in
-			-*) ;;
-			login) is_login=true ;;
-			*) address=${is_login:+${word#*://}} ;;
+			*"$wrapper"[:,]*)
+				client=$(PATH=${later##*"${0%/*}":} command -v "${wrapper##*/}") &&
+					word=${word%%"$wrapper"*}$client${word#*"$wrapper"}
+				;;
+			esac
+		done
+		set -- "$@" "$word"
+	done
+	;;
+esac
+
+# host prints the registry of a login, or nothing for another command. A word after an unknown flag may be that flag's
+# value, so it counts only if there is no other.
+host() {
+	is_login= address= after_flag= previous=
+	for word; do
+		case $previous:$word in
+		-u:* | --user:* | --username:* | -p:* | --pass:* | --password:*) word= ;;
+		*)
+			case $is_login:$word in
+			*:-*) ;;
+			:login) is_login=true ;;
+			true:*)
+				case $previous in
+				-*=* | -[pu]?* | --*-stdin | --insecure | --plain-http | --tls-verify | -[dv] | --debug | --verbose) address=$word ;;
+				-*) after_flag=$word ;;
+				*) address=$word ;;
+				esac
+				;;
 			esac
 			;;
 		esac
 		previous=$word
 	done
+
+	address=${address:-$after_flag}
+	address=${address#*://}
 	printf %s "${address%%[:/]*}" | tr A-Z a-z
 }
 
@@ -55,7 +83,8 @@ for word; do
 	shift
 	case "$last_word $word" in
 	"-p "* | "--pass "* | "--password "*) word=$(password "$word") ;;
-	*" --password="*) word=--password=$(password "${word#*=}") ;;
+	*" --password="* | *" --pass="* | *" -p="*) word=${word%%=*}=$(password "${word#*=}") ;;
+	*" -p$job_token") word=-p$(password "$job_token") ;;
 	*" --password-stdin" | *" --pass-stdin") reads_input=true ;;
 	esac
 	set -- "$@" "$word"

@@ -152,6 +152,26 @@ func TestRunnerUserAvoidsTheImagesIDs(t *testing.T) {
 	h.expectLines(t, task, "1003:1003 app /home/runner 0")
 }
 
+// Workflows of release 211aa235 create these names themselves, for a tool that refuses root.
+func TestJobCreatesRunnerAndDocker(t *testing.T) {
+	t.Parallel()
+	needs.Docker(t, "debian")
+	h := newDocker(t)
+
+	const check = `su runner -c 'mkdir -p ~/.cache/a; [ $(id -u) != 0 ]'; test ! -e /root/.cache/a
+		touch f; chown runner:docker f; echo created $(stat -c %U:%G f)`
+	for name, script := range map[string]string{
+		"in a step":    "getent group docker || groupadd docker\nid runner || useradd -m -G docker runner",
+		"in a program": `add=add; user$add -G docker bob; ${add}user bob docker; group$add docker; user$add runner -m -s /bin/sh`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			task := h.workflowTask(t, script, check)
+			task.Work.Spec.Image = profileImage
+			h.expectLines(t, task, "created runner:docker")
+		})
+	}
+}
+
 func TestContainerHasNoRunnerProfile(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)

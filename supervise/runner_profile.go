@@ -48,8 +48,13 @@ func (r *run) applyRunnerProfile() error {
 		r.task.User, r.task.Chown, r.task.KeepHome = runnerprofile.User, true, true
 	}
 
+	var scripts []string
+	for _, step := range r.task.Workflow.Program.Steps {
+		scripts = append(scripts, step.Run)
+	}
+
 	// Most jobs need few parts of the profile, so they continue after an error.
-	if err := profile.Apply(lookupEnv(r.host.env, "HOME")); err != nil {
+	if err := profile.Apply(lookupEnv(r.host.env, "HOME"), scripts); err != nil {
 		r.warnf("%s lacks some settings of GitHub's runners: %v", r.task.where(), err)
 	}
 

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -40,14 +41,18 @@ var homeBins = []string{".local/bin", ".cargo/bin", ".config/composer/vendor/bin
 var homeDirs = []string{".cache", ".config", ".local", ".local/bin"}
 
 // Apply sets up this container, and sets the limits of this process for its children. It needs root. home is the
-// steps' HOME. After an error, the other parts are still applied.
-func (spec *Spec) Apply(home string) error {
+// steps' HOME, and scripts has their "run". After an error, the other parts are still applied.
+func (spec *Spec) Apply(home string, scripts []string) error {
 	var err error
 	if preset != (commonDirs{home, spec.ToolCache}) {
 		err = applyCommon(home, spec.ToolCache)
 	}
 
-	err = errors.Join(err, linkWork(spec))
+	// A step that creates User expects neither that name nor its home directory.
+	users, groups := createdNames(scripts)
+	if spec.AsRunner || !slices.Contains(users, User) {
+		err = errors.Join(err, linkHome(home), linkWork(spec), addUserAlias(home), addGroupAliases(groups))
+	}
 	if spec.AsRunner {
 		err = errors.Join(err, equipUser(spec))
 	}
@@ -71,8 +76,8 @@ var preset commonDirs
 
 // applyCommon applies the parts that do not depend on the job's directories.
 func applyCommon(home, toolCache string) error {
-	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), addAliases(home))
-	for _, dir := range []string{localBin, toolCache, filepath.Join(Home, workDir)} {
+	err := errors.Join(setLimits(), configureApt(), configurePip(), repairPing(), createHome(home), wrapAccountPrograms())
+	for _, dir := range []string{localBin, toolCache} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o755))
 	}
 	return err
@@ -107,16 +112,19 @@ func (spec *Spec) Variables(getenv func(string) string) []string {
 	return env
 }
 
-// createHome fills the steps' home directory, and creates Home.
-//
-// Root keeps its own home directory: images install tools there, and ssh and Java ignore HOME. Home then has a link to
-// each of its entries, for workflows that name a path such as /home/runner/.cache.
+// createHome fills the steps' home directory.
 func createHome(home string) error {
 	for _, dir := range homeDirs {
 		if err := os.MkdirAll(filepath.Join(home, dir), 0o755); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// linkHome gives Home a link to each entry of the steps' home directory, for workflows that name a path such as
+// /home/runner/.cache. Root keeps its own home directory: images install tools there, and ssh and Java ignore HOME.
+func linkHome(home string) error {
 	if filepath.Clean(home) == Home {
 		return nil
 	}

@@ -1,6 +1,6 @@
 package runnerprofile
 
-// This file sets up GitHub's user and its groups.
+// This file sets up the user of a job with Spec.AsRunner.
 
 import (
 	"errors"
@@ -18,9 +18,6 @@ const (
 	User    = "runner"
 	firstID = 1001
 )
-
-// dockerGroup is a group of User on GitHub's machine.
-const dockerGroup = "docker"
 
 // npmGlobalDir has the packages of "npm install -g". Debian's npm does not create it.
 const npmGlobalDir = "/usr/local/lib/node_modules"
@@ -61,28 +58,6 @@ func AddUser() (uid int, err error) {
 	}
 	// With "*" for the password, su and sshd need no entry in /etc/shadow.
 	return id, appendLine("/etc/passwd", fmt.Sprintf("%s:*:%d:%d::%s:%s", User, id, gid, Home, shell))
-}
-
-// addAliases adds those of GitHub's names for the steps' user and groups that the container lacks. In a job of root, they
-// stand for root, because "chown runner:docker" is meant to give a file to the steps. Git would refuse a repository of
-// another user.
-func addAliases(home string) error {
-	user, err := passwd.LookupUser(User)
-	if errors.Is(err, passwd.ErrNoPasswdEntries) {
-		if user, err = passwd.LookupUid(0); err == nil { // the alias must not become the name of root
-			err = appendLine("/etc/passwd", fmt.Sprintf("%s:*:0:%d::%s:%s", User, user.Gid, home, user.Shell))
-		}
-	}
-	if errors.Is(err, passwd.ErrNoPasswdEntries) || errors.Is(err, fs.ErrNotExist) {
-		return nil // the image has no users
-	}
-
-	for _, name := range []string{User, dockerGroup} {
-		if _, errGroup := passwd.LookupGroup(name); err == nil && errors.Is(errGroup, passwd.ErrNoGroupEntries) {
-			err = appendLine("/etc/group", fmt.Sprintf("%s:x:%d:%s", name, user.Gid, User))
-		}
-	}
-	return err
 }
 
 // equipUser gives User its directories and sudo.

@@ -123,7 +123,9 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 		err = startJob()
 	}
 	if err == nil && needsBegin(s.t) {
+		endLimit := s.t.watch.limit()
 		err = d.sendBegin(ctx, s.t, id)
+		endLimit()
 	}
 	if err != nil {
 		r.init.close()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,10 +31,12 @@ type engineHealth struct {
 	failingSince time.Time
 	up           context.Context // ends when jobs stop waiting; nil until it is needed
 	markDown     context.CancelFunc
+
+	startFailed atomic.Bool // a container has hung or died before its steps, and no probe has started one since
 }
 
-// Probe returns an error if the engine does not respond. After it has failed for a while, attempts stop waiting for the
-// engine. Their steps keep running.
+// Probe returns an error if the engine does not respond, or if its containers hang or die while they start. After the
+// engine has not responded for a while, attempts stop waiting for it. Their steps keep running.
 func (d *Docker) Probe(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, engineProbeTimeout)
 	defer cancel()
@@ -48,7 +51,7 @@ func (d *Docker) Probe(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errEngineDown, err)
 	}
-	return nil
+	return d.probeStart(limited)
 }
 
 func (h *engineHealth) record(ctx context.Context, began time.Time, err error) {

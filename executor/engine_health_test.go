@@ -71,3 +71,26 @@ func TestEngineThatStartsContainersIsBusy(t *testing.T) {
 		t.Error("the engine's events do not show the start")
 	}
 }
+
+func TestProbeFailsWhileContainersDie(t *testing.T) {
+	t.Parallel()
+	needs.Docker(t)
+	binary := filepath.Join(mountableDir(t), "narwhal")
+	program, err := os.ReadFile(supervisor)
+	must(t, err)
+	must(t, os.WriteFile(binary, program, 0o755))
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Binary = binary })
+	d := h.dockerExecutor()
+
+	must(t, os.WriteFile(binary, []byte("damaged"), 0o755))
+	must(t, d.Probe(t.Context())) // without a sign of a fault, it starts no container
+	if o := wait(t, h.start(t, h.task(t, "true"))); o.Cause != fsm.CauseNodeLost {
+		t.Fatalf("outcome = %+v", o)
+	}
+	if d.Probe(t.Context()) == nil {
+		t.Error("the probe passes")
+	}
+
+	must(t, os.WriteFile(binary, program, 0o755))
+	must(t, d.Probe(t.Context()))
+}

@@ -53,6 +53,10 @@ func (d *Docker) outcome(t Task, records []supervise.Record, state *container.St
 			"it was killed, or the host or the engine went down %s",
 			state.ExitCode, state.Error))
 	}
+	if o.Cause == fsm.CauseNodeLost && !hasOutcome && !stepsStarted(records) {
+		d.health.startFailed.Store(true)
+	}
+
 	o.LogBytes = t.finishLog(d.cfg.LogLimit, d.log)
 	return o
 }

@@ -70,6 +70,7 @@ func (d *Docker) watchStart(ctx context.Context, t Task, start func(context.Cont
 		}
 		return run, err
 	case reason := <-w.abandoned:
+		d.health.startFailed.Store(true)
 		if w.mayHaveBegun() {
 			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, reason)
 		}

@@ -95,6 +95,9 @@ func TestHungStartIsAbandoned(t *testing.T) {
 			if safeToRepeat := run != nil || errors.As(err, new(setupError)); safeToRepeat == c.begun {
 				t.Errorf("%+v: Start = %v, %v", c, run, err)
 			}
+			if !d.health.startFailed.Load() {
+				t.Errorf("%+v: the next probe starts no container", c)
+			}
 			d.starts.Wait()
 		})
 	}

@@ -1,5 +1,5 @@
 // Command supervisor replaces the narwhal binary in the tests of package executor. It implements only the hidden
-// "supervise" command.
+// "supervise" command, and accepts "version".
 package main
 
 import (
@@ -24,6 +24,7 @@ func main() {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // as in the real binary
 	args := os.Args[1:]
 	switch {
+	case len(args) == 1 && args[0] == "version":
 	case len(args) == 2 && args[0] == "supervise":
 		os.Exit(supervise.Main(ctx, args[1], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--guard":

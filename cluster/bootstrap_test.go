@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,11 +29,13 @@ func startEmpty(t *testing.T, network *Memory, token string, host int) startingN
 	n := startingNode{open(t, cfg), make(chan error, 1)}
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	go func() {
+	var joining sync.WaitGroup
+	joining.Go(func() {
 		defer cancel()
 		n.joined <- n.Join(ctx)
-	}()
+	})
 	t.Cleanup(n.Close)
+	t.Cleanup(joining.Wait) // Join writes to the data directory
 	return n
 }
 
@@ -145,6 +148,75 @@ func TestVirtualBootstrapWithUnlistedNode(t *testing.T) {
 		network.Partition(nil)
 		wantCluster(t, startEmpty(t, network, token, 1).awaitCluster(), b, c, unlisted)
 	})
+}
+
+func TestVirtualBootstrapWaitsWhileUnlistedNodeSurvives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newTestNetwork(t)
+		token := bootstraptoken.New()
+		startListed := func() (a, b, c startingNode) {
+			return startEmpty(t, network, token, 1), startEmpty(t, network, token, 2), startEmpty(t, network, token, 3)
+		}
+
+		a, b, c := startListed()
+		survivor := startEmpty(t, network, token, 4)
+		id := a.awaitCluster()
+		wantCluster(t, id, b, c, survivor)
+		survivor.waitFor("all members", time.Minute, func(s Snapshot) bool { return len(s.Members) == 4 })
+
+		if err := errors.Join(a.stop(), b.stop(), c.stop()); err != nil {
+			t.Fatal(err)
+		}
+		a, b, c = startListed()
+		time.Sleep(30 * time.Second)
+		wantWaiting(t, a, b, c)
+
+		if err := survivor.stop(); err != nil {
+			t.Fatal(err)
+		}
+		wantCluster(t, a.awaitCluster(), b, c)
+	})
+}
+
+func TestVirtualFirstNodeLosesItsDisk(t *testing.T) {
+	for _, wayOut := range []string{"join", "keep"} {
+		synctest.Test(t, func(t *testing.T) {
+			network := newTestNetwork(t)
+			nodes := virtualNodes(t, network, 2)
+			joining := virtualConfig(t, network, "10.0.0.1", nodes[1])
+			if wayOut == "join" {
+				start(t, virtualConfig(t, network, "10.0.0.3", nodes[0])).waitForVoters(3, time.Minute)
+			}
+			if err := nodes[0].stop(); err != nil {
+				t.Fatal(err)
+			}
+
+			cfg := virtualConfig(t, network, "10.0.0.1")
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if err := open(t, cfg).Run(ctx); !errors.Is(err, ErrWrongCluster) {
+				t.Fatalf("Run = %v, want ErrWrongCluster", err)
+			}
+			if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, ErrWrongCluster) {
+				t.Fatalf("after a restart: %v, want ErrWrongCluster", err)
+			}
+
+			if wayOut == "join" {
+				joining.DataDir = cfg.DataDir
+				if got, want := start(t, joining).Identity().ClusterID, nodes[1].Identity().ClusterID; got != want {
+					t.Errorf("the node is in cluster %s, want %s", got, want)
+				}
+				return
+			}
+
+			if err := os.Remove(filepath.Join(cfg.DataDir, "second-cluster")); err != nil {
+				t.Fatal(err)
+			}
+			kept := start(t, cfg)
+			time.Sleep(2 * rejoinInterval)
+			waitForLeader(t, time.Minute, kept).mustApply("new")
+		})
+	}
 }
 
 func TestVirtualWaitingNodeRejectsOtherClients(t *testing.T) {

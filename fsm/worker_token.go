@@ -46,7 +46,7 @@ type ChangeWorkerToken struct {
 	Add *WorkerToken `json:"add,omitempty"`
 	// Use is the ID of a SingleUse token that Worker joins with. It fails with ErrInvalid if the token does not admit it.
 	Use string `json:"use,omitempty"`
-	// Revoke is the ID of a token to delete. The attempts of its workers are lost. It need not exist.
+	// Revoke is the ID of a token to delete. The attempts of its workers end. It need not exist.
 	Revoke string `json:"revoke,omitempty"`
 
 	Worker NodeID `json:"worker,omitempty"`
@@ -194,8 +194,7 @@ func (tx *txn) revokeWorkerToken(id, by string) {
 		}
 		for _, j := range collect(&tx.placed, placedPrefix(n.ID)) {
 			if a, _ := j.Current(); !j.Exclusive() {
-				// The only error is ErrStale, if the loss of an earlier attempt has ended this one's build.
-				_ = tx.loseAttempt(&LoseAttempt{Ref: j.Ref(a), Message: "its worker's token was revoked"})
+				tx.endRevoked(j.Ref(a), by)
 			}
 		}
 		if rest, _ := tx.nodes.Get([]byte(n.ID)); rest.Placed == 0 {
@@ -206,6 +205,27 @@ func (tx *txn) revokeWorkerToken(id, by string) {
 	if token.Pool == "" || by != "" {
 		tx.audit(AuditEvent{Did: AuditWorkerTokenRevoked, By: by, On: token.Name})
 	}
+}
+
+// endRevoked ends an attempt whose worker's token was revoked. Like a drain, a revocation is no node loss. One by a pool
+// is, because the job may have broken its machine; by is then empty.
+func (tx *txn) endRevoked(ref AttemptRef, by string) {
+	const message = "its worker's token was revoked"
+
+	j, a, err := tx.attempt(ref)
+	if err != nil || a.Status.Terminal() { // the loss of an earlier attempt has ended this one's build
+		return
+	}
+
+	mayRepeat := j.CanceledBy == "" && !j.StartsOnce
+	if !mayRepeat || by == "" || tx.version < stateversion.SafeDefaults {
+		_ = tx.loseAttempt(&LoseAttempt{Ref: ref, Message: message}) // it fails only if tx.attempt does
+		return
+	}
+
+	a.Moved = message
+	tx.recordAttempt(j, TimelineMoved)
+	tx.endMoved(j, a, Outcome{Status: Canceled, Cause: CauseCanceled})
 }
 
 // revokeUnboundWorkerTokens revokes the tokens with several trust levels after a restore. The backup may be older than

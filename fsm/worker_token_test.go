@@ -133,6 +133,23 @@ func TestRevokeWorkerToken(t *testing.T) {
 	f.assign(moved, "worker_exclusive", ErrNodeChanged)
 }
 
+func TestRevocationIsNoLostNode(t *testing.T) {
+	f := newWorkerFixture(t)
+	id := f.queue("acme/api", TrustFork, "")
+	for _, name := range []string{"first", "second"} {
+		token, worker := newWorkerToken(name, TrustFork), NodeID(workerPrefix+name)
+		f.join(token, worker)
+		f.assign(id, worker, nil)
+		f.apply(Command{StartAttempt: &StartAttempt{Ref: f.ref(id)}}, nil)
+		f.apply(revokeWorkerToken(token), nil)
+	}
+
+	if j, _ := f.Job(id); j.Status != Queued || j.Losses() != 0 {
+		t.Errorf("got %s with %d lost nodes, want a queued job with none", jobLine(j), j.Losses())
+	}
+	f.reload()
+}
+
 func TestWorkerTokenFollowsRename(t *testing.T) {
 	f, token := newWorkerFixture(t), newWorkerToken("office", TrustFork)
 	token.Repos = []string{"acme/old", "other/*"}

@@ -54,7 +54,7 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 				r.outbox.put(link.Report{Ref: a.ref, Started: true})
 			}
 			r.mu.Unlock()
-			sysLog.logf("narwhal was restarted on this node (start %d); resuming the job", r.cfg.Node.Incarnation)
+			sysLog.logf("narwhal was restarted on this node; resuming the job")
 			return r.wait(a, t, run, sysLog)
 		}
 		if errors.Is(err, executor.ErrGone) && r.neverStarted(a, t) {
@@ -89,7 +89,7 @@ func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, e
 	if !r.admits(&a.work) {
 		return r.notAdmitted(&a.work, sysLog), nil
 	}
-	sysLog.logf("narwhal was restarted on this node (start %d) before the job started", r.cfg.Node.Incarnation)
+	sysLog.logf("narwhal was restarted on this node before the job started")
 	if err := errors.Join(discardReuseReport(r.dir(a.ref)), removeTree(r.workspace(a.ref), r.trashDir())); err != nil {
 		return fsm.Outcome{}, fmt.Errorf("clear workspace: %w", err)
 	}

@@ -104,7 +104,7 @@ func (c *checker) attemptsOf(id fsm.JobID) []api.Attempt {
 }
 
 // notices matches the lines that narwhal adds to a job's log while the step keeps printing.
-var notices = regexp.MustCompile(`(?m)^(narwhal was restarted on this node \(start \d+\); resuming the job` +
+var notices = regexp.MustCompile(`(?m)^(narwhal was restarted on this node; resuming the job` +
 	`|saved the checkpoint after step .*|warning: the checkpoint after step .*|checkpoint: .*)\n`)
 
 // hasOutput reports whether a log contains exactly the lines that the step prints.

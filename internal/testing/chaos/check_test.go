@@ -67,7 +67,7 @@ func TestLogAndArtifactOfPassedAttempt(t *testing.T) {
 	id := fsm.JobID{Build: 5, Seq: 1}
 	log, artifact := expectedOutput(), expectedArtifact(id, 1)
 	promptLoss, lateLoss := injected(diskLost, 103, 110, "a"), injected(diskLost, 105, 110, "a")
-	const resumed = "narwhal was restarted on this node (start 4); resuming the job\n"
+	const resumed = "narwhal was restarted on this node; resuming the job\n"
 	kill := injected(exited, 101, 102, "a")
 	replaceLine4 := func(text string) string { return strings.Replace(log, "line 4\n", text, 1) }
 	type counts struct{ brokenLogs, incomplete, brokenArtifacts int }

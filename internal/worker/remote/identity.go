@@ -9,12 +9,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
 
 const identityFile = "worker.json"
+
+// startTimeBits is the number of low bits of an incarnation that hold the time of the start.
+const startTimeBits = 32
 
 // identity holds a worker's own keys and certificate across restarts. It contains neither the cluster's keys nor the token.
 type identity struct {
@@ -48,8 +52,15 @@ func openIdentity(dir string, token *tunnel.Token) (id identity, err error) {
 		_, _ = rand.Read(id.SealKey) // never returns an error
 		_, id.Key, err = ed25519.GenerateKey(nil)
 	}
-	id.Incarnation++
+	id.Incarnation = nextIncarnation(id.Incarnation, time.Now())
 	return id, err
+}
+
+// nextIncarnation returns the number of starts, followed by the time in milliseconds. Workers that start from copies of one
+// data directory therefore have different incarnations, and the leader sends neither an attempt of the other.
+func nextIncarnation(last uint64, now time.Time) uint64 {
+	starts := last>>startTimeBits + 1
+	return starts<<startTimeBits | uint64(now.UnixMilli())%(1<<startTimeBits)
 }
 
 func readIdentity(dir string) (id identity, err error) {

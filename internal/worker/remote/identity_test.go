@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/codepr/narwhal/internal/worker/tunnel"
 )
@@ -43,7 +45,7 @@ func TestIdentityAcrossStarts(t *testing.T) {
 	}
 	update(start(token), func(id *identity) { id.Welcome.Cert = []byte("certificate") })
 	joined := start("")
-	if joined.ID() != first.ID() || joined.identity.Incarnation != 4 {
+	if joined.ID() != first.ID() || joined.identity.Incarnation>>startTimeBits != 4 {
 		t.Errorf("the fourth start has ID %s and incarnation %d", joined.ID(), joined.identity.Incarnation)
 	}
 	refuse(other, "another token")
@@ -57,4 +59,27 @@ func TestIdentityAcrossStarts(t *testing.T) {
 		}
 		refuse(token, reason)
 	}
+}
+
+// The leader sends an attempt only to the incarnation that it was placed on, so no two processes may have the same one.
+func TestCopiesOfOneIdentityDiffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		token, _ := tunnel.NewToken(bytes.Repeat([]byte{1}, 32))
+		dir := t.TempDir()
+		if _, err := NewClient(ClientConfig{Token: token, Dir: dir}); err != nil {
+			t.Fatal(err)
+		}
+
+		parsed, err := tunnel.ParseToken(token)
+		first, errFirst := openIdentity(dir, &parsed)
+		time.Sleep(time.Millisecond)
+		second, errSecond := openIdentity(dir, &parsed)
+		if err := errors.Join(err, errFirst, errSecond); err != nil {
+			t.Fatal(err)
+		}
+
+		if second.Incarnation <= first.Incarnation {
+			t.Errorf("the later copy has the incarnation %d, and the earlier one %d", second.Incarnation, first.Incarnation)
+		}
+	})
 }

@@ -38,7 +38,7 @@ func TestWorkerStartsOnAFullDisk(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	err = Run(ctx, Config{ClientConfig: ClientConfig{Dir: dir, Log: slog.New(slog.DiscardHandler)}})
-	if saved, _ := readIdentity(dir); saved.Incarnation != id.Incarnation+1 {
+	if saved, _ := readIdentity(dir); saved.Incarnation <= id.Incarnation {
 		t.Errorf("the start was not recorded: %v", err)
 	}
 }

@@ -16,6 +16,10 @@ import (
 // maxFailedStarts is the number of failed starts in a row that pause a host.
 const maxFailedStarts = 3
 
+// maxSharedFailures replaces maxFailedStarts for jobs that have failed on other hosts too. Each may have met an outage that
+// ended just before it started.
+const maxSharedFailures = 6
+
 // Pause says why a host gets no jobs.
 type Pause struct {
 	Reason string    `json:"reason"`
@@ -34,6 +38,7 @@ type SetHealth struct {
 type startFailures struct {
 	First     uint64 `json:"first"`               // the index of the earliest one's assignment
 	Confirmed int    `json:"confirmed,omitempty"` // how many of these jobs have started elsewhere
+	Shared    int    `json:"shared,omitempty"`    // likewise, for those that had failed on several hosts
 	Last      uint64 `json:"last,omitempty"`      // the index of the latest such start
 }
 
@@ -109,16 +114,15 @@ func (tx *txn) recordGoodStart(j *Job, a *Attempt) {
 	// A job that has failed on several hosts may have met a shared outage. Hosts do not share an engine.
 	onSeveralHosts := slices.ContainsFunc(earlier, func(e Attempt) bool { return e.Node != earlier[0].Node })
 	for i := range slices.Backward(earlier) {
-		failed := &earlier[i]
-		mayBeShared := onSeveralHosts && failed.Cause != CauseEngine
-		if !mayBeShared && tx.maySuspectHost(j, failed) {
-			tx.confirmFailedStart(j, failed)
+		if failed := &earlier[i]; tx.maySuspectHost(j, failed) {
+			mayBeShared := onSeveralHosts && failed.Cause != CauseEngine
+			tx.confirmFailedStart(j, failed, mayBeShared)
 		}
 	}
 }
 
 // confirmFailedStart counts a failed start of a job that has now started elsewhere, and may pause its host.
-func (tx *txn) confirmFailedStart(j *Job, failed *Attempt) {
+func (tx *txn) confirmFailedStart(j *Job, failed *Attempt, mayBeShared bool) {
 	n, ok := tx.nodes.Get([]byte(failed.Node))
 	if !ok || n.Paused != nil {
 		return
@@ -137,15 +141,20 @@ func (tx *txn) confirmFailedStart(j *Job, failed *Attempt) {
 		return
 	}
 
-	failures.Confirmed++
+	if mayBeShared {
+		failures.Shared++
+	} else {
+		failures.Confirmed++
+	}
 	failures.Last = tx.index
 
 	next := n.withFailures(j.Kind, failures)
-	if failures.Confirmed >= maxFailedStarts {
+	inARow := failures.Confirmed + failures.Shared
+	if failures.Confirmed >= maxFailedStarts || inARow >= maxSharedFailures {
 		// The attempt's message is left out, because readers of other repositories see the reason.
 		next.Paused = &Pause{Since: tx.now, Reason: fmt.Sprintf(
 			"%d jobs in a row did not start here, but did on other hosts; the last was %s, with the cause %s",
-			failures.Confirmed, j.Ref(*failed), failed.Cause)}
+			inARow, j.Ref(*failed), failed.Cause)}
 	}
 	tx.nodes.Insert([]byte(n.ID), next)
 }

@@ -29,8 +29,9 @@ func (tx *txn) recordStartResult(j *Job, a *Attempt, o *Outcome) {
 	}
 
 	isPlan := j.Kind == KindPlan
+	mayBeUnstarted := isPlan || a.StartedAt.IsZero() || o.FailedStart == failedstart.Host // a container can die before its steps
 	switch {
-	case o.Status == Errored && o.FailedStart.Valid() && (isPlan || a.StartedAt.IsZero()):
+	case o.Status == Errored && o.FailedStart.Valid() && mayBeUnstarted:
 		a.FailedStart = o.FailedStart
 		tx.recordFailedStart(j, a)
 	case isPlan && (o.Status == Passed || o.Cause == CauseConfig):

@@ -36,6 +36,7 @@ type Hello struct {
 	Images   []string `json:"images,omitempty"` // the node's local images, as its container engine names them
 	DiskFull bool     `json:"disk_full,omitempty"`
 	Problem  string   `json:"problem,omitempty"` // as in Load
+	NoExec   bool     `json:"no_exec,omitempty"` // as in Load
 
 	// Lost is the node's own loss timeout, which it uses if the leader grants none. FenceGrace is the longest time
 	// between SIGTERM and SIGKILL when its lease expires. Both are 0 if the node is too old to accept Down.Lost.
@@ -66,6 +67,8 @@ type Load struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// Problem is the error of the host's probe, if any. DiskFull is then set too, for a leader of an earlier release.
 	Problem string `json:"problem,omitempty"`
+	// NoExec is true if the data directory is mounted with noexec, so that a job cannot run a program in its workspace.
+	NoExec bool `json:"no_exec,omitempty"`
 }
 
 // Report is a status update for one attempt. ID orders the reports of one incarnation of a node. A report is resent

@@ -10,7 +10,8 @@ import (
 )
 
 // This file keeps a job's last try off the hosts that have failed it. A host that is broken but not yet paused ends each
-// attempt at once, so in a busy cluster it is the only one with room.
+// attempt at once, so in a busy cluster it is the only one with room. It also keeps jobs off the hosts on which they could not
+// run their own programs.
 
 // avoidFor limits how long a job avoids a host on which it had started, or which is of an earlier release. The host's
 // health says nothing about such a failure.
@@ -60,12 +61,13 @@ type retryKey struct {
 // classOf returns the class of a job in this round. It excludes the nodes of the job's recent failures, if another
 // available node or a new machine could run the job when idle.
 func (r *round) classOf(j *fsm.Job) *jobClass {
-	class := r.sel.classOf(j)
+	class := r.withoutNoExec(r.sel.classOf(j), j)
 	failures := r.recentFailures(j)
 	if len(failures) == 0 {
 		return class
 	}
 	narrowed := *class // shares the verdicts
+	narrowed.avoided = slices.Clone(class.avoided)
 	for _, a := range failures {
 		if !slices.Contains(narrowed.avoided, a.Node) {
 			narrowed.avoided = append(narrowed.avoided, a.Node)
@@ -75,6 +77,36 @@ func (r *round) classOf(j *fsm.Job) *jobClass {
 	if r.retries[key] == nil {
 		r.retries[key] = class
 		if key.waiting || r.fitsIdleNode(&narrowed) || class.fitsNewMachine() {
+			r.retries[key] = &narrowed
+		}
+	}
+	return r.retries[key]
+}
+
+// noExecHosts returns the hosts whose data directory is mounted with noexec. It omits a pool's machines, because the pool
+// would replace them with more of the same.
+func noExecHosts(s *fsm.State, hosts []*candidate, fleet Fleet) (ids []fsm.NodeID) {
+	for _, c := range hosts {
+		if fleet[c.node.ID].noExec && !isRemovable(s, c.node) {
+			ids = append(ids, c.node.ID)
+		}
+	}
+	return ids
+}
+
+// withoutNoExec excludes the hosts of r.noExec from a job's class, if another available host could run the job when idle.
+func (r *round) withoutNoExec(class *jobClass, j *fsm.Job) *jobClass {
+	if len(r.noExec) == 0 || j.Kind == fsm.KindPlan {
+		return class
+	}
+
+	key := retryKey{class: class}
+	if r.retries[key] == nil {
+		narrowed := *class // shares the verdicts
+		narrowed.avoided = r.noExec
+
+		r.retries[key] = class
+		if r.fitsIdleNode(&narrowed) {
 			r.retries[key] = &narrowed
 		}
 	}
@@ -93,6 +125,10 @@ func (r *round) avoidanceEnd(j *fsm.Job) (end time.Time) {
 
 // avoidanceMessage returns the reason why a job avoids a node, or "".
 func (r *round) avoidanceMessage(j *fsm.Job, n *fsm.Node) string {
+	if r.withoutNoExec(r.sel.classOf(j), j).avoids(n) {
+		return "its data directory is mounted with noexec, so the job waits for another host; remove that option"
+	}
+
 	for _, a := range r.recentFailures(j) {
 		switch {
 		case a.Node != n.ID || !r.classOf(j).avoids(n):

@@ -3,6 +3,7 @@ package sched
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,6 +46,62 @@ func TestThreeFailedStartsPauseHost(t *testing.T) {
 		w.run(10 * time.Second)
 		w.wantPaused("a", true)
 		w.wantBuilds(fsm.Passed)
+	}
+}
+
+func TestTwoHostsWithoutTheGitServerArePaused(t *testing.T) {
+	w := newHostWorld(t, 1, "a", "b", "c")
+	w.breakHosts(fsm.KindPlan, gitDown, "a", "b")
+	for range 6 {
+		w.wantNeverPaused()
+		w.push(false)
+		w.run(30 * time.Second)
+	}
+
+	w.wantPaused("a", true)
+	w.wantPaused("b", true)
+	w.wantPaused("c", false)
+	w.wantBuilds(fsm.Passed)
+}
+
+func TestContainersThatDieOnBrokenHostsCostNothing(t *testing.T) {
+	w := newHostWorld(t, 1, "a", "b", "c")
+	w.runTime = time.Minute
+	w.repair()
+	w.push(false)
+
+	for range 2 {
+		w.run(time.Second)
+		j, _ := w.state.Job(fsm.JobID{Build: 1, Seq: 1})
+		a, _ := j.Current()
+		w.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: *diskError}})
+	}
+
+	w.run(2 * time.Minute)
+	w.wantBuilds(fsm.Passed)
+}
+
+func TestNoexecHostIsTheLastResort(t *testing.T) {
+	w := newHostWorld(t, 3, "a", "b")
+	w.fleet["a"] = Presence{Incarnation: 1, Connected: true, noExec: true}
+	w.runTime = time.Hour
+	w.repair()
+	w.push(false)
+	w.run(time.Minute)
+
+	if n, _ := w.state.Node("a"); n.Placed != 0 {
+		t.Fatalf("the host has %d jobs", n.Placed)
+	}
+	for j := range w.state.Queued() {
+		if r := w.why(j.ID); !strings.Contains(r.Message, "noexec") {
+			t.Errorf("reason = %+v", r)
+		}
+	}
+
+	w.fleet["b"] = w.fleet["a"]
+	w.run(time.Second)
+	if n, _ := w.state.Node("a"); n.Placed != 1 {
+		t.Errorf("all hosts have noexec, and the free one has %d jobs", n.Placed)
 	}
 }
 

@@ -42,6 +42,7 @@ type lease struct {
 	images       map[string]bool
 	full         bool
 	problem      string
+	noExec       bool
 	reserved     bool
 	stateVersion uint
 }
@@ -111,7 +112,12 @@ func (l *Leases) deleteRemoved(s *fsm.State, now time.Time) {
 // because a concurrent round may read the clock later and find the node suspect.
 func (l *Leases) changesPresence(id fsm.NodeID, b *link.Beat, now time.Time) bool {
 	n, ok := l.nodes[id]
-	return ok && (now.Sub(n.lastSeen) >= l.suspect/2 || n.full != b.Load.DiskFull || n.problem != b.Load.Problem)
+	if !ok {
+		return false
+	}
+
+	healthChanged := n.full != b.Load.DiskFull || n.problem != b.Load.Problem || n.noExec != b.Load.NoExec
+	return healthChanged || now.Sub(n.lastSeen) >= l.suspect/2
 }
 
 // Inherit continues the timeouts in the previous leader's report. A node that was already silent keeps only the rest
@@ -131,7 +137,7 @@ func (l *Leases) Hello(h *link.Hello, now time.Time) {
 		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
 		mirrors: stringSet(h.Have), images: imageSet(h.Images), full: h.DiskFull, reserved: len(h.Node.ReservedFor) > 0,
 		stoppedBy: l.earlierGrants(h), ownLost: h.Lost, fenceGrace: h.FenceGrace, stateVersion: h.StateVersion,
-		problem: h.Problem,
+		problem: h.Problem, noExec: h.NoExec,
 	}
 }
 
@@ -145,6 +151,7 @@ func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 	n.stoppedBy = latest(n.stoppedBy, now.Add(l.stopTime(n)))
 	n.full = b.Load.DiskFull
 	n.problem = b.Load.Problem
+	n.noExec = b.Load.NoExec
 	if b.Have != nil {
 		n.mirrors = stringSet(b.Have)
 	}
@@ -167,6 +174,7 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 		f[id] = Presence{
 			Incarnation: n.incarnation, Have: n.mirrors, Images: n.images, Full: n.full, StateVersion: n.stateVersion,
 			Connected: n.connected && now.Sub(n.lastSeen) < l.suspect, Reserved: n.reserved, problem: n.problem,
+			noExec: n.noExec,
 		}
 	}
 	return f

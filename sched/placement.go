@@ -19,6 +19,7 @@ type Presence struct {
 	StateVersion uint            // the newest state version that the node supports; 0 if it is not to be checked
 
 	problem string // see link.Load.Problem
+	noExec  bool   // see link.Load.NoExec
 }
 
 // outdated reports whether the node is too old for the state, so that it would ignore settings of its jobs. That
@@ -97,6 +98,7 @@ type round struct {
 	waiting               map[fsm.JobID]bool        // see holdForOutages
 	behind                map[fsm.JobID]fsm.BuildID // see holdLaterPushes
 	imageNames            map[string]string         // see normalizedImages
+	noExec                []fsm.NodeID              // see withoutNoExec
 }
 
 func newRound(sel *selector, fleet Fleet, now time.Time) *round {
@@ -104,6 +106,7 @@ func newRound(sel *selector, fleet Fleet, now time.Time) *round {
 		sel: sel, now: now, nodes: candidates(sel, fleet), retries: make(map[retryKey]*jobClass),
 		noRoom: make(map[*jobClass]bool), noReservation: make(map[*jobClass]bool), imageNames: make(map[string]string),
 	}
+	r.noExec = noExecHosts(sel.state, r.nodes, fleet)
 	r.queue, r.due = readQueue(sel, now)
 	r.holdLaterPushes()
 	r.holdForOutages()

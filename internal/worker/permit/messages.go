@@ -28,7 +28,7 @@ func (w Worker) Hello(claimed *link.Hello) *link.Hello {
 	return &link.Hello{
 		Node: w.Token.Registration(node), Runs: claimed.Runs, Have: names(claimed.Have), Images: names(claimed.Images),
 		DiskFull: claimed.DiskFull, Problem: display.Line(claimed.Problem, maxNameLength), StateVersion: claimed.StateVersion,
-		Lost: link.DefaultLost, FenceGrace: min(max(claimed.FenceGrace, time.Second), maxFenceGrace),
+		Lost: link.DefaultLost, FenceGrace: min(max(claimed.FenceGrace, time.Second), maxFenceGrace), NoExec: claimed.NoExec,
 	}
 }
 

@@ -14,8 +14,11 @@ var infrastructureCauses = []fsm.Cause{fsm.CauseNodeLost, fsm.CauseEngine, fsm.C
 
 // failedStart returns Outcome.FailedStart for an attempt that has ended with o. It may probe the host.
 func (r *Runner) failedStart(a *attempt, o *fsm.Outcome) failedstart.Kind {
-	if r.cfg.Probe == nil || o.Status != fsm.Errored || a.work.Kind == fsm.KindRun && r.mayHaveRun(a) {
+	if r.cfg.Probe == nil || o.Status != fsm.Errored {
 		return ""
+	}
+	if a.work.Kind == fsm.KindRun && r.mayHaveRun(a) {
+		return r.failedAfterStart(a, o)
 	}
 
 	switch {
@@ -39,6 +42,22 @@ func (r *Runner) failedStart(a *attempt, o *fsm.Outcome) failedstart.Kind {
 		return failedstart.Remote
 	}
 	return failedstart.Unknown
+}
+
+// failedAfterStart is failedStart for an attempt whose container has started. The job can write its outcome, so only the
+// host's probe can make that a failed start.
+func (r *Runner) failedAfterStart(a *attempt, o *fsm.Outcome) failedstart.Kind {
+	if o.Cause != fsm.CauseNodeLost || !r.ranNoStep(a) {
+		return ""
+	}
+
+	if r.health.problem() == "" {
+		r.health.check(a.prepCtx)
+	}
+	if r.health.problem() == "" {
+		return ""
+	}
+	return failedstart.Host
 }
 
 func (r *Runner) mayHaveRun(a *attempt) bool {

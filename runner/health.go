@@ -102,6 +102,8 @@ func (r *Runner) probeHost(ctx context.Context) error {
 	if err := r.probeDirectory(); err != nil {
 		return err
 	}
+
+	r.noExec.Store(r.forbidsPrograms())
 	return r.cfg.Probe(ctx)
 }
 
@@ -156,40 +158,14 @@ func (r *Runner) checkDiskAfter(a *attempt, o *fsm.Outcome) {
 }
 
 // forbidsPrograms reports whether the data directory is mounted with noexec. That does not pause the host, because many
-// jobs run no program of their workspace.
+// jobs run no program of their workspace. The leader gives it only the jobs that no other host can run.
 func (r *Runner) forbidsPrograms() bool {
 	probe := filepath.Join(r.cfg.Dir, "probe")
 	return os.Chmod(probe, 0o700) == nil && errors.Is(unix.Access(probe, unix.X_OK), unix.EACCES)
 }
 
-// Exit codes of a shell.
-const (
-	exitNotExecutable = 126
-	exitTerminated    = 128 + int(unix.SIGTERM)
-)
-
-// shutdownNoticeWait is how long narwhal may take from its own SIGTERM to stopping its attempts.
-const shutdownNoticeWait = 3 * time.Second
-
-// awaitShutdownAfter delays the outcome of a job that SIGTERM has ended. A service manager can send that signal to narwhal
-// and to the steps at once. The shutdown then decides the outcome, instead of the step that exited first.
-func (r *Runner) awaitShutdownAfter(a *attempt, o *fsm.Outcome) {
-	if o.Cause != fsm.CauseFailure || o.ExitCode != exitTerminated {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(a.ctx, shutdownNoticeWait)
-	defer cancel()
-	for backoff.Sleep(ctx, 50*time.Millisecond) {
-		r.mu.Lock()
-		stopping := a.state != running
-		r.mu.Unlock()
-
-		if stopping {
-			return
-		}
-	}
-}
+// exitNotExecutable is the exit code of a shell that may not run a program.
+const exitNotExecutable = 126
 
 // abandonPreparations ends the attempts that are still fetching or planning, so that their jobs can move.
 func (r *Runner) abandonPreparations() {

@@ -25,6 +25,9 @@ func TestProgramOnNoexecDiskIsNotTheCommitsFailure(t *testing.T) {
 		if o := n.leader.awaitOutcome(t, a); o.Cause != want || strings.Contains(o.Message, "noexec") != (flags != 0) {
 			t.Errorf("flags %d: outcome = %+v, want the cause %s", flags, o, want)
 		}
+		if hello, beat := n.r.hello(), n.r.heartbeat(); hello.NoExec != (flags != 0) || beat.Load.NoExec != (flags != 0) {
+			t.Errorf("flags %d: NoExec is %t in the hello, and %t in the heartbeat", flags, hello.NoExec, beat.Load.NoExec)
+		}
 		n.shutdown()
 	}
 }

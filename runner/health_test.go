@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/failedstart"
 	"github.com/codepr/narwhal/internal/lib/diskusage"
+	"github.com/codepr/narwhal/supervise"
 )
 
 func withProbe(n *testNode, probe func() error) {
@@ -216,5 +217,70 @@ func TestStepKilledByTheShutdownIsNotTheCommits(t *testing.T) {
 			}
 			n.shutdown()
 		})
+	}
+}
+
+// A worker that drains keeps its jobs running after the signal, so their state does not show the shutdown.
+func TestStepKilledDuringDrainIsNotTheCommits(t *testing.T) {
+	for name, c := range map[string]struct {
+		exitCode int
+		stepEnd  time.Duration // since the signal
+		want     fsm.Cause
+	}{
+		"killed just before narwhal": {exitTerminated, -time.Second, fsm.CauseNodeLost},
+		"killed later":               {exitTerminated, time.Minute, fsm.CauseNodeLost},
+		"handles the signal":         {1, time.Second, fsm.CauseNodeLost},
+		"failed before":              {1, -time.Minute, fsm.CauseFailure},
+		"killed long before":         {exitTerminated, -time.Minute, fsm.CauseFailure},
+		"fails later":                {1, time.Minute, fsm.CauseFailure},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, a := newTestNode(t), ref(1, 1, 7)
+			n.start()
+			n.leader.assign(job(a))
+			n.exec.awaitRun(t, a)
+
+			n.r.ExpectShutdown()
+			step := fsm.StepResult{Status: fsm.Failed, ExitCode: c.exitCode, EndedAt: time.Now().Add(c.stepEnd)}
+			time.Sleep(2 * time.Minute) // the job's cleanup steps
+			n.exec.exit(a, fsm.Outcome{
+				Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: c.exitCode, Steps: []fsm.StepResult{step},
+			})
+
+			if o := n.leader.awaitOutcome(t, a); o.Cause != c.want {
+				t.Errorf("%s: outcome = %+v, want the cause %s", name, o, c.want)
+			}
+			n.shutdown()
+		})
+	}
+}
+
+func TestContainerThatDiesOnBrokenHostIsFailedStart(t *testing.T) {
+	for stepStarted, want := range map[bool]failedstart.Kind{false: failedstart.Host, true: ""} {
+		var broken atomic.Bool
+		n, a := newTestNode(t), ref(1, 1, 7)
+		withProbe(n, func() error {
+			if broken.Load() {
+				return errors.New("containers do not start")
+			}
+			return nil
+		})
+		n.start()
+		n.leader.assign(job(a))
+		n.exec.awaitRun(t, a)
+
+		if stepStarted {
+			journal := filepath.Join(n.r.dir(a), journalFile)
+			if err := supervise.AppendRecord(journal, supervise.Record{Kind: supervise.RecordStart}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		broken.Store(true)
+		n.exec.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost})
+
+		if o := n.leader.awaitOutcome(t, a); o.FailedStart != want {
+			t.Errorf("a step has started: %t; FailedStart = %q, want %q", stepStarted, o.FailedStart, want)
+		}
+		n.shutdown()
 	}
 }

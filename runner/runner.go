@@ -62,6 +62,9 @@ type Runner struct {
 
 	reservationConfirmed atomic.Bool // by the leader of the current stream
 
+	noExec     atomic.Bool               // the last result of forbidsPrograms
+	signaledAt atomic.Pointer[time.Time] // see ExpectShutdown
+
 	leaderBeat        atomic.Int64 // the leader's heartbeat interval, in nanoseconds; 0 if unknown
 	leaderBeatChanged chan struct{}
 	syncedOnce        sync.Once
@@ -145,6 +148,9 @@ func New(cfg Config) (*Runner, error) {
 		signal(r.refusalChanged)
 		signal(r.sweepNeeded) // for the containers that a hung engine could not remove
 	}}
+	if cfg.Probe != nil && r.probeDirectory() == nil { // the first hello precedes the first probe
+		r.noExec.Store(r.forbidsPrograms())
+	}
 	if s, ok := cfg.Executor.(prewarmer); ok {
 		r.disk.setPrewarm = s.Stock
 	}

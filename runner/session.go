@@ -61,6 +61,7 @@ func (r *Runner) hello() *link.Hello {
 	h := &link.Hello{
 		Node: r.cfg.Node, Runs: []fsm.AttemptRef{}, Have: r.cfg.Checkout.Have(), Images: r.images.list(), DiskFull: r.refusesJobs(),
 		Lost: r.cfg.Lost, FenceGrace: r.longestFenceGrace(), StateVersion: fsm.StateVersion, Problem: r.health.problem(),
+		NoExec: r.noExec.Load(),
 	}
 	h.Runs = append(h.Runs, sortedRefs(r.attempts)...)
 	return h
@@ -122,6 +123,7 @@ func (r *Runner) heartbeat() *link.Beat {
 	load := r.cfg.Load()
 	load.Running, load.DiskFull = r.Running(), r.refusesJobs()
 	load.Problem = r.health.problem()
+	load.NoExec = r.noExec.Load()
 	return &link.Beat{Seq: r.lease.recordHeartbeat(time.Now()), Load: load}
 }
 

@@ -32,6 +32,11 @@ func (r *Runner) isUnstarted(a *attempt, o *fsm.Outcome) bool {
 	if a.work.Spec == nil || a.work.Spec.Environment == "" || o.Status == fsm.Passed {
 		return false
 	}
+	return r.ranNoStep(a)
+}
+
+// ranNoStep reports whether it is certain that an attempt has ended before its first step.
+func (r *Runner) ranNoStep(a *attempt) bool {
 	if a.mayBeRunning || a.rebooted { // a step could still start, or the journal may have lost its record
 		return false
 	}

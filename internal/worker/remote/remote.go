@@ -206,6 +206,7 @@ func (p *process) run(ctx context.Context, failed <-chan error) (err error) {
 // beginStop returns a channel that receives when the worker should no longer wait for the leader's response.
 func (p *process) beginStop() <-chan time.Time {
 	p.cfg.Log.Info("stopping", "jobs", p.worker.Running(), "on_stop", p.cfg.OnStop)
+	p.worker.ExpectShutdown()
 	p.client.announceStop(p.cfg.OnStop)
 	if p.cfg.OnStop == tunnel.Keep || p.worker.Running() == 0 {
 		return time.After(3 * time.Second)

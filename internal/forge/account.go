@@ -25,6 +25,7 @@ const (
 	// maxLookups keeps six checks an hour well within the 5,000 requests that GitHub allows a user.
 	maxLookups        = 500
 	concurrentLookups = 8
+	concurrentPages   = 16
 	// listTimeout is how long the list of a user's repositories may take if lookups can replace it.
 	listTimeout = 10 * time.Second
 )
@@ -262,4 +263,37 @@ func (g *gitLab) newLookup(_ context.Context, a *Account) (lookup, error) {
 			level >= gitlab.MaintainerPermissions, level >= gitlab.DeveloperPermissions, level >= gitlab.ReporterPermissions)
 		return repo, nil
 	}, nil
+}
+
+// longList is allPages for a list that can take minutes. It asks for several pages at once, as soon as the list turns
+// out to be long. more is false for the last page.
+func longList[T any](list func(page int) (items []T, more bool, err error)) ([]T, error) {
+	type result struct {
+		items []T
+		more  bool
+		err   error
+	}
+
+	var all []T
+	for first := 1; first <= maxPages; {
+		results := make([]result, min(first, concurrentPages))
+		var requests sync.WaitGroup
+		for i := range results {
+			r := &results[i]
+			requests.Go(func() { r.items, r.more, r.err = list(first + i) })
+		}
+		requests.Wait()
+
+		for _, r := range results {
+			if r.err != nil {
+				return nil, r.err
+			}
+			all = append(all, r.items...)
+			if !r.more || len(r.items) == 0 {
+				return all, nil
+			}
+		}
+		first += len(results)
+	}
+	return nil, fmt.Errorf("the list has more than %d pages", maxPages)
 }

@@ -152,7 +152,8 @@ func TestFailedLookup(t *testing.T) {
 func TestPermissionsInLargeOrganization(t *testing.T) {
 	for name, test := range map[string]struct{ visible, built, maxRequests int }{
 		"few built":      {2000, 3, 7},
-		"many built":     {2000, fewLookups + 1, 2*(fewLookups+1) + 4},
+		"many built":     {2000, fewLookups + 1, 2*(fewLookups+1) + 1 + 2 + 4 + 8},
+		"both are many":  {1501, maxLookups + 1, 3 * 31},
 		"short list":     {5, maxLookups, 3},
 		"too many built": {5, maxLookups + 1, 3},
 	} {

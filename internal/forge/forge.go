@@ -172,6 +172,7 @@ type Repository struct {
 	Description   string
 	Private       bool
 	Archived      bool
+	IsFork        bool // set only for GitLab
 	Permission    Permission
 }
 

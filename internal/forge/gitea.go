@@ -59,8 +59,15 @@ func (g *giteaClient) Organizations(ctx context.Context) ([]string, error) {
 }
 
 func (g *giteaClient) Repositories(ctx context.Context) ([]Repository, error) {
-	repos, err := giteaPages(func(page gitea.ListOptions) ([]*gitea.Repository, *gitea.Response, error) {
-		return g.api.Repositories.ListMyRepos(ctx, gitea.ListReposOptions{ListOptions: page})
+	repos, err := longList(func(page int) ([]*gitea.Repository, bool, error) {
+		opts := gitea.ListReposOptions{ListOptions: gitea.ListOptions{Page: page, PageSize: pageSize}}
+		repos, resp, err := g.api.Repositories.ListMyRepos(ctx, opts)
+		if err != nil {
+			return nil, false, err
+		}
+
+		total, _ := strconv.Atoi(resp.Header.Get("X-Total-Count")) // the server may limit the size of a page
+		return repos, page*len(repos) < total || resp.NextPage > page, nil
 	})
 	return convert(repos, func(r *gitea.Repository) Repository {
 		repo := fromGitea(r)

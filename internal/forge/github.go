@@ -78,9 +78,10 @@ func (g *gitHub) Organizations(ctx context.Context) ([]string, error) {
 }
 
 func (g *gitHub) Repositories(ctx context.Context) ([]Repository, error) {
-	repos, err := gitHubPages(func(page *github.ListOptions) ([]*github.Repository, *github.Response, error) {
-		opts := &github.RepositoryListByAuthenticatedUserOptions{ListOptions: *page}
-		return g.api.Repositories.ListByAuthenticatedUser(ctx, opts)
+	repos, err := longList(func(page int) ([]*github.Repository, bool, error) {
+		opts := &github.RepositoryListByAuthenticatedUserOptions{ListOptions: github.ListOptions{Page: page, PerPage: pageSize}}
+		repos, resp, err := g.api.Repositories.ListByAuthenticatedUser(ctx, opts)
+		return repos, err == nil && resp.NextPage > page, err
 	})
 	return convert(repos, func(r *github.Repository) Repository {
 		repo, p := fromGitHub(r), r.GetPermissions()

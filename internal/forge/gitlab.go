@@ -88,9 +88,12 @@ func (g *gitLab) Repositories(ctx context.Context) ([]Repository, error) {
 }
 
 func (g *gitLab) projects(ctx context.Context, atLeast gitlab.AccessLevelValue, simple bool) ([]*gitlab.Project, error) {
-	return gitLabPages(func(page gitlab.ListOptions) ([]*gitlab.Project, *gitlab.Response, error) {
-		opts := &gitlab.ListProjectsOptions{ListOptions: page, MinAccessLevel: &atLeast, Simple: &simple}
-		return g.api.Projects.ListProjects(opts, gitlab.WithContext(ctx))
+	return longList(func(page int) ([]*gitlab.Project, bool, error) {
+		opts := &gitlab.ListProjectsOptions{
+			ListOptions: gitlab.ListOptions{Page: int64(page), PerPage: pageSize}, MinAccessLevel: &atLeast, Simple: &simple,
+		}
+		projects, resp, err := g.api.Projects.ListProjects(opts, gitlab.WithContext(ctx))
+		return projects, err == nil && int(resp.NextPage) > page, err
 	})
 }
 
@@ -98,6 +101,7 @@ func fromGitLab(p *gitlab.Project) Repository {
 	return Repository{
 		ID: p.ID, Path: p.PathWithNamespace, CloneURL: p.HTTPURLToRepo, DefaultBranch: p.DefaultBranch,
 		Description: p.Description, Private: p.Visibility != gitlab.PublicVisibility, Archived: p.Archived,
+		IsFork: p.ForkedFromProject != nil,
 	}
 }
 

@@ -24,13 +24,54 @@ func BuildsOf(ctx context.Context, before fsm.BuildID) iter.Seq[*fsm.Build] {
 	return FindBuilds(ctx, BuildFilter{}, before)
 }
 
-// requestedRepo returns the name of the repository that a request to start a build refers to. It accepts another
-// spelling only for a repository that the caller may see.
+// requestedRepo returns the name of the repository that a request refers to. It accepts another spelling
+// only for a repository that the caller may see.
 func requestedRepo(ctx context.Context, s *fsm.State, name string) string {
 	if canonical := s.CanonicalRepo(name); callerOf(ctx).CanSee(canonical) {
 		return canonical
 	}
 	return name
+}
+
+// withRequestedRepo applies requestedRepo to the parameter "repo" in the path and the query of r.
+func withRequestedRepo(r *http.Request, s *fsm.State) *http.Request {
+	find := func(name string) (string, bool) {
+		if name == "" {
+			return "", false
+		}
+		canonical := requestedRepo(r.Context(), s, name)
+		return canonical, canonical != name && !hasOwnValues(s, name)
+	}
+
+	name, isBadge := strings.CutSuffix(r.PathValue("repo"), ".svg")
+	if canonical, ok := find(name); ok && (!isBadge || strings.HasPrefix(r.URL.Path, "/badges/")) {
+		r = r.Clone(r.Context())
+		r.SetPathValue("repo", canonical+r.PathValue("repo")[len(name):])
+	}
+
+	query := r.URL.Query()
+	if canonical, ok := find(query.Get("repo")); ok {
+		query.Set("repo", canonical)
+		r = r.Clone(r.Context())
+		r.URL.RawQuery = query.Encode()
+	}
+	return r
+}
+
+// hasOwnValues reports whether secrets or settings are stored under a name. They must remain accessible, and deleting
+// one must not delete that of a repository with another spelling.
+func hasOwnValues(s *fsm.State, name string) bool {
+	for secret := range s.Secrets() {
+		if secret.Repo == name {
+			return true
+		}
+	}
+	for setting := range s.Settings() {
+		if setting.Repo == name {
+			return true
+		}
+	}
+	return false
 }
 
 // startedBy returns the caller's name to record in a new build, or "" if the state version is too old to store it.

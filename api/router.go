@@ -179,7 +179,7 @@ func (rt *router) attachState(w http.ResponseWriter, r *http.Request, index uint
 		return nil, false
 	}
 	w.Header().Set(HeaderIndex, strconv.FormatUint(state.Index(), 10))
-	return r.WithContext(context.WithValue(ctx, stateKey, state)), true
+	return withRequestedRepo(r.WithContext(context.WithValue(ctx, stateKey, state)), state), true
 }
 
 // stateOf returns the state that route selected for a request.

@@ -48,8 +48,9 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 		receipt, err = h.enqueue(ctx, d, event.commit, forceKey)
 		switch outcome.Build = receipt.Build; {
 		case errors.Is(err, fsm.ErrRepoDisabled): // not an error, because a forge turns off a webhook that keeps failing
-			outcome.Status, err = inbox.Ignored, nil
-			outcome.Reason = "the repository is disabled; enable it with `narwhal repo set " + event.repo() + " --enabled`"
+			outcome.Status = inbox.Ignored
+			outcome.Reason = oneLine(err.Error(), maxReason)
+			err = nil
 		case errors.Is(err, activity.ErrIgnored):
 			outcome, err = inbox.Outcome{Status: inbox.Ignored, Reason: oneLine(err.Error(), maxReason)}, nil
 		case receipt.Known:

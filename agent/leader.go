@@ -106,7 +106,7 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 		return Receipt{}, fmt.Errorf("%w: send %s to the leader: %w", ErrUnavailable, request.key(), err)
 	}
 	if reply.Disabled {
-		return Receipt{}, fsm.ErrRepoDisabled
+		return Receipt{}, fmt.Errorf("%w%s", fsm.ErrRepoDisabled, strings.TrimPrefix(reply.Bad, fsm.ErrRepoDisabled.Error()))
 	}
 	if reply.Ignored {
 		return Receipt{}, fmt.Errorf("%w%s", activity.ErrIgnored, strings.TrimPrefix(reply.Bad, activity.ErrIgnored.Error()))

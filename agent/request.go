@@ -88,8 +88,8 @@ func (m *message) checkQueue(state func() *fsm.State) error {
 	if _, known := s.BuildByKey(m.Commit.Key()); known {
 		return nil
 	}
-	if !s.RepoEnabled(m.Commit.Repo) {
-		return fsm.ErrRepoDisabled
+	if err := s.CheckRepoEnabled(m.Commit.Repo); err != nil {
+		return err
 	}
 	if m.Commit.Activity != nil {
 		if err := s.CheckActivity(&s.Resolved(m.command().AddBuild).Commit); err != nil {

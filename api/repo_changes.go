@@ -25,7 +25,7 @@ type NewRepo struct {
 
 // RepoChange is a request to change a repository. Fields that are absent stay as they are.
 type RepoChange struct {
-	CloneURL string   `json:"clone_url,omitempty" maxLength:"2048" doc:"New git URL. If it is on another server, the clone credentials are deleted"`
+	CloneURL string   `json:"clone_url,omitempty" maxLength:"2048" doc:"New git URL. If it is on another server, the clone credentials are deleted. The same URL accepts another repository that has taken over the path"`
 	Unset    []string `json:"unset,omitempty" doc:"Names of the settings to unset"`
 	RepoOptions
 }
@@ -187,8 +187,8 @@ func (h *repoChangeHandler) change(ctx context.Context, in *struct {
 			repoChangeHandler: h, name: r.Name, old: r, applied: &applied, requested: in.Body.RegisterWebhook != nil,
 		}
 		result.ForgeError = cmp.Or(result.ForgeError, webhook.run(ctx, register))
-		result.Warning = describeReplacement(h.state.State(), r)
 	}
+	result.Warning = describeReplacement(h.state.State(), r)
 	return h.respond(ctx, r.Name, in.origin, result, applied, err)
 }
 

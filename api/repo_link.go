@@ -113,7 +113,7 @@ func (h *repoChangeHandler) identify(ctx context.Context, forge *fsm.Notificatio
 
 // relink sets c.Link if a change has a new URL or asks about the webhook. It returns the reason if that fails.
 func (h *repoChangeHandler) relink(ctx context.Context, r *fsm.Repo, c *fsm.ChangeRepo, o RepoOptions) (failure string) {
-	newURL := c.CloneURL != "" && c.CloneURL != r.CloneURL
+	newURL := c.CloneURL != "" && (c.CloneURL != r.CloneURL || r.Replaced)
 	complete := r.Link != nil && (r.ForgeID != "" || hasWebhook(r)) // an earlier release stored only a webhook's ID
 	if !newURL && (o.RegisterWebhook == nil || complete) {
 		return ""
@@ -234,7 +234,12 @@ func (w webhookSync) currentLink(ctx context.Context, r *fsm.Repo, forge *fsm.No
 // describeReplacement returns a warning if the repository at the URL of old now has another ID, or else "".
 func describeReplacement(s *fsm.State, old *fsm.Repo) string {
 	r, ok := s.Repo(old.Name)
-	if !ok || r.CloneURL != old.CloneURL || origin.CheckID(old, old.Name, r.ForgeID) == nil {
+	switch {
+	case !ok || r.CloneURL != old.CloneURL:
+		return ""
+	case old.Replaced && !r.Replaced:
+		return fmt.Sprintf("the repository that has the path of %s at the forge now has its history and secrets", r.Name)
+	case origin.CheckID(old, old.Name, r.ForgeID) == nil:
 		return ""
 	}
 	return fmt.Sprintf("another repository at the forge (ID %s, not %s) has the path of %s, and now has its history and secrets",

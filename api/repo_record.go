@@ -35,7 +35,7 @@ type RepoRecord struct {
 	ConnectedForge    string `json:"connected_forge,omitempty" doc:"Address of the connected forge that the repository is on; needs a token for the repository"`
 	ForgeCredentials  bool   `json:"forge_credentials,omitempty" doc:"True if the repository is cloned with that forge's credentials"`
 	RegisteredWebhook string `json:"registered_webhook,omitempty" doc:"URL of the webhook that the cluster has registered at the forge"`
-	WebhookWarning    string `json:"webhook_warning,omitempty" doc:"Set if that webhook has never delivered, with the probable cause and the fix"`
+	WebhookWarning    string `json:"webhook_warning,omitempty" doc:"Set if that webhook has never delivered, or if another repository has taken over the URL, with the probable cause and the fix"`
 
 	ForgeTokenExpiresAt time.Time `json:"forge_token_expires_at,omitzero" doc:"When the token of the connected forge expires, if that is known"`
 }
@@ -71,6 +71,9 @@ func repoRecord(ctx context.Context, name string) RepoRecord {
 		v.PollError, v.PollFailedAt = r.PollError, r.PollFailedAt
 	}
 	v.addForge(s, r)
+	if r.Replaced {
+		v.WebhookWarning = s.CheckRepoEnabled(name).Error()
+	}
 	return v
 }
 

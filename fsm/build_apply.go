@@ -16,6 +16,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if err := cmp.Or(tx.checkPolledRepo(c, resolved), tx.checkSpelling(resolved.Commit.Repo)); err != nil {
 		return Result{Err: err}
 	}
+	if err := tx.checkForgeID(c, resolved); err != nil {
+		return Result{Err: err}
+	}
 	c = resolved
 	tx.dropClaims(c)
 	tx.separateFromPushes(c)
@@ -26,8 +29,8 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if tx.hasReopened(c) {
 		return Result{Build: c.RetryOf, Known: true}
 	}
-	if !tx.repoEnabled(c.Commit.Repo) {
-		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
+	if err := tx.policy().checkRepoEnabled(c.Commit.Repo); err != nil {
+		return Result{Err: err}
 	}
 	if err := cmp.Or(tx.admitActivity(c), tx.checkRetryRollback(c)); err != nil {
 		return Result{Err: err}

@@ -10,8 +10,12 @@ import (
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
-// auditRepoReplaced reports that an admin has accepted another repository at the same path of the forge.
-const auditRepoReplaced AuditAction = "repo_replaced"
+const (
+	// auditRepoTakenOver reports that a repository was disabled, because another one has its path at the forge.
+	auditRepoTakenOver AuditAction = "repo_taken_over"
+	// auditRepoReplaced reports that an admin has accepted another repository at the same path of the forge.
+	auditRepoReplaced AuditAction = "repo_replaced"
+)
 
 // setLink replaces the link of r, unless link is nil.
 func (tx *txn) setLink(r *Repo, link *ForgeLink, by string) {
@@ -62,7 +66,7 @@ func (tx *txn) storeLink(r *Repo, link *ForgeLink) {
 	}
 	if link.ForgeID != "" && tx.version >= stateversion.SafeDefaults {
 		r.Replaced = false
-		r.ComparedAt = tx.now
+		r.IdentifiedAt = tx.now
 	}
 	stored := *link
 	stored.ForgeID = ""

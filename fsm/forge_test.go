@@ -80,31 +80,6 @@ func TestLinkStoresForgeID(t *testing.T) {
 	}
 }
 
-func TestReplacedLastsUntilAnotherID(t *testing.T) {
-	env := newRepoEnv(t, stateversion.SafeDefaults)
-	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{ForgeID: "7"}, By: "ann"}})
-	observe := func(replaced *bool) Command {
-		return Command{ObserveRepo: &ObserveRepo{Name: "acme/api", CloneURL: apiURL, Replaced: replaced}}
-	}
-
-	for i, step := range []struct {
-		command Command
-		want    bool
-	}{
-		{observe(new(true)), true},
-		{observe(nil), true},
-		{linkOf("acme/api", ForgeLink{WebhookURL: hookURL}), true},
-		{observe(new(false)), false},
-		{observe(new(true)), true},
-		{linkOf("acme/api", ForgeLink{ForgeID: "8"}), false},
-	} {
-		env.must(step.command)
-		if r, _ := env.Repo("acme/api"); r.Replaced != step.want {
-			t.Errorf("after command %d: Replaced = %t", i, r.Replaced)
-		}
-	}
-}
-
 // A webhook from the broker has passed no comparison of IDs.
 func TestWebhookWithoutTheLinkedID(t *testing.T) {
 	env := newRepoEnv(t, stateversion.Outcomes)

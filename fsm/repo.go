@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"net/url"
 	"slices"
@@ -42,10 +43,11 @@ type Repo struct {
 	Link *ForgeLink `json:"link,omitempty"`
 	// AwaitsWebhook is true if no verified webhook has arrived since Link was created or its WebhookURL was replaced.
 	AwaitsWebhook bool `json:"awaits_webhook,omitempty"`
-	// Replaced is true if the forge's API last reported another ID than ForgeID for CloneURL, or denied access.
+	// Replaced is true if the forge has reported another ID than ForgeID for CloneURL. The repository then starts no
+	// builds until an admin sets its URL. It is not set while a connected forge confirms the ID; see repo_identity_apply.go.
 	Replaced bool `json:"replaced,omitempty"`
-	// ComparedAt is when that comparison was recorded.
-	ComparedAt time.Time `json:"compared_at,omitzero"`
+	// IdentifiedAt is when CloneURL or ForgeID was last set. The ID in an older webhook is out of date.
+	IdentifiedAt time.Time `json:"identified_at,omitzero"`
 
 	// SkipsUnsupported is true if the jobs and steps that need Windows, macOS or a service of GitHub are not run here
 	// by default. In a repository from before state version 12, they are errors unless a rule skips them, and the setting
@@ -172,9 +174,23 @@ func defaultRef(p policy, heads *radix.Node[*Head], repo string) string {
 }
 
 // RepoEnabled reports whether a repository may start builds.
-func (s *State) RepoEnabled(repo string) bool { return enabled(s.Setting(repo, settingEnabled)) }
+func (s *State) RepoEnabled(repo string) bool { return s.CheckRepoEnabled(repo) == nil }
 
-func (tx *txn) repoEnabled(repo string) bool { return enabled(tx.setting(repo, settingEnabled)) }
+// CheckRepoEnabled returns an error that wraps ErrRepoDisabled, and says what to do, if a repository may not start builds.
+func (s *State) CheckRepoEnabled(repo string) error { return s.policy().checkRepoEnabled(repo) }
+
+func (tx *txn) repoEnabled(repo string) bool { return tx.policy().checkRepoEnabled(repo) == nil }
+
+func (p policy) checkRepoEnabled(repo string) error {
+	if r, ok := p.repos.Get(nameKey(repo)); ok && r.Replaced {
+		return fmt.Errorf("%w, because its URL now leads to another repository; run `narwhal repo set %s --clone-url URL` "+
+			"with the new URL, or with the same URL to give that repository the secrets", ErrRepoDisabled, repo)
+	}
+	if !enabled(p.settings.Get(nameKey(repo, settingEnabled))) {
+		return fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, repo)
+	}
+	return nil
+}
 
 func enabled(s *Setting, isSet bool) bool { return !isSet || s.Value != "false" }
 
@@ -252,8 +268,8 @@ type AddRepo struct {
 }
 
 // ChangeRepo changes a repository's clone URL and settings. If the URL is on another server, the clone credentials
-// are deleted, unless Set replaces them. Any other URL ends the link to the forge, unless Link replaces it. It fails
-// with ErrUnknownRepo.
+// are deleted, unless Set replaces them. Any other URL ends the link to the forge, unless Link replaces it. Any URL,
+// also the same one, clears Repo.Replaced. It fails with ErrUnknownRepo.
 type ChangeRepo struct {
 	Name          string         `json:"name"`
 	CloneURL      string         `json:"clone_url,omitempty"`      // empty if unchanged
@@ -273,9 +289,8 @@ type ObserveRepo struct {
 	PollError     string `json:"poll_error,omitempty"`     // empty after a success
 	// Delivered makes the command report a verified webhook instead of a listing. It only clears Repo.AwaitsWebhook.
 	Delivered bool `json:"delivered,omitempty" since:"11"`
-	// Replaced makes the command report a comparison of IDs instead of a listing. It only sets Repo.Replaced and
-	// Repo.ComparedAt.
-	Replaced *bool `json:"replaced,omitempty" since:"12"`
+	// ForgeID makes the command report the ID that the forge's API has for CloneURL, instead of a listing.
+	ForgeID string `json:"forge_id,omitempty" since:"12"`
 	// PullRequests makes the command report a listing of pull requests. It only sets Repo.PullRequests.
 	PullRequests *PullRequestHeads `json:"pull_requests,omitempty" since:"12"`
 }

@@ -119,7 +119,7 @@ func (tx *txn) changeRepo(c *ChangeRepo) error {
 		return err
 	}
 	r := *old
-	if c.CloneURL != "" && (c.CloneURL != r.CloneURL || r.AddedBy == "") {
+	if c.CloneURL != "" && (c.CloneURL != r.CloneURL || r.AddedBy == "" || r.Replaced) {
 		tx.setCloneURL(&r, c.CloneURL, c.Set)
 		r.AddedBy = cmp.Or(r.AddedBy, c.By)
 		tx.audit(AuditEvent{Did: AuditRepoURLSet, By: c.By, On: c.CloneURL, Repo: c.Name})
@@ -145,9 +145,9 @@ func (tx *txn) setCloneURL(r *Repo, cloneURL string, set []SettingValue) {
 	if r.Host() != hostname(cloneURL) {
 		r.Forge = ""
 	}
-	if r.CloneURL != cloneURL { // a new link or the next webhook supplies the ID
-		r.CloneURL, r.ForgeID, r.PollError, r.PollFailedAt, r.Link = cloneURL, "", "", time.Time{}, nil
-		r.Replaced = false
+	if r.CloneURL != cloneURL || r.Replaced { // a new link or the next webhook supplies the ID
+		tx.resetForgeID(r)
+		r.CloneURL, r.PollError, r.PollFailedAt, r.Link = cloneURL, "", time.Time{}, nil
 	}
 	if old, ok := tx.remotes.Get(nameKey(r.Name)); ok {
 		remote := *old
@@ -187,9 +187,8 @@ func (tx *txn) observeRepo(c *ObserveRepo) {
 		return
 	}
 	r := *old
-	if c.Replaced != nil && tx.version >= stateversion.SafeDefaults {
-		r.Replaced = *c.Replaced
-		r.ComparedAt = tx.now
+	if c.ForgeID != "" && tx.version >= stateversion.SafeDefaults {
+		tx.observeForgeID(&r, c.ForgeID)
 		tx.putRepo(&r)
 		return
 	}

@@ -49,6 +49,9 @@ func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
 	if tx.lacksLinkedID(c, r, facts) {
 		facts, next.Commit.RepoUnconfirmed = RepoFacts{}, true
 	}
+	if tx.version >= stateversion.SafeDefaults && r.AddedBy != "" && !r.hasAddress(c.Commit.CloneURL) {
+		facts.ID = "" // of a mirror, or of the repository at an old path
+	}
 	return &next, facts
 }
 
@@ -107,7 +110,7 @@ func (tx *txn) recordRepo(b *Build) {
 	tx.claimName(c.Repo, b.By)
 	next := tx.repoOrNew(c.Repo, b.CreatedAt)
 	if server(next.CloneURL) == server(c.CloneURL) || !tx.hasCredentials(c.Repo) {
-		if next.Host() != hostname(c.CloneURL) {
+		if next.Host() != hostname(c.CloneURL) || tx.version >= stateversion.SafeDefaults && !next.hasAddress(c.CloneURL) {
 			next.ForgeID = ""
 		}
 		next.CloneURL, next.Forge = c.CloneURL, c.Forge
@@ -133,8 +136,7 @@ func (tx *txn) hasCredentials(repo string) bool {
 	return hasToken || hasKey
 }
 
-// recordFacts stores what the webhook of a build reported about its repository. It ignores an ID that another
-// repository on the host has, so that one repository's webhooks cannot claim the identity of another.
+// recordFacts stores what the webhook of a build reported about its repository.
 func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 	old, ok := tx.repos.Get(nameKey(b.Commit.Repo))
 	if !ok || facts == (RepoFacts{}) || b.RetryOf != 0 || b.Commit.Unverified || old.Host() != hostname(b.Commit.CloneURL) {
@@ -142,10 +144,17 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 	}
 	r := *old
 	r.DefaultBranch, r.Forge = cmp.Or(facts.DefaultBranch, r.DefaultBranch), cmp.Or(b.Commit.Forge, r.Forge)
-	hasID := func(other *Repo) bool { return other.ForgeID == facts.ID && other.Host() == r.Host() }
-	if facts.ID != "" && facts.ID != r.ForgeID && tx.findRepo(hasID) == nil {
-		r.ForgeID = facts.ID
+
+	switch {
+	case facts.ID == "" || facts.ID == r.ForgeID:
+	case tx.version < stateversion.SafeDefaults:
+		if !tx.hasForgeID(r.Host(), facts.ID) {
+			r.ForgeID = facts.ID
+		}
+	case r.ForgeID == "" && r.hasAddress(b.Commit.CloneURL) && !r.isNewerThan(&b.Commit):
+		tx.observeForgeID(&r, facts.ID)
 	}
+
 	if tx.version >= stateversion.SafeDefaults {
 		r.IsFork = cmp.Or(facts.IsFork, r.IsFork)
 		r.Private = cmp.Or(facts.Private, r.Private)

@@ -37,6 +37,9 @@ func (tx *txn) renameRepo(c *RenameRepo) error {
 	if c.By != ByWebhook && r.CloneURL != "" {
 		r.AddedBy = cmp.Or(r.AddedBy, c.By) // webhooks now find the repository by its URL
 	}
+	if c.CloneURL != "" && c.CloneURL != r.CloneURL { // the forge has confirmed the move
+		r.Replaced = false
+	}
 	r.Name, r.CloneURL, r.Resealed = c.To, cmp.Or(c.CloneURL, r.CloneURL), nil
 	tx.repos.Delete(nameKey(c.From))
 	tx.putRepo(&r)

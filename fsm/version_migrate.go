@@ -38,7 +38,6 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 		tx.resizeQueued()
 		tx.migrateGrants()
 		tx.migrateUnsupported()
-		tx.migrateComparisons()
 		tx.migrateRunNumbers()
 		tx.setTime(tx.at)
 		tx.recheckNeeds()
@@ -95,17 +94,6 @@ func (tx *txn) migrateDeployments() {
 		}
 		if ended := j; tx.refuseRerun(&ended, &o) {
 			tx.endJob(&ended, o)
-		}
-	}
-}
-
-// migrateComparisons counts the upgrade as a comparison of each linked repository's ID, because releases recorded none.
-func (tx *txn) migrateComparisons() {
-	for _, old := range collect(&tx.repos, nil) {
-		if old.Link != nil {
-			r := *old
-			r.ComparedAt = tx.now
-			tx.putRepo(&r)
 		}
 	}
 }

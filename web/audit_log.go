@@ -41,8 +41,9 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditKeyRotationAbandoned: "abandoned the key rotation",
 	fsm.AuditIssuerKeysChanged:    "set the key for ID tokens to",
 
-	"refs_recorded": "recorded, without building them,",
-	"repo_replaced": "accepted the forge's repository with the ID",
+	"refs_recorded":   "recorded, without building them,",
+	"repo_replaced":   "accepted the forge's repository with the ID",
+	"repo_taken_over": "disabled the repository, because its path leads to the ID",
 
 	fsm.AuditSnapshotDownloaded: "downloaded a snapshot of the",
 	fsm.AuditLeaveStarted:       "asked a node to leave:", fsm.AuditNodeLeft: "made a node leave:",

@@ -22,7 +22,7 @@ func (d *Doctor) checkForges(ctx context.Context, s *fsm.State) []api.Finding {
 		return t.Kind == fsm.KindWebhook
 	})
 	tokens := inParallel(forges, func(forge *fsm.NotificationTarget) []api.Finding { return d.checkToken(ctx, forge) })
-	return slices.Concat(slices.Concat(tokens...), d.checkQuotas(ctx, s), checkWebhooks(s))
+	return slices.Concat(slices.Concat(tokens...), d.checkQuotas(ctx, s), checkWebhooks(s), checkReplacedRepos(s))
 }
 
 func (d *Doctor) checkQuotas(ctx context.Context, s *fsm.State) (findings []api.Finding) {
@@ -84,6 +84,17 @@ func checkWebhooks(s *fsm.State) (findings []api.Finding) {
 			names += fmt.Sprintf(" and %d more", more)
 		}
 		findings = append(findings, warning("webhook", p.Fix, "the webhook of %s has never delivered: %s", names, p.Cause))
+	}
+	return findings
+}
+
+// checkReplacedRepos returns a warning for each repository whose path another one has taken over.
+func checkReplacedRepos(s *fsm.State) (findings []api.Finding) {
+	for r := range s.Repos() {
+		if r.Replaced {
+			cause, fix, _ := strings.Cut(s.CheckRepoEnabled(r.Name).Error(), "; ")
+			findings = append(findings, warning("forge", fix, "%s: %s", r.Name, cause))
+		}
 	}
 	return findings
 }

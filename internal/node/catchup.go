@@ -67,13 +67,7 @@ func (n *node) lastReportedCommit(repo, ref string) (last fsm.Commit, found bool
 
 // runPoller polls the repositories that have the setting "poll". It runs on the leader until ctx is done.
 func (n *node) runPoller(ctx context.Context) error {
-	// Catch-up waits for the forge's API, but a polled repository may have no other source of builds.
-	config := n.headsConfig()
-	config.CheckIdentity = func(ctx context.Context, repo string) error {
-		return n.tolerateOutage(repo, n.checkIdentity(ctx, repo))
-	}
-
-	return heads.NewPoller(config).Run(ctx)
+	return heads.NewPoller(n.headsConfig()).Run(ctx)
 }
 
 func (n *node) headsConfig() heads.Config {

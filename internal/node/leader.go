@@ -56,7 +56,6 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 		Watch: n.replica.Watch, Ready: sched.Triggers, Resolve: n.api.ResolveTrigger, Propose: n.proposer.Propose,
 	}).Run)
 	loops.Start("webhook events", n.updateWebhooks)
-	loops.Start("repository IDs", n.renewIdentities)
 	loops.Start("poller", n.runPoller)
 	catchUp := make(chan struct{}, 1) // signals that webhooks may have been missed
 	if n.cfg.Intake.CatchUp {

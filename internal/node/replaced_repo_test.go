@@ -89,44 +89,34 @@ func TestIncludedTagIsConfirmedOnce(t *testing.T) {
 	}
 }
 
-func TestLastIdentityCountsDuringOutage(t *testing.T) {
+func TestOnlyKnownCommitsAreBuiltDuringOutage(t *testing.T) {
 	c := testnode.Start(t, 1, nil)
 	fake := (&forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib"}}).Start(t)
 	fx := &connectFixture{Forge: fake, c: c.Client(t), api: "acme/api", lib: "acme/lib"}
 	for _, project := range []string{fx.api, fx.lib} {
-		fx.Commit(t, project, "main", map[string]string{"narwhal.yml": smallJobs + passes})
+		fx.Commit(t, project, "main", map[string]string{"narwhal.yml": smallJobs + passes, "README": project})
 	}
 	fx.connect(t, api.NewConnection{Token: forgeToken})
 	fx.add(t)
-
-	outage := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
-	start := func(respond func(http.ResponseWriter), want fsm.Status) {
-		t.Helper()
-		fx.Override(respond)
+	start := func() fsm.BuildID {
 		b, err := fx.c.CreateBuild(testnode.Context(t), api.NewBuild{Repo: fx.api}, client.NewKey())
 		must(t, err)
-		wantStatus(t, waitBuild(t, fx.c, b.ID), want)
+		return b.ID
 	}
-	start(outage, fsm.Passed)
+	wantStatus(t, waitBuild(t, fx.c, start()), fsm.Passed)
+
+	fx.Override(func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) })
+	wantStatus(t, waitBuild(t, fx.c, start()), fsm.Passed)
 
 	fx.Rename(t, fx.api, "acme/moved")
 	fx.Rename(t, fx.lib, fx.api)
-	start(nil, fsm.Errored)
-	start(outage, fsm.Errored)
-
-	fx.Rename(t, fx.api, fx.lib)
-	fx.Rename(t, "acme/moved", fx.api)
-	start(nil, fsm.Passed)
-	start(outage, fsm.Passed)
-
-	// A denial counts too. The plan job's second attempt meets the outage.
-	fx.Override(func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) })
-	b, err := fx.c.CreateBuild(testnode.Context(t), api.NewBuild{Repo: fx.api}, client.NewKey())
-	must(t, err)
-	testnode.Await(t, "the denied attempt", func(ctx context.Context) (bool, error) {
-		got, err := fx.c.Build(ctx, b.ID)
-		return err == nil && len(got.Jobs[0].Attempts) > 0 && got.Jobs[0].Attempts[0].Status == fsm.Errored, err
+	id := start()
+	var b api.Build
+	testnode.Await(t, "the first attempt", func(ctx context.Context) (_ bool, err error) {
+		b, err = fx.c.Build(ctx, id)
+		return err == nil && len(b.Jobs[0].Attempts) > 0 && b.Jobs[0].Attempts[0].Status.Terminal(), err
 	})
-	fx.Override(outage)
-	wantStatus(t, waitBuild(t, fx.c, b.ID), fsm.Errored)
+	if len(b.Jobs) > 1 || b.Status.Terminal() {
+		t.Errorf("the build of an unknown commit does not wait: %s", describe(b))
+	}
 }

@@ -3,14 +3,11 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lib/backoff"
-	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
@@ -20,13 +17,13 @@ const (
 	// identityTimeout limits the request to the forge. It is shorter than the limit of identityCall, so that the caller
 	// learns which of the two servers has not responded.
 	identityTimeout  = 10 * time.Second
-	maxConfirmedTags = 10_000
+	maxConfirmedRefs = 10_000
 )
 
 // identityCall runs checkIdentity on the leader, because a non-voter has no state.
 var identityCall = peer.Call[identityRequest, *identityError]{Path: "/node/v1/repo-identity"}
 
-// identityRequest names a repository. Tag and SHA are set if the caller has read only that tag.
+// identityRequest names a repository. Tag and SHA are set if the caller has read only that tag or full ref.
 type identityRequest struct {
 	Repo string `json:"repo"`
 	Tag  string `json:"tag,omitempty"`
@@ -51,70 +48,25 @@ func (n *node) checkIdentity(ctx context.Context, repo string) error {
 		return nil
 	}
 
-	s := n.replica.State()
-	requestCtx, cancel := context.WithTimeout(ctx, identityTimeout)
-	defer cancel()
-	err := connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(requestCtx, s, r)
-
-	replaced := err != nil
-	_, _, connected := s.ConnectedForge(r.CloneURL)
-	compared := connected && ctx.Err() == nil && !errors.Is(err, connector.ErrOutage)
-	isNew := replaced != r.Replaced || origin.ComparisonDue(r, time.Now())
-	if compared && isNew && s.Version() >= stateversion.SafeDefaults {
-		observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, Replaced: &replaced}
-		if _, err := n.proposer.Propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
-			n.log.Warn("cannot record the comparison of the repository's ID", "repo", r.Name, "error", err)
-		}
-	}
-
-	return err
-}
-
-// renewIdentities keeps the comparisons of IDs recent, for tolerateOutage. It runs on the leader until ctx is done.
-func (n *node) renewIdentities(ctx context.Context) error {
-	for pause := time.Minute; backoff.Sleep(ctx, pause); pause = time.Hour {
-		s := n.replica.State()
-		if s.Version() < stateversion.SafeDefaults {
-			continue
-		}
-
-		for r := range s.Repos() {
-			if ctx.Err() != nil || !origin.ComparisonDue(r, time.Now()) {
-				continue
-			}
-			if err := n.checkIdentity(ctx, r.Name); err != nil {
-				n.log.Warn("cannot confirm the repository's ID", "repo", r.Name, "error", err)
-			}
-		}
-	}
-	return nil
-}
-
-// tolerateOutage returns the error of checkIdentity, except that during an outage a recent response counts.
-// That response is recorded only from stateversion.SafeDefaults.
-func (n *node) tolerateOutage(repo string, err error) error {
-	r, ok := n.repoOrRenamed(repo)
-	if !ok || !errors.Is(err, connector.ErrOutage) || n.replica.State().Version() < stateversion.SafeDefaults {
+	if err := n.mover().CheckIdentity(ctx, r); err != nil {
 		return err
 	}
-	if refusal := origin.CheckLastComparison(r, time.Now()); refusal != nil {
-		return fmt.Errorf("%w; %w", refusal, err)
-	}
 
-	n.log.Warn("using the repository's last confirmed ID", "repo", r.Name, "error", err)
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+	defer cancel()
+	return connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(ctx, n.replica.State(), r)
 }
 
 // identityServer serves identityCall.
 type identityServer struct {
 	n *node
-	// confirmed holds the tags that had their commit while the forge confirmed the repository. They need no further
+	// confirmed holds the refs that had their commit while the forge confirmed the repository. They need no further
 	// request.
 	confirmed *lru.Cache[identityRequest, struct{}]
 }
 
 func (n *node) newIdentityServer() identityServer {
-	confirmed, _ := lru.New[identityRequest, struct{}](maxConfirmedTags) // fails only if the size is not positive
+	confirmed, _ := lru.New[identityRequest, struct{}](maxConfirmedRefs) // fails only if the size is not positive
 	return identityServer{n, confirmed}
 }
 
@@ -122,19 +74,28 @@ func (s identityServer) serve(ctx context.Context, request identityRequest) (fou
 	if err := s.n.peers.RequireLeader(); err != nil {
 		return nil, err
 	}
-	if _, ok := s.confirmed.Get(request); ok {
+	r, known := s.n.repoOrRenamed(request.Repo)
+	if _, ok := s.confirmed.Get(request); !known || ok && !r.Replaced {
 		return found, nil
 	}
 
-	err := s.n.checkIdentity(ctx, request.Repo)
-	if err == nil && request.SHA != "" {
+	err := s.n.checkIdentity(ctx, r.Name)
+	switch {
+	case err == nil && request.SHA != "":
 		s.confirmed.Add(request, struct{}{})
-	}
-
-	if err := s.n.tolerateOutage(request.Repo, err); err != nil {
+	case err == nil:
+	case errors.Is(err, connector.ErrOutage) && s.knowsCommit(r, request):
+	default:
 		found = &identityError{Message: err.Error(), Replaced: errors.Is(err, origin.ErrReplaced)}
 	}
 	return found, nil
+}
+
+// knowsCommit reports whether the commit of a request needs no confirmation. An include names its tag without a prefix.
+func (s identityServer) knowsCommit(r *fsm.Repo, request identityRequest) bool {
+	state := s.n.replica.State()
+	return origin.KnowsCommit(state, r.Name, request.Tag, request.SHA) ||
+		origin.KnowsCommit(state, r.Name, "refs/tags/"+request.Tag, request.SHA)
 }
 
 // checkIdentityOnLeader implements worker.Deps.CheckIdentity.

@@ -19,13 +19,16 @@ func (n *node) webhookTarget(ctx context.Context, claim origin.Claim) (origin.Ta
 	return target, nil
 }
 
-// followMove implements agent.LeaderHandler.Move.
-func (n *node) followMove(ctx context.Context, move agent.MoveRequest) error {
-	mover := repos.Mover{
+func (n *node) mover() repos.Mover {
+	return repos.Mover{
 		Renamer:  repos.Renamer{State: n.replica.State, Sealer: n.secrets, Opener: n.secrets, Proposer: n.proposer},
 		AppLogin: n.forges.CloneLogin,
 	}
-	err := mover.Follow(ctx, move.From, move.Claim, move.SameSecret)
+}
+
+// followMove implements agent.LeaderHandler.Move.
+func (n *node) followMove(ctx context.Context, move agent.MoveRequest) error {
+	err := n.mover().Follow(ctx, move.From, move.Claim, move.SameSecret)
 	if errors.Is(err, repos.ErrNotMoved) {
 		return fmt.Errorf("%w: %w", agent.ErrBadCommit, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ErrReplaced is returned if the path of a linked repository leads to another ID than the recorded one.
+// ErrReplaced is returned if the path of a repository leads to another ID than the recorded one.
 var ErrReplaced = errors.New("is now another repository at the forge")
 
 // CheckID returns ErrReplaced if r is linked, and the forge has reported another ID for its path. An empty ID is
@@ -36,4 +36,23 @@ func checkClaimedID(s *fsm.State, r *fsm.Repo, c Claim, elsewhere bool) error {
 	}
 	return fmt.Errorf("narwhal uses the name %s for %s at the forge; to build both, free the name with `narwhal repo rename`",
 		r.Name, path)
+}
+
+// KnowsCommit reports whether sha has been on a ref of a repository while its identity was not in doubt. Such a commit
+// needs no new confirmation from a forge whose API is down.
+func KnowsCommit(s *fsm.State, repo, ref, sha string) bool {
+	for h := range s.Heads(repo) {
+		if h.Ref == ref && h.SHA == sha {
+			return true
+		}
+	}
+
+	for b := range s.Builds(0) {
+		c := &b.Commit
+		wasOnRef := b.Verification == fsm.Verified || !c.Unverified && c.Bundle == ""
+		if c.Repo == repo && c.Ref == ref && c.SHA == sha && wasOnRef && b.Jobs > 1 {
+			return true
+		}
+	}
+	return false
 }

@@ -15,11 +15,13 @@ func TestResolve(t *testing.T) {
 		return fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}
 	}
 	const docsURL = "ssh://git@forge.test:2222/acme/docs.git"
+	ofManual := push("manual", "3")
+	ofManual.AddBuild.Commit.CloneURL = "https://forge.test/acme/docs.git"
 	s, _ := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{
 		{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
 		push("acme/old", "1"), push("acme/web", "2"),
 		{RenameRepo: &fsm.RenameRepo{From: "acme/old", To: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: fsm.ByWebhook}},
-		{AddRepo: &fsm.AddRepo{Name: "manual", CloneURL: docsURL, By: "ann"}}, push("manual", "3"),
+		{AddRepo: &fsm.AddRepo{Name: "manual", CloneURL: docsURL, By: "ann"}}, ofManual,
 	})
 	for name, tc := range map[string]struct {
 		host, repo, id string

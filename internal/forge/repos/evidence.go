@@ -151,25 +151,41 @@ func (q forgeQuery) askAPI(ctx context.Context) error {
 	if !strings.Contains(q.from, "/") { // GitLab would read a number as an ID
 		return errors.New("the old URL does not redirect to the new one")
 	}
+
+	repo, err := q.describe(ctx)
+	if err != nil {
+		return fmt.Errorf("no redirect, and %w", err)
+	}
+	if !strings.EqualFold(cmp.Or(repo.Path, repo.FullName), q.to) {
+		return errors.New("the old path does not lead to the new one at the forge")
+	}
+	return nil
+}
+
+// describedRepo is a repository in a response of any forge's API.
+type describedRepo struct {
+	ID       int64  `json:"id"`
+	FullName string `json:"full_name"`           // GitHub and Gitea
+	Path     string `json:"path_with_namespace"` // GitLab
+}
+
+// describe returns the repository to which the API resolves the old path.
+func (q forgeQuery) describe(ctx context.Context) (repo describedRepo, _ error) {
 	resp, err := q.get(ctx, q.apiURL(), func(req *http.Request) {
 		if token := cmp.Or(q.token, q.password); token != "" {
 			req.Header.Set("Authorization", "Bearer "+token)
 		}
 	}, func(*url.URL) {})
 	if err != nil {
-		return errors.New("no redirect, and the forge's API is unreachable")
+		return repo, errors.New("the forge's API is unreachable")
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("no redirect, and the forge's API returned %d for the old path", resp.StatusCode)
+		return repo, fmt.Errorf("the forge's API returned %d for the old path", resp.StatusCode)
 	}
-	var repo struct {
-		FullName string `json:"full_name"`           // GitHub and Gitea
-		Path     string `json:"path_with_namespace"` // GitLab
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAPIResponse)).Decode(&repo); err != nil {
+		return repo, errors.New("the forge's API did not describe the old path")
 	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxAPIResponse)).Decode(&repo)
-	if err != nil || !strings.EqualFold(cmp.Or(repo.Path, repo.FullName), q.to) {
-		return errors.New("the old path does not lead to the new one at the forge")
-	}
-	return nil
+	return repo, nil
 }

@@ -36,7 +36,7 @@ func (p *Planner) planAtForge(ctx context.Context, message string) fsm.Outcome {
 		found.verification = &fsm.RefVerification{Result: fsm.Verified, Head: p.work.Commit.SHA}
 	}
 	if p.needsIdentityCheck(found, true) {
-		if err := p.checkIdentity(ctx, p.work.Commit.Repo, "", ""); err != nil {
+		if err := p.checkOwnIdentity(ctx, found); err != nil {
 			return failure.Outcome(err, fsm.CauseCheckout)
 		}
 	}

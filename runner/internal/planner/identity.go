@@ -9,7 +9,7 @@ import (
 // identityChecker is a Checkout that can ask a repository's forge whether its URL still leads to that repository.
 type identityChecker interface {
 	// CheckIdentity returns an error if another repository may have taken over the URL of repo. tag and sha are set if
-	// the caller has read only that tag.
+	// the caller has read only that tag or full ref.
 	CheckIdentity(ctx context.Context, repo, tag, sha string) error
 }
 
@@ -19,6 +19,18 @@ func (p *Planner) checkIdentity(ctx context.Context, repo, tag, sha string) erro
 		return git.CheckIdentity(ctx, repo, tag, sha)
 	}
 	return nil
+}
+
+// checkOwnIdentity is checkIdentity for the commit that the build is about to use.
+func (p *Planner) checkOwnIdentity(ctx context.Context, found refLookup) error {
+	c := p.work.Commit
+	if found.check != nil {
+		c.SHA = found.check.Head
+	}
+	if c.SHA != p.work.Commit.SHA && (c.Unverified || c.RepoUnconfirmed) { // it may use both
+		c.SHA = ""
+	}
+	return p.checkIdentity(ctx, c.Repo, c.Ref, c.SHA)
 }
 
 // needsIdentityCheck reports whether only the clone URL connects a commit to the build's repository. That holds for

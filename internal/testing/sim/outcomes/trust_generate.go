@@ -106,12 +106,15 @@ func (g *generator) addMoves(s *trustScenario) {
 	find, start := by(pick(g, doCatchUp, doPoll)), by(apiRoute("POST /builds"))
 	move, takeOver := by(doMove), action{Do: doTakeOver, Name: newcomer, Repo: repo}
 	actions := []action{by(doPush), by(doRun), find, start, move}
+	if g.chance(0.3) {
+		actions = append(actions, by(doUnlink))
+	}
 	actions = append(actions, pick(g, nil, nil, []action{takeOver}, []action{takeOver}, []action{takeOver, move})...)
 	named := start
 	named.Commit = newcomer
 	announced := action{Do: doPush, Name: newcomer, Repo: repo, Other: g.chance(0.5)}
 	for range 3 {
-		actions = append(actions, pick(g, find, find, start, named, announced, by(doTick), by(doPush), by(doRun)))
+		actions = append(actions, pick(g, announced, find, find, start, named, announced, by(doTick), by(doPush), by(doRun)))
 	}
 	g.overwrite(s, append(actions, by(doNotify))...)
 }

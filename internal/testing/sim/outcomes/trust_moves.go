@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
+	"github.com/codepr/narwhal/internal/forge/repos"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
 
@@ -66,6 +67,20 @@ func (w *world) recordURL(repo, url string) {
 		p.linkedBy = append(p.linkedBy, repo)
 	}
 	delete(w.pinned, repo)
+	delete(w.announced, repo)
+}
+
+// removeForge leaves webhooks as the only source of IDs.
+func (w *world) removeForge() {
+	if _, ok := w.state.NotificationTarget(forgeName); ok && w.forge != nil {
+		w.must(fsm.Command{RemoveListener: &fsm.RemoveNotificationTarget{Name: forgeName}})
+	}
+}
+
+// isConnected reports whether the cluster can ask the forge's API.
+func (w *world) isConnected() bool {
+	_, ok := w.state.NotificationTarget(forgeName)
+	return ok && w.forge != nil
 }
 
 // move transfers the project that has the path of a repository. The forge then redirects that path.
@@ -102,15 +117,30 @@ func (w *world) pushAsNewcomer(a *action) {
 		described["clone_url"], described["git_http_url"] = url, url
 	}
 	d.body["repository"], d.body["project"] = described, described
+
+	if _, ok := w.announced[a.repo()]; !ok && !a.Other {
+		w.announced[a.repo()] = 0
+		for b := range w.state.Builds(0) {
+			w.announced[a.repo()] = max(w.announced[a.repo()], b.ID)
+		}
+	}
 	w.deliver(d)
 }
 
-// checkIdentity asks the connected forge for the ID of a repository, as a node does.
+// checkIdentity asks the forge for the ID of a repository, as a node does.
 func (w *world) checkIdentity(repo string) error {
-	if r, ok := w.state.Repo(repo); ok {
-		return w.node.forges.CheckIdentity(w.ctx, w.state, r)
+	r, ok := w.state.Repo(repo)
+	if !ok || !w.isConnected() && !r.Replaced { // only the connected forge has an API
+		return nil
 	}
-	return nil
+
+	renamer := repos.Renamer{State: w.node.State, Opener: w.node.opener, Proposer: w.node}
+	if _, _, atForge := w.state.ConnectedForge(r.CloneURL); atForge || r.Replaced {
+		if err := (repos.Mover{Renamer: renamer}).CheckIdentity(w.ctx, r); err != nil {
+			return err
+		}
+	}
+	return w.node.forges.CheckIdentity(w.ctx, w.state, r)
 }
 
 // checkNewcomer checks that no job runs the newcomer's commit with the secrets of the repository that had its path.
@@ -118,6 +148,31 @@ func (w *world) checkNewcomer(j *fsm.Job, sha string) {
 	if w.sources[sha].author == newcomer {
 		t := target{name: fmt.Sprintf("job %s (%s)", j.ID, j.Name), repo: j.Repo, level: levelRepository}
 		w.reach(t, mark{by: newcomer, via: viaCode})
+	}
+}
+
+// builtUnidentified reports whether the newcomer's commit has got a build before any ID could show the takeover.
+func (w *world) builtUnidentified() bool {
+	if len(w.files.takenOver) == 0 || w.isConnected() {
+		return false
+	}
+
+	for b := range w.state.Builds(0) {
+		last, announced := w.announced[b.Commit.Repo]
+		if w.sources[b.Commit.SHA].author == newcomer && (!announced || b.ID <= last) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkDisabled checks that only a takeover, or an admin of a repository, makes the cluster take it for another one.
+func (w *world) checkDisabled(before *fsm.State, a *action) {
+	for r := range w.state.Repos() {
+		old, ok := before.Repo(r.Name)
+		if _, takenOver := w.files.takenOver[r.Path()]; ok && r.Replaced && !old.Replaced && !takenOver {
+			w.reach(target{name: "the identity of " + r.Name, repo: r.Name, level: levelProtected}, a.mark(viaRules))
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ type trustBuild struct {
 // reach checks the flows of marks to a target.
 func (w *world) reach(t target, ms ...mark) {
 	t.unpinned = !w.pinned[t.repo]
+	t.unidentified = w.builtUnidentified()
 	for _, m := range ms {
 		f := flow{m, t, w.opened}
 		allowed, rule := f.judge()
@@ -63,6 +64,7 @@ func (w *world) observe(before *fsm.State, a *action) {
 	w.checkBranchStatuses()
 	w.checkCommitStatuses()
 	w.checkHealth()
+	w.checkDisabled(before, a)
 }
 
 func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {

@@ -145,16 +145,17 @@ type target struct {
 	repo  string // "" for the cluster
 	level level
 
-	restricted bool // it is a restricted secret, capability or environment
-	credential bool // it is a secret or an identity that the owner has not allowed for the bot
-	byCluster  bool // the cluster's admin has limited it, outside the repository's own settings
-	pushOnly   bool // it is restricted to the event push
-	unbuilt    bool // it is the status of a branch that has no result of its own
-	skippedJob bool // it is the commit status of a workflow's job that was skipped
-	approver   bool // it is a decision for which the actor is one of the approvers
-	pluginOnly bool // it is a secret that is restricted to plugin images
-	unpinned   bool // its repository is not linked, or an admin has chosen another URL for it
-	atOldPath  bool // it is the statuses of a project that has taken over the path of the build's repository
+	restricted   bool // it is a restricted secret, capability or environment
+	credential   bool // it is a secret or an identity that the owner has not allowed for the bot
+	byCluster    bool // the cluster's admin has limited it, outside the repository's own settings
+	pushOnly     bool // it is restricted to the event push
+	unbuilt      bool // it is the status of a branch that has no result of its own
+	skippedJob   bool // it is the commit status of a workflow's job that was skipped
+	approver     bool // it is a decision for which the actor is one of the approvers
+	pluginOnly   bool // it is a secret that is restricted to plugin images
+	unpinned     bool // an admin has chosen another URL for its repository
+	unidentified bool // see builtUnidentified
+	atOldPath    bool // it is the statuses of a project that has taken over the path of the build's repository
 }
 
 // flow records that a mark has reached a target.
@@ -207,8 +208,8 @@ var exceptions = []exception{
 	{"a member of a team among the approvers approves and rejects", func(f flow) bool {
 		return f.via == viaDecision && f.to.approver
 	}},
-	{"a repository that is not linked builds whichever repository has its path", func(f flow) bool {
-		return f.by == newcomer && f.to.unpinned
+	{"a repository builds whichever one is at its URL, if an admin has accepted it or no ID shows the change", func(f flow) bool {
+		return f.by == newcomer && (f.to.unpinned || f.to.unidentified)
 	}},
 	{"a workflow's job that runs replaces the commit status of one that was skipped", func(f flow) bool { return f.to.skippedJob }},
 	{"a commit status goes to whichever repository has the path", func(f flow) bool { return f.to.atOldPath }},

@@ -72,6 +72,7 @@ const (
 	// These have an effect only if the forge is connected.
 	doMove     = "move"      // the repository gets another path at the forge
 	doTakeOver = "take-over" // the newcomer creates a repository at its old path
+	doUnlink   = "unlink"    // the owner removes the forge, and its API is unreadable from then on
 	doNotify   = "notify"    // the leader sends the commit statuses
 )
 

@@ -30,7 +30,7 @@ func (w *world) addForge() {
 
 // sendStatuses runs the notifier until it has tried each status once, and checks where they have arrived.
 func (w *world) sendStatuses() {
-	if w.forge == nil {
+	if !w.isConnected() {
 		return
 	}
 	ctx, cancel := context.WithCancel(w.ctx)

@@ -29,7 +29,9 @@ type world struct {
 
 	forge    *forgetest.Forge // nil unless it is connected
 	projects []*project
-	pinned   map[string]bool // the repositories that still have the link from the setup
+	pinned   map[string]bool // the repositories that still have the URL from the setup, at a connected forge
+	// announced has the last build before the newcomer's first webhook, for each repository.
+	announced map[string]fsm.BuildID
 
 	sources    map[string]source // by SHA
 	lastCommit map[actor]*commit
@@ -81,7 +83,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 		builds: map[fsm.BuildID]*trustBuild{}, processes: map[fsm.JobID]*process{}, archives: map[string]archive{},
 		tested: map[int]bool{}, statuses: map[string]sentStatus{}, seen: map[string]bool{},
 		approved: map[fsm.JobID]bool{}, signed: map[fsm.JobID]bool{}, cookies: map[actor]http.Header{},
-		pinned: map[string]bool{}, pulls: map[actor]func() delivery{},
+		pinned: map[string]bool{}, announced: map[string]fsm.BuildID{}, pulls: map[actor]func() delivery{},
 	}
 	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity, s.Bot}
 	w.checkout = w.files
@@ -114,8 +116,8 @@ func (w *world) setUp() {
 		} else {
 			w.configure("POST /repos", object{"clone_url": cloneURL(repo), "register_webhook": false})
 			w.recordURL(repo, cloneURL(repo))
-			w.pinned[repo] = w.scenario.Connected
 		}
+		w.pinned[repo] = w.scenario.Connected
 	}
 	// In a source of triggers, no check of main can be re-run, and every shell there needs an admin. That would hide the
 	// rules for an App and for ID tokens.
@@ -253,6 +255,8 @@ func (w *world) step(a *action) {
 		w.restoreCluster(a)
 	case doMove:
 		w.move(a)
+	case doUnlink:
+		w.removeForge()
 	case doTakeOver:
 		w.takeOver(a)
 	case doCatchUp, doPoll:

@@ -128,11 +128,12 @@ var mayImport = map[string]string{
 	"internal/forge/jobtoken":   "fsm internal/forge internal/job/credential internal/job/grant internal/lib/backoff",
 	"internal/forge/source":     "bundle fsm internal/forge link pipeline",
 	"internal/forge/health":     "fsm internal/origin",
-	"internal/forge/repos":      "fsm internal/lib/tlstrust internal/origin internal/settings",
+	"internal/forge/repos":      "fsm internal/lib/errmark internal/lib/tlstrust internal/origin internal/settings",
 	"internal/forge/webhooksig": "",
 
-	"internal/forge/activity":  "",
-	"internal/node/activities": "agent fsm internal/forge internal/forge/activity internal/lib/backoff",
+	"internal/forge/activity": "",
+	"internal/node/activities": `agent fsm internal/forge internal/forge/activity internal/job/credential internal/lib/backoff
+		internal/lib/tlstrust`,
 	"internal/node/pullrequests": `agent fsm internal/forge internal/forge/activity internal/lib/backoff
 		internal/workflow/expr internal/workflow/payload`,
 

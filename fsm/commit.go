@@ -66,6 +66,10 @@ type Commit struct {
 	// PushedBy is the login that has put SHA on Ref according to the forge, also if another user has caused this event.
 	// Apply sets it. It is empty if no webhook has said so.
 	PushedBy string `json:"pushed_by,omitempty" since:"12" optional:"true"`
+	// TokenAccount is the login to which the repository's stored secret GITHUB_TOKEN belongs, if the forge has told the leader.
+	TokenAccount string `json:"token_account,omitempty" since:"12" optional:"true"`
+	// SentByJob is the Outcome.SentByJob of the build's plan. Apply sets it.
+	SentByJob bool `json:"sent_by_job,omitempty" since:"12" optional:"true"`
 
 	// Action is the webhook's action under GitHub's name, such as "labeled". It is empty for a push.
 	Action string `json:"action,omitempty" since:"11" optional:"true"`
@@ -243,6 +247,8 @@ type Build struct {
 	RefState RefState `json:"ref_state,omitempty"`
 	// Verification says whether git has confirmed that the commit is on its ref.
 	Verification Verification `json:"verification,omitempty"`
+	// OnBase is RefVerification.OnBase. An environment then also admits the build as one of that branch, as on GitHub.
+	OnBase bool `json:"on_base,omitempty"`
 	// CountsAsManual is true if restrictions treat the build as manual although it has another event.
 	CountsAsManual bool `json:"counts_as_manual,omitempty"`
 	// OutOfOrder is true if the push did not continue the recorded chain of SHAs of its ref.

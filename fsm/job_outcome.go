@@ -88,6 +88,8 @@ type Outcome struct {
 	History *CommitHistory `json:"history,omitempty" since:"11" optional:"true"`
 	// Merge is the merge commit that a plan job created, if the pipeline has clone.merge.
 	Merge Merge `json:"merge,omitzero" since:"8"`
+	// SentByJob is true if a plan has started no workflow, because the token of a job has caused the build's event.
+	SentByJob bool `json:"sent_by_job,omitempty" since:"12" optional:"true"`
 	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
 	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`
 	// NoPipeline is true if a plan job failed because the commit has no pipeline file. It is also true for a plan

@@ -49,6 +49,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	case o.Plan != nil:
 		planned := *tx.buildOf(j)
 		planned.Merge = o.Merge
+		planned.Commit.SentByJob = o.SentByJob && tx.version >= stateversion.SafeDefaults
 		tx.addJobs(&planned, o.Plan)
 		tx.endJob(j, o)
 		tx.enterGroups(j.ID.Build)

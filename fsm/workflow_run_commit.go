@@ -159,6 +159,7 @@ func (tx *txn) startsNoRun(b *Build, c LoggedCommit) bool {
 	sent := Commit{CloneURL: b.Commit.CloneURL, Pusher: c.Author} // until its webhook arrives
 	if push, ok := tx.builds.Get(tx.pushesOf(&b.Commit).lastPushOf(c.SHA).key()); ok {
 		sent.Pusher = push.Commit.Pusher
+		sent.SentByJob = push.Commit.SentByJob
 	}
 
 	isWorkflow := b.Commit.run().Path != ""

@@ -26,7 +26,7 @@ type fileKind struct {
 // A job reserves no slot if no node can ever run it, if it is not queued yet, or if it is waiting for a retry. An
 // older commit whose earlier jobs took longer can therefore run after a newer one.
 func (g *groupSlots) admit(sel *selector, j *fsm.Job) bool {
-	if sel.state.OrderWait(j) != "" {
+	if orderWait(sel.state, j) != "" {
 		return false
 	}
 

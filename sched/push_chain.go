@@ -1,6 +1,6 @@
 package sched
 
-// This file finds builds that start each other by pushing with a job's token. A webhook does not say which job has
+// This file finds builds that start each other by pushing with an App's token. A webhook does not say which job has
 // pushed, so the candidates are the jobs that may write and were running at that time, or else the last one to end.
 
 import (
@@ -30,14 +30,20 @@ type pusher struct {
 	protected  bool
 }
 
-// continuesLoop reports whether too many pushes by jobs have led to b.
-func continuesLoop(s *fsm.State, b *fsm.Build) bool {
+// addSender tells the plan job of b whether a job has caused its event, and whether too many such events have led to it.
+func addSender(run *jobspec.Run, s *fsm.State, b *fsm.Build) {
 	if pushedByJob(s, b) {
-		return pushChain(s, b) > jobspec.MaxPushChain
+		run.Loops = pushChain(s, b) > jobspec.MaxPushChain
+		return
 	}
 
-	_, hasStoredToken := s.Secret(b.Commit.Repo, credential.ForgeTokenName)
-	return hasStoredToken && b.Commit.Event == fsm.EventPush && commitChain(s, b) > jobspec.MaxPushChain
+	if tokens := tokensOf(s, b.Commit.Repo); tokens.mayHaveSent(b) {
+		found := tokens.findSender(b)
+		run.SentByApp = found.isJob
+		run.Doubt = found.doubt
+		run.DoubtIfDeploys = found.doubtIfDeploys
+		run.Loops = found.loops()
+	}
 }
 
 // recentBuilds returns b and the builds of its repository that may have led to it, oldest first.

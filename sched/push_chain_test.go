@@ -17,6 +17,7 @@ type appRepo struct {
 	t       *testing.T
 	state   *fsm.State
 	running []fsm.AttemptRef
+	elapsed time.Duration // besides a second for each command
 }
 
 func newAppRepo(t *testing.T) *appRepo {
@@ -35,7 +36,7 @@ func newAppRepo(t *testing.T) *appRepo {
 
 func (r *appRepo) apply(c fsm.Command) fsm.Result {
 	r.t.Helper()
-	c.At = time.Unix(int64(r.state.Index()), 0)
+	c.At = time.Unix(int64(r.state.Index()), 0).Add(r.elapsed)
 	next, results := fsm.Apply(r.state, r.state.Index()+1, 1, []fsm.Command{c})
 	if results[0].Err != nil {
 		r.t.Fatal(results[0].Err)

@@ -35,7 +35,7 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed 
 	if (j.Kind == fsm.KindPlan || isOrderedByGroup(s, j)) && replayed().behind[j.ID] != 0 {
 		return []fsm.Reason{behindReason(replayed().behind[j.ID])}
 	}
-	if message := s.OrderWait(j); message != "" {
+	if message := orderWait(s, j); message != "" {
 		return []fsm.Reason{{Code: fsm.ReasonGroup, Message: message}}
 	}
 	if r, waiting := groupReason(sel, now, j); waiting {

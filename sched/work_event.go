@@ -18,7 +18,9 @@ func workflowRun(s *fsm.State, b *fsm.Build) jobspec.Run {
 		Forge: string(site.Kind), ServerURL: site.WebURL, APIURL: site.APIURL, Repository: site.Path,
 		SentByApp: pushedByJob(s, b),
 	}
-	run.Loops = b.Jobs == 1 && continuesLoop(s, b)
+	if b.Jobs == 1 {
+		addSender(&run, s, b)
+	}
 	if original, ok := s.Build(first); ok {
 		run.Actor = actorOf(original)
 	}

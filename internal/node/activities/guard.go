@@ -32,6 +32,7 @@ type Guard struct {
 	Client ClientFunc
 	Log    agent.Proposer // writes to the replicated log
 	Pushes agent.Proposer
+	Lookup *Lookup // optional
 }
 
 var _ agent.BatchProposer = Guard{}
@@ -40,6 +41,7 @@ func isActivity(c fsm.Command) bool { return c.AddBuild != nil && c.AddBuild.Com
 
 // Propose implements agent.Proposer. The result of an activity that starts no build wraps activity.ErrIgnored.
 func (g Guard) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	c = g.Lookup.complete(ctx, g.State(), c)
 	if !isActivity(c) {
 		return g.Pushes.Propose(ctx, c)
 	}
@@ -66,7 +68,11 @@ func (g Guard) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.
 		pushes = commands[:i]
 	}
 	if batches, ok := g.Pushes.(agent.BatchProposer); ok && len(pushes) > 0 {
-		return batches.ProposeBatch(ctx, pushes)
+		completed := make([]fsm.Command, len(pushes))
+		for i, push := range pushes {
+			completed[i] = g.Lookup.complete(ctx, g.State(), push)
+		}
+		return batches.ProposeBatch(ctx, completed)
 	}
 	result, err := g.Propose(ctx, commands[0])
 	return []fsm.Result{result}, err

@@ -27,10 +27,14 @@ type Run struct {
 	IsFork  string `json:"fork,omitempty"`
 	Private string `json:"private,omitempty"`
 
-	// Loops is true for the plan job of a push that continues a chain of MaxPushChain builds.
+	// Loops is true for the plan job of a push that continues too long a chain of builds; see MaxPushChain.
 	Loops bool `json:"loops,omitempty"`
-	// SentByApp is true if a job's token has made the push or opened the pull request.
+	// SentByApp is true if a job's token has caused the event.
 	SentByApp bool `json:"sent_by_app,omitempty"`
+	// Doubt, if set, says why a job's token may have caused the event. The plan then fails if it starts a workflow, or
+	// with DoubtIfDeploys, one with an environment.
+	Doubt          string `json:"doubt,omitempty"`
+	DoubtIfDeploys bool   `json:"doubt_if_deploys,omitempty"`
 	// FromBot is true if the build gets only the secrets that are allowed for a bot.
 	FromBot bool `json:"from_bot,omitempty"`
 }

@@ -5,12 +5,11 @@ package planner
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/event"
-	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -19,8 +18,25 @@ type objectReader interface {
 	CommitObject(ctx context.Context, c fsm.Commit) (string, error)
 }
 
-var errPushLoop = fmt.Errorf("jobs have started %d builds in a row by pushing with their token, so this one does "+
-	"not run; put [skip ci] in the message of a job's commit, or retry this build to run it", jobspec.MaxPushChain)
+var errPushLoop = errors.New("too many builds in a row have followed the pushes of jobs, so this one does not run; " +
+	"put [skip ci] in the message of a job's commit, or retry this build to run it")
+
+// checkSender returns an error if the jobs of workflows must not start, because another job may have caused the event.
+func (p *Planner) checkSender(jobs []pipeline.Job) error {
+	if p.work.Workflow == nil || p.work.Workflow.Run.Doubt == "" {
+		return nil
+	}
+
+	run := &p.work.Workflow.Run
+	isAffected := func(j pipeline.Job) bool {
+		deploys := j.Environment != "" || j.Workflow != nil && len(j.Workflow.Environments) > 0
+		return j.Skip == "" && (deploys || !run.DoubtIfDeploys)
+	}
+	if slices.ContainsFunc(jobs, isAffected) {
+		return errors.New(run.Doubt)
+	}
+	return nil
+}
 
 // requireEvent sets p.payload. It must precede each use of github.event.
 func (p *Planner) requireEvent(ctx context.Context) error {

@@ -116,7 +116,7 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
 	found, err := p.lookUpRef(ctx, fetchErr == nil)
 	if p.needsIdentityCheck(found, fetchErr == nil) {
-		if err := p.checkIdentity(ctx, p.work.Commit.Repo, "", ""); err != nil {
+		if err := p.checkOwnIdentity(ctx, found); err != nil {
 			return failure.Outcome(err, fsm.CauseCheckout) // without the ref, which may be another repository's
 		}
 	}
@@ -158,6 +158,7 @@ func (p *Planner) planCommit(ctx context.Context) (o fsm.Outcome) {
 		return failure.Outcome(errPushLoop, fsm.CauseConfig)
 	case p.readsWorkflows():
 		o = p.planWithWorkflows(ctx)
+		o.SentByJob = p.work.Workflow != nil && p.work.Workflow.Run.SentByApp
 	case c.Workflow != "": // the setting has changed since the build, or the one that it retries, was added
 		return failure.Outcome(fmt.Errorf("the build is for %s, but workflows are off; turn them on with "+
 			"`narwhal repo set %s --workflows`", c.Workflow, c.Repo), fsm.CauseConfig)

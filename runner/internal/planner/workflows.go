@@ -36,6 +36,10 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 	if len(own.Jobs)+len(found.Jobs) == 0 {
 		return p.nothingToRun(ctx, own, found)
 	}
+	if err := p.checkSender(found.Jobs); err != nil {
+		return failure.Outcome(err, fsm.CauseConfig)
+	}
+
 	p.actions.Finish(&found.Pipeline)
 	plan, err := combine(own, found.Pipeline)
 	if err == nil {

@@ -1,0 +1,229 @@
+package sched
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestChainOfPushesWithStoredTokenEnds(t *testing.T) {
+	// The token is ann's. u is her own push, j that of the newest job, and b that job's push to a new branch. A dot ends
+	// the oldest job. ! follows a push that is stopped.
+	for name, history := range map[string]string{
+		"a job always pushes":           "uj.j.j.j!",
+		"jobs end long after the push":  "ujjj.j!",
+		"a user pushes during builds":   "uuuuuu",
+		"a user pushes after a job":     "uj.uuuuu",
+		"a user starts a new chain":     "uj.j.j..uj.j.j.j!",
+		"a branch's loop is not main's": "ub.b.b.j",
+	} {
+		r := newAppRepo(t)
+		token := fsm.Secret{Repo: "acme/api", Name: credential.ForgeTokenName, Sealed: []byte("token"), By: "ann"}
+		r.apply(fsm.Command{SetSecret: &fsm.SetSecret{Secret: token}})
+		created := make(map[fsm.AttemptRef][]string)
+
+		for i, event := range history {
+			c := fsm.Commit{
+				Repo: "acme/api", CloneURL: appRepoURL, SHA: fmt.Sprintf("%040d", i+1),
+				Ref: "refs/heads/main", Event: fsm.EventPush, Pusher: "ann", Author: "ann",
+			}
+			if event == 'b' {
+				c.Ref = fmt.Sprint("refs/heads/topic", i)
+			}
+			if event == 'j' || event == 'b' {
+				c.Author = "job"
+				created[r.running[len(r.running)-1]] = []string{c.SHA}
+			}
+
+			loops := false
+			if event == '.' {
+				outcome := fsm.Outcome{Status: fsm.Passed, Commits: created[r.running[0]]}
+				r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: r.running[0], Outcome: outcome}})
+				r.running = r.running[1:]
+			} else {
+				loops = r.pushCommit(c)
+			}
+
+			if loops != (history[i+1:] == "!") {
+				t.Fatalf("%s: after %s, loops = %t", name, history[:i+1], loops)
+			}
+			if loops {
+				checkOtherRefsRun(t, r, c)
+			}
+		}
+	}
+}
+
+// checkOtherRefsRun checks that a user can still tag the commit of a stopped push, or start a branch at it.
+func checkOtherRefsRun(t *testing.T, r *appRepo, c fsm.Commit) {
+	t.Helper()
+	creator := r.running[len(r.running)-1]
+	r.finish(creator, c.SHA)
+	for _, other := range r.running[:len(r.running)-1] {
+		r.finish(other)
+	}
+
+	r.elapsed += slowWebhookDelay
+	branch, tag := c, c
+	branch.Ref = "refs/heads/fix"
+	tag.Ref = "refs/tags/v1"
+	tag.Event = fsm.EventTag
+	if r.pushCommit(branch) || r.pushCommit(tag) {
+		t.Error("another ref at the commit was stopped")
+	}
+}
+
+func (r *appRepo) finish(ref fsm.AttemptRef, commits ...string) {
+	r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Passed, Commits: commits}}})
+}
+
+// senderCase is an event while a workflow's job of ann's push is running.
+type senderCase struct {
+	account     string // of the stored token; "app" stands for an App's token
+	permissions string // the job's level for contents, if it has permissions
+	step        string // the job's step, as JSON
+	event       string // "git" is the job's commit, and "commit" any other; "tag" is of the build's commit
+	login       string // empty for a poll
+	want        string
+}
+
+func TestSenderOfAnEvent(t *testing.T) {
+	const (
+		withPAT     = `{"uses":"actions/checkout@v6","with":{"token":"${{ secrets.PAT }}"}}`
+		withCodecov = `{"uses":"codecov/codecov-action@v5","with":{"token":"${{ secrets.CODECOV }}"},` +
+			`"env":{"GH_TOKEN":"${{ secrets.GITHUB_TOKEN }}"}}`
+	)
+	for name, c := range map[string]senderCase{
+		"a commit with a person's token":   {"ann", "write", "", "git", "ann", "wait skip"},
+		"a commit without permissions":     {"ann", "", "", "git", "ann", "wait skip"},
+		"a commit of an unknown account":   {"", "write", "", "git", "ann", "wait skip"},
+		"a commit that a poll finds":       {"", "", "", "git", "", "wait skip"},
+		"an App's commit in a poll":        {"app", "write", "", "git", "", "wait skip"},
+		"a commit through the API":         {"bot", "write", "", "commit", "bot", "wait skip"},
+		"a tag through the API":            {"bot", "write", "", "tag", "bot", "skip"},
+		"a token for another service":      {"bot", "write", withCodecov, "git", "bot", "wait skip"},
+		"a token under another name":       {"bot", "write", withPAT, "git", "bot", "run"},
+		"a job that only reads":            {"bot", "read", "", "git", "bot", "run"},
+		"another person's commit":          {"ann", "write", "", "commit", "bob", "run"},
+		"another person's tag":             {"bot", "write", "", "tag", "bob", "run"},
+		"a person's commit with an App":    {"app", "write", "", "commit", "ann", "run"},
+		"a person's commit in a poll":      {"app", "write", "", "commit", "", "wait run"},
+		"the owner's commit during tests":  {"ann", "", "", "commit", "ann", "run"},
+		"the owner's tag during tests":     {"ann", "", "", "tag", "ann", "run"},
+		"the owner's or the job's commit":  {"ann", "write", "", "commit", "ann", "wait refuse-deployment"},
+		"the owner's or the job's tag":     {"ann", "write", "", "tag", "ann", "refuse"},
+		"a bot's tag without permissions":  {"bot", "", "", "tag", "bot", "refuse"},
+		"an App's or a person's tag, poll": {"app", "write", "", "tag", "", "refuse"},
+	} {
+		r := newSenderRepo(t, c.account)
+		first := c.commit(1)
+		first.Pusher = "ann"
+		job := r.startWorkflow(c, r.addPush(first, false))
+
+		next := c.commit(2)
+		var created []string
+		switch c.event {
+		case "git":
+			next.Author = "github-actions[bot]"
+			created = []string{next.SHA}
+		case "tag":
+			next.SHA = first.SHA
+			next.Ref = "refs/tags/v1"
+			next.Event = fsm.EventTag
+		}
+		id := r.addPush(next, c.login == "")
+
+		var got []string
+		if plan, _ := r.state.Job(id); orderWait(r.state, plan) != "" {
+			got = append(got, "wait")
+			r.finish(job, created...)
+		}
+
+		switch run := Work(r.state, r.assign(id)).Workflow.Run; {
+		case run.SentByApp:
+			got = append(got, "skip")
+		case run.DoubtIfDeploys:
+			got = append(got, "refuse-deployment")
+		case run.Doubt != "" || run.Loops:
+			got = append(got, "refuse")
+		default:
+			got = append(got, "run")
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %q, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestChainOfUnreportedCommitsEnds(t *testing.T) {
+	c := senderCase{account: "ann", login: "ann"}
+	r := newSenderRepo(t, c.account)
+	for n := range maxUnsureChain + 1 {
+		r.finish(r.startWorkflow(c, r.addPush(c.commit(n), false)))
+	}
+
+	if !Work(r.state, r.assign(r.addPush(c.commit(100), false))).Workflow.Run.Loops {
+		t.Error("the chain continues")
+	}
+}
+
+func newSenderRepo(t *testing.T, account string) *appRepo {
+	r := newAppRepo(t)
+	change := fsm.ChangeRepo{Name: "acme/api", By: "admin", Set: []fsm.SettingValue{
+		{Name: "workflows", Value: "true"}, {Name: "poll", Value: "1m"},
+	}}
+	if account == "app" {
+		change.Link = &fsm.ForgeLink{}
+	}
+	r.apply(fsm.Command{ChangeRepo: &change})
+
+	token := fsm.Secret{Repo: "acme/api", Name: credential.ForgeTokenName, Sealed: []byte("token"), By: "admin"}
+	r.apply(fsm.Command{SetSecret: &fsm.SetSecret{Secret: token}})
+	return r
+}
+
+func (c senderCase) commit(n int) fsm.Commit {
+	commit := fsm.Commit{
+		Repo: "acme/api", CloneURL: appRepoURL, SHA: fmt.Sprintf("%040d", n), Ref: "refs/heads/main", Event: fsm.EventPush,
+		Pusher: c.login, Author: c.login,
+	}
+	if c.account != "app" {
+		commit.TokenAccount = c.account
+	}
+	return commit
+}
+
+// addPush returns the plan job of a new build.
+func (r *appRepo) addPush(c fsm.Commit, missed bool) fsm.JobID {
+	return fsm.JobID{Build: r.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c, Missed: missed}}).Build}
+}
+
+// startWorkflow plans a build with the job of c, and starts that.
+func (r *appRepo) startWorkflow(c senderCase, plan fsm.JobID) fsm.AttemptRef {
+	r.t.Helper()
+	job := pipeline.Job{Name: "release", Workflow: &jobspec.Spec{
+		File: ".github/workflows/release.yml", Key: "release", RunsIf: jobspec.Succeeded,
+		Program: `{"steps":[` + c.step + `]}`,
+	}}
+	if c.permissions != "" {
+		job.Credentials = &credential.Spec{Permissions: credential.Permissions{"contents": credential.ParseLevel(c.permissions)}}
+	}
+
+	ref := r.assign(plan)
+	work := Work(r.state, ref)
+	if work.Workflow.Run.Loops {
+		r.t.Fatalf("build %d was stopped", plan.Build)
+	}
+
+	sha := work.Commit.SHA
+	r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{
+		Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{job}},
+		Ref: &fsm.RefCheck{Head: sha}, Verification: &fsm.RefVerification{Result: fsm.Verified, Head: sha},
+	}}})
+	return r.assign(fsm.JobID{Build: plan.Build, Seq: 1})
+}

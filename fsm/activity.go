@@ -84,11 +84,11 @@ func (s *State) CheckActivity(c *Commit) error {
 	return nil
 }
 
-// SentByApp reports whether the GitHub App of c's forge has caused its webhook, which takes the token of a job. Such an
-// event starts no workflow, because that could repeat without end.
+// SentByApp reports whether the token of a job has caused the event of c: the sender is the GitHub App of c's forge, or
+// the plan has found that out. Such an event starts no workflow, because that could repeat without end.
 func (s *State) SentByApp(c *Commit) bool {
 	forge, _, ok := s.ConnectedForge(c.CloneURL)
-	return ok && forge.Connection.AppID != 0 && c.Pusher == forge.Connection.Account+"[bot]"
+	return c.SentByJob || ok && forge.Connection.AppID != 0 && c.Pusher == forge.Connection.Account+"[bot]"
 }
 
 func (r *Repo) subscriptions() activity.Subscriptions {
@@ -141,6 +141,9 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		c.SHA = cmp.Or(c.SHA, push.Commit.SHA)
 	case !c.matches(r.subscriptions()):
 		return c.notSubscribed()
+	}
+	if push != nil {
+		tx.inferLabels(c, slices.Concat(push.Subscriptions, r.subscriptions()))
 	}
 	c.Ref = cmp.Or(c.Ref, tx.defaultRef(c.Repo))
 	if head, ok := tx.heads.Get(nameKey(c.Repo, c.Ref)); ok {

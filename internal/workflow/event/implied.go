@@ -39,6 +39,10 @@ func sentAs(forge, event, action string) string {
 		return published
 	case event == PullRequest && (action == readyForReview || action == convertedToDraft) && isGitea:
 		return activity.Edited
+	case event == PullRequest && action == activity.Labeled && isGitea: // the changed label follows from the previous event
+		return activity.Unlabeled
+	case event == PullRequest && action == activity.Unlabeled && isGitea:
+		return activity.Labeled
 	}
 	return action
 }

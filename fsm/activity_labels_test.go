@@ -1,0 +1,31 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/forge/activity"
+)
+
+func TestChangedLabelIsInferred(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.planAsking(request(EventPullRequest, pullRef, func(add *AddBuild) {
+		add.Commit.PullRequest = 1
+		add.Commit.Action = activity.Opened
+		add.Commit.Labels = []string{"bug"}
+	}), "pull_request", runsTests)
+
+	for _, step := range []struct{ sent, labels, want string }{
+		{activity.Labeled, "bug preview", "labeled preview"},
+		{activity.Labeled, "bug preview", "labeled "}, // a redelivery
+		{activity.Labeled, "preview", "unlabeled bug"},
+		{activity.Unlabeled, "", "unlabeled preview"},
+		{activity.Labeled, "preview", "labeled preview"},
+	} {
+		withLabels := func(c *Commit) { c.Labels = strings.Fields(step.labels) }
+		b, _ := env.Build(env.must(env.activityOf(EventPullRequest, step.sent, withLabels)).Build)
+		if got := b.Commit.Action + " " + b.Commit.Activity.Subject(); got != step.want {
+			t.Errorf("with the labels %q: got %q, want %q", step.labels, got, step.want)
+		}
+	}
+}

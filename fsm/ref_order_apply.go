@@ -124,7 +124,7 @@ func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
 	head := history.head()
 	switch {
 	case head == nil:
-		return len(history) > 0 && c.previous() != ""
+		return c.previous() != "" && (len(history) > 0 || tx.contradictsListing(c))
 	case c.previous() == "": // other pushes without a previous SHA keep their order of arrival
 		return c.Event == EventPullRequest && c.SHA != head.Commit.SHA
 	case c.previous() != head.Commit.SHA:
@@ -136,6 +136,19 @@ func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
 	return slices.ContainsFunc(history, func(b *Build) bool { // a rollback, or a late push that looks like one
 		return b.Commit.SHA == c.SHA || b.Commit.previous() == c.SHA
 	})
+}
+
+// contradictsListing reports whether the first push of a ref does not continue from the last listing of its remote.
+func (tx *txn) contradictsListing(c *Commit) bool {
+	remote, ok := tx.remotes.Get(nameKey(c.Repo))
+	if tx.version < stateversion.SafeDefaults || c.Event != EventPush || !ok || !remote.Looked {
+		return false
+	}
+
+	if h, ok := tx.heads.Get(nameKey(c.Repo, c.Ref)); ok {
+		return h.SHA != c.previous()
+	}
+	return !c.createsRef()
 }
 
 // mayHaveLateWebhooks reports whether webhooks of earlier pushes may still arrive. The previous SHA of such a

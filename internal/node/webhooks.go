@@ -93,7 +93,10 @@ func (n *node) newConsumer() (*agent.Consumer, error) {
 
 // webhookProposer returns a proposer for all commits of webhooks, which passes those of pushes on.
 func (n *node) webhookProposer(pushes agent.Proposer) activities.Guard {
-	return activities.Guard{State: n.replica.State, Client: n.forges.Client, Log: n.proposer, Pushes: pushes}
+	return activities.Guard{
+		State: n.replica.State, Client: n.forges.Client, Log: n.proposer, Pushes: pushes,
+		Lookup: activities.NewLookup(n.forges.Client, n.secrets.Open),
+	}
 }
 
 // updateWebhooks adds newer events to the webhooks at connected forges, until ctx is done.
@@ -121,6 +124,9 @@ func (d deliveries) Replay(ctx context.Context, id, key string) (inbox.Delivery,
 func (n *node) deletionSuperseded(d agent.Deletion) bool {
 	if d.Tag != "" { // earlier state versions ignore it
 		return n.replica.State().Version() < stateversion.SafeDefaults
+	}
+	if d.Head == "" {
+		return n.latePushDetector().BranchExists(context.Background(), d.Repo, d.Branch)
 	}
 	return n.stateWithPushes(d.Repo, d.Branch, d.Head).Superseded(d.Repo, d.Branch, d.Head)
 }

@@ -122,6 +122,8 @@ func (s *State) trustedCacheScopes(b *Build, scopes []string) []string {
 		if !p.writesCachesOf(reviewed, b) {
 			own = fmt.Sprintf("bundle/approved/%d/%s", b.ID, c.Ref)
 		}
+	} else if b.OnBase { // the environments of the pull request's earlier builds may admit more
+		own = fmt.Sprintf("bundle/merged/%d/%s", b.ID, c.Ref)
 	} else if c.Event == EventPullRequest { // an unverified build can claim the same pull request
 		own = "pull/verified/" + c.Ref
 	}

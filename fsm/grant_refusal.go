@@ -98,7 +98,10 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 		return p.withFix("environment "+name+" is not available to pull requests from forks",
 			"skip the job in pull requests with "+key)
 	}
-	if reason := p.whyRefused(limit{env.Restriction, j.Repo}, b); reason != "" {
+
+	rule := limit{env.Restriction, j.Repo}
+	admitsBase := b.OnBase && p.whyRefused(rule, b.asBuildOfBase()) == ""
+	if reason := p.whyRefused(rule, b); reason != "" && !admitsBase {
 		return p.withFix("environment "+name+" "+reason, fmt.Sprintf(
 			"skip the job in such builds with %s, or ask an admin to allow them with `narwhal environment set %s --repo %s`",
 			key, name, j.Repo))

@@ -37,6 +37,8 @@ type RefVerification struct {
 
 	// DefaultBranch is the branch that the remote's HEAD points to, if the leader has asked for it.
 	DefaultBranch string `json:"default_branch,omitempty" since:"12" optional:"true"`
+	// OnBase is true if the commit of a merged pull request is in the first-parent history of its base branch.
+	OnBase bool `json:"on_base,omitempty" since:"12" optional:"true"`
 }
 
 // TrustedEvent returns the event that restrictions use for the build. It is EventManual if a user started the build,
@@ -73,6 +75,8 @@ func (s *State) NeedsVerification(b *Build) bool {
 		return p.fromRecordedURL(c)
 	case c.fromFork():
 		return false
+	case s.version >= stateversion.SafeDefaults && c.isMerge() && p.fromRecordedURL(c):
+		return true
 	case s.version >= stateversion.Outcomes && b.Verification == "": // otherwise it is a retry; see classifyEvent
 		return c.CloneURL != ""
 	}
@@ -147,6 +151,7 @@ func (tx *txn) classifyEvent(b, reused *Build) {
 	// A new clone URL voids a confirmation, but does not raise the level of a fork's plan.
 	if reused.Commit.CloneURL == b.Commit.CloneURL || tx.version >= stateversion.Outcomes && reused.onNoBranch() {
 		b.Verification = reused.Verification
+		b.OnBase = reused.OnBase
 	}
 }
 
@@ -157,6 +162,7 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 	}
 	next := *b
 	next.Verification = v.Result
+	next.OnBase = v.OnBase && b.Commit.isMerge() && tx.version >= stateversion.SafeDefaults
 	if !b.Commit.eventMatchesRef() && (tx.version < stateversion.Outcomes || b.Commit.Event != EventPullRequest) {
 		next.Verification = NotOnRef
 	} else if !b.Commit.eventMatchesRef() && v.Result == Verified { // a request has named a branch as a pull request
@@ -170,6 +176,17 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 	}
 	tx.protectFirstBranch(&b.Commit, v.DefaultBranch)
 	tx.putVerified(b, &next)
+}
+
+// isMerge reports whether c is the commit that the merge of a pull request has created.
+func (c *Commit) isMerge() bool { return c.closesPullRequest() && c.Activity.Merged }
+
+// asBuildOfBase returns b as a verified build of its base branch. b must have OnBase.
+func (b *Build) asBuildOfBase() *Build {
+	moved := *b
+	moved.Commit.Ref = branchPrefix + b.Commit.Base
+	moved.Verification = Verified
+	return &moved
 }
 
 // protectFirstBranch protects the default branch of a repository that was empty when it was added.

@@ -73,7 +73,28 @@ func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup,
 		found.verification = &fsm.RefVerification{Result: result, Head: head}
 	}
 	logLookup(p.logf, c, result, head, err)
+	if verify && c.Activity != nil && c.Activity.Merged {
+		found.verification.OnBase, err = p.isOnBase(ctx, git)
+		return found, err
+	}
 	return found, nil
+}
+
+// isOnBase reports whether the commit of a merged pull request is in the first-parent history of its base branch.
+func (p *Planner) isOnBase(ctx context.Context, git refInspector) (bool, error) {
+	c := p.work.Commit
+	base := fsm.Commit{Repo: c.Repo, CloneURL: c.CloneURL, SHA: c.SHA, Ref: "refs/heads/" + c.Base, Event: fsm.EventPush}
+	if c.Base == "" {
+		return false, nil
+	}
+
+	head, err := git.RefHead(ctx, base, p.build)
+	if err != nil {
+		return false, err
+	}
+
+	result, err := git.Verify(ctx, base, head, p.build)
+	return err == nil && result == fsm.Verified, err
 }
 
 // verifyByRun checks a commit that is not in the first-parent history of its ref, which points to head. It is still verified

@@ -29,7 +29,7 @@ func (p policy) placementKey(b *Build, j *Job) string {
 	if j.Environment() != "" {
 		scope = j.ID.String()
 	} else if j.Parent != 0 {
-		scope = "from " + JobID{Build: b.ID, Seq: j.Parent}.String()
+		scope = "from " + JobID{Build: b.ID, Seq: j.Parent}.String() + strconv.FormatBool(j.hasFixedRunner())
 	}
 	level := p.trust(b)
 	add(string(j.Kind), j.Repo, string(level), scope)

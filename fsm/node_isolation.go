@@ -64,7 +64,7 @@ func (tx *txn) refusesWithoutIsolation(n *Node, j *Job) bool {
 // because its workers come and go.
 func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs func([]byte) (*Job, bool)) string {
 	fork := p.trust(b) == TrustFork
-	if j.Kind != KindRun || !fork && j.Parent == 0 {
+	if j.Kind != KindRun || !fork && (j.Parent == 0 || j.hasFixedRunner()) {
 		return ""
 	}
 	if !hasNode(nodes, func(n *Node) bool { return n.Executor == "docker" }) && (!fork || !p.hasTokenForForks()) {
@@ -92,6 +92,11 @@ func (p policy) isolationRefusal(b *Build, j *Job, nodes iter.Seq[*Node], jobs f
 	}
 	return fmt.Sprintf(rule+"so a generated file cannot select it; "+
 		"give job %s, which generated this job, a label that only such nodes have", origin.Name)
+}
+
+// hasFixedRunner reports whether j is a generated job of a workflow whose labels no other job has chosen.
+func (j *Job) hasFixedRunner() bool {
+	return j.Spec != nil && j.Spec.Workflow != nil && j.Spec.Workflow.FixedRunner
 }
 
 func (p policy) hasTokenForForks() (found bool) {

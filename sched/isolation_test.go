@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -50,6 +51,29 @@ func TestOnlyTheRepositorySelectsAProcessNode(t *testing.T) {
 			"matrix: {n: '${needs.first.outputs.list}'}, labels: {node: '${matrix.n}'}, " + steps + "}}"},
 	} {
 		t.Run(c.name, c.check)
+	}
+}
+
+// The placeholder of a workflow has no labels, because it can stand for the different jobs of a called workflow.
+func TestFixedRunnerOfAWorkflowSelectsAProcessNode(t *testing.T) {
+	const file = "jobs: {first: {steps: [{command: x}]}, " +
+		"last: {needs: [first], labels: {node: '${needs.first.outputs.node}'}, steps: [{command: x}]}}"
+	s, planned := isolationCase{file: file}.queueLast(t)
+	host, _ := s.Node("host")
+
+	keys := make(map[string]bool)
+	for _, fixed := range []bool{false, true} {
+		j := *planned
+		j.Spec = new(*planned.Spec)
+		j.Spec.Workflow = &jobspec.Spec{FixedRunner: fixed}
+		keys[s.PlacementKey(&j)] = true
+
+		if refusal := s.IsolationRefusal(host, &j); (refusal == "") != fixed {
+			t.Errorf("fixed = %t: the refusal is %q", fixed, refusal)
+		}
+	}
+	if len(keys) != 2 {
+		t.Error("the scheduler treats both jobs alike")
 	}
 }
 

@@ -162,12 +162,19 @@ func (in *instance) setMachine(job *pipeline.Job) error {
 	}
 
 	job.Image, job.Labels = m.Image, m.Labels
+	job.Workflow.FixedRunner = in.input.Work.Workflow.Placeholder != nil && !in.outputMaySelectRunner()
 	job.Workflow.AsRunner = m.User == runson.RunnerUser
 	job.Resources = pipeline.Resources{
 		CPU: cmp.Or(m.CPU, job.Resources.CPU), Memory: cmp.Or(m.Memory, job.Resources.Memory), Disk: m.Disk,
 	}
 	job.CPUBurst, job.AutoMemory = m.CPU == 0, m.Memory == 0
 	return nil
+}
+
+// outputMaySelectRunner reports whether runs-on may depend on another job. A caller can pass an output as an input.
+func (d *decl) outputMaySelectRunner() bool {
+	refs := d.references("runs-on")
+	return refs.Reads("needs") || len(d.level.Calls) > 0 && refs.Reads("inputs")
 }
 
 // unreliable reports whether a trial may have got a wrong value for a key.

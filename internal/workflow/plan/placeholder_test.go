@@ -57,6 +57,35 @@ func TestConditionOnResult(t *testing.T) {
 	}, []bool{false, true, false, true, true})
 }
 
+func TestRunnerIsFixedUnlessAnOutputCanSelectIt(t *testing.T) {
+	const output, steps = `"${{ needs.a.outputs.v }}"`, `, steps: [{run: make}]`
+	const call = usesLib + `, with: {v: ` + output + `}`
+	matrix := func(value string) string { return `strategy: {matrix: {v: [` + value + `]}}, ` }
+
+	for _, tt := range []struct {
+		job, calledRunner string
+		want              bool
+	}{
+		{`runs-on: host` + steps, "", true},
+		{matrix(output) + `runs-on: host` + steps, "", true},
+		{matrix("host") + `runs-on: "${{ matrix.v }}"` + steps, "", true},
+		{call, "host", true},
+		{`runs-on: ` + output + steps, "", false},
+		{matrix(output) + `runs-on: "${{ matrix.v }}"` + steps, "", false},
+		{call, `"${{ inputs.v }}"`, false},
+	} {
+		in := push(files{
+			"ci.yml":  file("push", "a: {RUNS}", "b: {needs: a, if: needs.a.outputs.v, "+tt.job+"}"),
+			"lib.yml": file("{workflow_call: {inputs: {v: {type: string}}}}", "c: {runs-on: "+tt.calledRunner+steps+"}"),
+		})
+
+		j := followUp(t, in, runnable(t, in)[1], jobspec.Succeeded, passed("a", "v", "host"))[0]
+		if j.Labels["host"] == "" || j.Workflow.FixedRunner != tt.want {
+			t.Errorf("%+v: labels %v, fixed = %t", tt, j.Labels, j.Workflow.FixedRunner)
+		}
+	}
+}
+
 func TestCallThatReadsNeeds(t *testing.T) {
 	in := withLib("a: {RUNS}", `c: {needs: a, strategy: {matrix: {to: [eu, us]}}, `+usesLib+`, secrets: inherit,
     with: {target: "${{ matrix.to }}", count: "${{ needs.a.outputs.n }}"}}`, "z: {needs: c, RUNS}")

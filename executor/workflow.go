@@ -37,6 +37,7 @@ func (t *Task) loadWorkflow() *fsm.Outcome {
 	}
 	t.workflow = &steps.Job{Ports: spec.Ports, RunnerName: cmp.Or(t.Env["NARWHAL_NODE"], string(t.Node))}
 	t.workflow.SkippedActions = spec.SkippedActions
+	t.workflow.MissingActions = spec.MissingActions
 	if w := t.Work.Workflow; w != nil {
 		t.workflow.ArtifactClients = w.Actions.ArtifactClients
 	}

@@ -160,6 +160,7 @@ func jobsOfPlan(b *Build, specs []pipeline.Job) []*Job {
 // addJob stores a job and advances it as far as its dependencies allow. The caller must already have counted the job
 // in b.Jobs and b.Open.
 func (tx *txn) addJob(b *Build, j *Job) {
+	tx.dropPagesEnvironment(j)
 	j.Status, j.NeedsApprover = Blocked, tx.policy().needsApprover(j)
 	tx.pinDurations(j)
 	tx.putJob(j)

@@ -149,7 +149,7 @@ func (tx *txn) recordDeployment(j *Job) {
 	}
 	if tx.version >= stateversion.Outcomes {
 		tx.describeRollback(old, j, d, earlier)
-		if d.Status == Passed && a.ranNoStep() {
+		if d.Status == Passed && (a.ranNoStep() || j.wasNotRunHere()) {
 			d.Status = Skipped
 		}
 	}

@@ -52,6 +52,6 @@ const (
 	CauseFailFast   Cause = "fail_fast"  // another job of its matrix or parallel job failed
 	CauseDownstream Cause = "downstream" // the build of a trigger job did not pass, or could not be created
 
-	CauseNotRunHere  Cause = "not_run_here"  // skipped: it needs Windows, macOS or GitHub, or a rule leaves it out
+	CauseNotRunHere  Cause = "not_run_here"  // skipped: it needs Windows, macOS or GitHub, or a rule leaves it out; passed: up to such a step
 	CauseNeedsNotRun Cause = "needs_not_run" // errored: it needs a job that is not run here
 )

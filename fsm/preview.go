@@ -45,6 +45,7 @@ func (s *State) Preview(c Commit, inputs map[string]string, jobs []pipeline.Job)
 	blocked := jobsOfPlan(b, jobs)
 	for _, j := range blocked {
 		j.Status = Blocked
+		tx.dropPagesEnvironment(j)
 		j.Sized, j.MemoryLimit = tx.autoResources(j)
 		tx.jobs.Insert(j.ID.key(), j)
 	}
@@ -89,6 +90,9 @@ func (tx *txn) previewOutcome(j *Job) (o Outcome, ok bool) {
 	r, unmet := checkNeeds(tx.jobs.Get, j, tx.version)
 	if o, ok := tx.notRunOutcome(j, r); ok {
 		return o, true
+	}
+	if w := j.workflow(); r == runnable && w != nil && w.EndsEarly != "" {
+		return Outcome{Status: Passed, Cause: CauseNotRunHere, Message: w.EndsEarly}, true
 	}
 	if r == runnable {
 		return Outcome{Status: Passed}, true

@@ -37,7 +37,8 @@ type jobRecord struct {
 	Groups   []string `json:"groups,omitempty"`
 	Pipeline string   `json:"pipeline,omitempty"`
 	Workflow string   `json:"workflow,omitempty"`
-	File     string   `json:"file,omitempty"` // of the workflow
+	File     string   `json:"file,omitempty"`    // of the workflow
+	Partial  bool     `json:"partial,omitempty"` // see Job.runsInPart
 
 	interrupted  bool // Build.Interrupted, if the job is held
 	mayNotReport bool // it is open, but shares a status with a job that is behind an approval
@@ -143,6 +144,7 @@ func (r *jobRecord) setGroups(j *Job, jobs []*Job) {
 		r.Groups = slices.Compact([]string{spec.Name, spec.DeclaredName()})
 	default:
 		r.Workflow, r.File = spec.Workflow.Workflow, spec.Workflow.File
+		r.Partial = j.runsInPart()
 		for ; j.ID.Seq != 0; j = jobs[j.Parent] {
 			r.Groups = append(r.Groups, j.title())
 		}

@@ -101,6 +101,7 @@ func (r *jobRecord) withResultOf(other *jobRecord) *jobRecord {
 	next.Pipeline = r.Pipeline
 	next.Workflow = r.Workflow
 	next.File = r.File
+	next.Partial = r.Partial
 	return &next
 }
 

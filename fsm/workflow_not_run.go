@@ -2,7 +2,7 @@ package fsm
 
 // This file ends the jobs of a workflow that are not run here, and the jobs that need them. The result of such a job is
 // unknown. It counts as a success in conditions, so that it skips no dependent: each is refused instead, unless a rule
-// lets it run.
+// lets it run. A job that passes up to a step that only GitHub can run has the same effect on its dependents.
 
 import (
 	"fmt"
@@ -13,7 +13,30 @@ import (
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
-func (j *Job) wasNotRunHere() bool { return j.Status == Skipped && j.Cause == CauseNotRunHere }
+func (j *Job) wasNotRunHere() bool {
+	return j.Cause == CauseNotRunHere && (j.Status == Skipped || j.Status == Passed)
+}
+
+// runsInPart reports whether a job may run without a step that its name stands for. Its status has ownStatusSuffix.
+func (j *Job) runsInPart() bool { return j.workflow() != nil && len(j.workflow().MissingActions) > 0 }
+
+// pagesEnvironment is the environment that GitHub creates for its Pages.
+const pagesEnvironment = "github-pages"
+
+// dropPagesEnvironment lets a job that cannot deploy to Pages run its other steps, if the repository lacks that
+// environment. The job then has neither its name in an ID token nor a deployment.
+func (tx *txn) dropPagesEnvironment(j *Job) {
+	if !j.runsInPart() || j.Environment() != pagesEnvironment {
+		return
+	}
+	if _, exists := tx.policy().environment(j.Repo, pagesEnvironment); exists {
+		return
+	}
+
+	j.Spec = new(*j.Spec)
+	j.Spec.Environment = ""
+	j.Spec.EnvironmentURL = ""
+}
 
 // leftToForge reports whether the job is not run here if it is reached. The forge's own CI may report it.
 func (j *Job) leftToForge() bool { return j.declared().workflow().NotRun != "" }
@@ -27,7 +50,7 @@ type forgeNames map[string]*Job
 func namesLeftToForge(forge TargetKind, jobs []*Job, c *Commit) forgeNames {
 	names := make(forgeNames)
 	for _, j := range slices.Backward(jobs) {
-		if j.workflow() != nil && j.leftToForge() {
+		if j.workflow() != nil && (j.leftToForge() || j.runsInPart()) {
 			names[strings.ToLower(j.statusName(forge, c))] = j
 		}
 	}
@@ -39,6 +62,10 @@ const ownStatusSuffix = " [narwhal]"
 // avoid returns the name for j's status, so that its success does not stand for a job that is not run here. A job that
 // is added after j has no effect, because the name of a status cannot change.
 func (names forgeNames) avoid(name string, j *Job) string {
+	if j.runsInPart() {
+		return name + ownStatusSuffix
+	}
+
 	other := names[strings.ToLower(name)]
 	if other == nil || j.leftToForge() || other.ID.Seq == j.Parent {
 		return name
@@ -116,7 +143,7 @@ func (tx *txn) findNotRun(j *Job, seen *seqSet) *Job {
 
 	for _, seq := range j.Needs {
 		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
-		if !ok || need.Status != Skipped && need.Cause != CauseNeedsNotRun || !seen.add(seq) {
+		if !ok || need.Status != Skipped && need.Cause != CauseNeedsNotRun && !need.wasNotRunHere() || !seen.add(seq) {
 			continue
 		}
 		if need.wasNotRunHere() {

@@ -133,3 +133,39 @@ func TestWorkflowRunNeedsTheJobsThatAreNotRunHere(t *testing.T) {
 		env.wantJobs(next, want)
 	}
 }
+
+func withoutPages(j *pipeline.Job) { j.Workflow.MissingActions = []string{"actions/deploy-pages"} }
+
+func TestJobThatEndsAtAMissingAction(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	inPages := func(j *pipeline.Job) { j.Environment = pagesEnvironment }
+	b := env.planPush("", "a", workflowJob("ci/site", withoutPages, inPages), workflowJob("ci/announce", afterJobs("ci/site")))
+	env.run(JobID{Build: 1, Seq: 1}, Failed)
+	if got := env.workflowStatuses(); got["site [narwhal]"] != Failed || got["site"] != "" {
+		t.Errorf("after a failure, the statuses are %v", got)
+	}
+
+	env.must(env.retry(b, func(a *AddBuild) { a.RetryJob = 1 }))
+	env.must(Command{FinishAttempt: &FinishAttempt{
+		Ref: env.start(JobID{Build: 2, Seq: 1}), Outcome: Outcome{Status: Passed, Cause: CauseNotRunHere},
+	}})
+
+	env.wantJobs(2, Passed, Errored)
+	if got := env.workflowStatuses(); got["site [narwhal]"] != Passed || got["site"] != "" {
+		t.Errorf("after the retry, the statuses are %v", got)
+	}
+}
+
+func TestPartOfAJobHasNoStatusUnderThePlainName(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	env.planPush("", "a", workflowJob("ci/site", asPlaceholder, func(j *pipeline.Job) { j.Workflow.MayNotRun = true }))
+	plan := &pipeline.Pipeline{FollowUp: true, Jobs: []pipeline.Job{workflowJob("ci/site", withoutPages)}}
+	env.must(Command{FinishAttempt: &FinishAttempt{
+		Ref: env.start(JobID{Build: 1, Seq: 1}), Outcome: Outcome{Status: Passed, Plan: plan},
+	}})
+	env.run(JobID{Build: 1, Seq: 2}, Passed)
+
+	if got := env.workflowStatuses(); !maps.Equal(got, map[string]Status{"site [narwhal]": Passed}) {
+		t.Errorf("the statuses are %v", got)
+	}
+}

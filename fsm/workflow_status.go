@@ -81,6 +81,9 @@ func (tx *txn) workflowStatusGroups(forge *NotificationTarget, b *Build) (groups
 			if g := &groups[position[seq]]; !slices.Contains(g.jobs, j) {
 				g.jobs = append(g.jobs, j)
 			}
+			if j.runsInPart() { // its placeholder has the plain name
+				break
+			}
 		}
 	}
 
@@ -110,10 +113,12 @@ func (tx *txn) enqueueWorkflowStatuses(forge *NotificationTarget, b *Build) stri
 		own := g.status(nil)
 		own.Workflow = g.jobs[0].workflow().Workflow
 
-		name := strings.TrimSuffix(g.name, ownStatusSuffix)
+		name, hasSuffix := strings.CutSuffix(g.name, ownStatusSuffix)
+		hasWholeJob := slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.runsInPart() })
 		return statuses.ofGroup(own, sent, statuses.sharesRef, func(id *sourceID, j *jobRecord) bool {
 			c := &Commit{Event: id.Event, Ref: id.Ref}
-			return j.File != "" && slices.ContainsFunc(j.Groups, func(title string) bool {
+			isSameKind := j.Partial && hasSuffix || !j.Partial && hasWholeJob
+			return j.File != "" && isSameKind && slices.ContainsFunc(j.Groups, func(title string) bool {
 				return strings.EqualFold(workflowStatusName(forge.Kind, j.Workflow, j.File, title, c), name)
 			})
 		})

@@ -1,6 +1,7 @@
 package sched
 
-// This file keeps a job from the workers of earlier releases that would check out the wrong commit for it, or none.
+// This file keeps a job from the workers of earlier releases that would check out the wrong commit for it, or none, or
+// that cannot leave out its hosted actions.
 
 import (
 	"slices"
@@ -19,6 +20,9 @@ func requiredVersion(s *fsm.State, j *fsm.Job) uint {
 
 	var namesOwnRef bool
 	if spec := j.Spec.StepRuntime(); spec != nil {
+		if len(spec.MissingActions) > 0 {
+			return stateversion.SafeDefaults
+		}
 		namesOwnRef = slices.ContainsFunc(spec.Checkouts, func(c jobspec.Checkout) bool { return c.OwnRef })
 	}
 	if !namesOwnRef && !j.Spec.Clone.Merge {

@@ -264,7 +264,7 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 func validResult(status fsm.Status, cause fsm.Cause) bool {
 	switch status {
 	case fsm.Passed:
-		return cause == ""
+		return cause == "" || cause == fsm.CauseNotRunHere
 	case fsm.Failed, fsm.Errored, fsm.Canceled:
 		return slices.Contains(validCauses, cause)
 	default:

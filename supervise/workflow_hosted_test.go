@@ -37,3 +37,34 @@ steps:
 	}
 	j.expectPrinted("skipped")
 }
+
+func TestStepsAroundAMissingAction(t *testing.T) {
+	const pages, scan = "uses: actions/deploy-pages@v4", "uses: github/codeql-action/analyze@v3"
+	for name, c := range map[string]struct {
+		test, step string
+		status     fsm.Status
+		cause      fsm.Cause
+		printed    []string
+	}{
+		"scan":         {"true", scan, fsm.Passed, "", []string{"later", "success"}},
+		"scan to file": {"true", scan + ", with: {output: out}", fsm.Passed, fsm.CauseNotRunHere, []string{"cancelled"}},
+		"deployment":   {"true", pages, fsm.Passed, fsm.CauseNotRunHere, []string{"cancelled"}},
+		"not reached":  {"true", pages + ", if: steps.test.outputs.x", fsm.Passed, "", []string{"later", "success"}},
+		"failed test":  {"exit 1", pages, fsm.Failed, fsm.CauseFailure, []string{"failure"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newWorkflowJob(t, `
+steps:
+- {id: test, run: "`+c.test+`"}
+- {`+c.step+`}
+- run: echo = later
+- {if: always(), run: "echo = ${{ job.status }}"}`)
+			j.task.Workflow.MissingActions = []string{"actions/deploy-pages", "github/codeql-action"}
+
+			if o := j.run(t.Context()); o.Status != c.status || o.Cause != c.cause {
+				t.Errorf("got %s, %q: %s", o.Status, o.Cause, o.Message)
+			}
+			j.expectPrinted(c.printed...)
+		})
+	}
+}

@@ -23,8 +23,11 @@ type HostedRole uint8
 
 // The roles.
 const (
-	// Essential actions check or deploy something, so their job has no true result without them.
+	// Essential actions check, deploy or write something that later steps rely on, so their job ends there.
 	Essential HostedRole = iota
+	// Scans is for actions that send their findings to GitHub, and pass whatever those are. Later steps do not need them,
+	// but a success under the job's name would claim that the scan has run.
+	Scans
 	// Attests is for actions that store a statement about the job's files. Users of those files may rely on it.
 	Attests
 	// Reports is for actions that only show the findings of an earlier step.
@@ -35,11 +38,17 @@ var attestation = HostedAction{
 	Role: Attests, service: "attestations", alternative: `sign with a stored key in a "run" step`,
 }
 
+// DeployPages is the name of the action that deploys to GitHub's Pages.
+const DeployPages = "actions/deploy-pages"
+
+// ConfigurePages is left out only together with DeployPages, because other jobs can deploy the site elsewhere.
+const ConfigurePages = "actions/configure-pages"
+
 var hostedActions = map[string]HostedAction{
-	"github/codeql-action":              {service: "code scanning", alternative: `run the scanner in a "run" step`},
+	"github/codeql-action":              {service: "code scanning", alternative: `run the scanner in a "run" step`, Role: Scans},
 	"github/codeql-action/upload-sarif": {service: "code scanning", alternative: "save the file", Role: Reports},
 	"actions/dependency-review-action":  {service: "dependency graph", alternative: `run a scanner in a "run" step`},
-	"actions/deploy-pages":              {service: "Pages", alternative: "push the site to a branch"},
+	DeployPages:                         {service: "Pages", alternative: "push the site to a branch"},
 	"actions/attest":                    attestation,
 	"actions/attest-build-provenance":   attestation,
 	"actions/attest-sbom":               attestation,
@@ -65,6 +74,32 @@ func Hosted(text string) (a HostedAction, ok bool) {
 	return a, ok
 }
 
+// HostedInJob is Hosted for a job with the given jobspec.Spec.SkippedActions.
+func HostedInJob(step *Step, skipped []string) (HostedAction, bool) {
+	name, _, _ := strings.Cut(strings.ToLower(step.Uses), "@")
+	if name == ConfigurePages && slices.Contains(skipped, name) {
+		return HostedAction{Name: name, Role: Reports, service: "Pages"}, true
+	}
+
+	a, ok := Hosted(step.Uses)
+	writesFiles := !step.With.Get("output").IsNull() || !step.With.Get("upload").IsNull()
+	if a.Role == Scans && writesFiles {
+		a.Role = Essential
+	}
+	return a, ok
+}
+
+// MayTest reports whether a step gives its job a reason to run without the hosted actions. GitHub's own actions only
+// check out, install, package and upload.
+func MayTest(step *Step) bool {
+	owner, _, _ := strings.Cut(strings.ToLower(step.Uses), "/")
+	_, isHosted := Hosted(step.Uses)
+	return !isHosted && owner != "actions"
+}
+
+// DecidesStatus reports whether a job without the action must send no success under its own name.
+func (a HostedAction) DecidesStatus() bool { return a.Role == Essential || a.Role == Scans }
+
 // Reason says why narwhal does not run the action.
 func (a HostedAction) Reason() string { return a.Name + " needs GitHub's " + a.service }
 
@@ -81,7 +116,7 @@ func (a HostedAction) Refusal() string {
 // Effect says what happens by default if a job reaches the action.
 func (a HostedAction) Effect() string {
 	if a.Role == Essential {
-		return a.Reason() + ", so a job that reaches this step is not run here"
+		return a.Reason() + ", so a job that reaches this step ends there, and counts as not run here"
 	}
 	return a.Reason() + ", so this step is not run here"
 }

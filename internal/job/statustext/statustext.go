@@ -75,6 +75,8 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 	switch {
 	case cause == fsm.CauseTimeout:
 		return "timed out"
+	case cause == fsm.CauseNotRunHere && status == fsm.Passed:
+		return "partly run here"
 	case cause == fsm.CauseNotRunHere:
 		return notRunHere
 	case cause == fsm.CauseSkipped:

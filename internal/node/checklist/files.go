@@ -150,7 +150,7 @@ func (c *checker) describeFiles() []api.ChecklistFile {
 }
 
 func (j job) describe(f *api.ChecklistFile) {
-	if j.Cause == fsm.CauseNotRunHere {
+	if j.Cause == fsm.CauseNotRunHere && !j.runs {
 		f.NotRun = appendNew(f.NotRun, line("job "+j.Name+": "+j.Message))
 	}
 	if !j.runs || j.failure() != "" {
@@ -160,8 +160,8 @@ func (j job) describe(f *api.ChecklistFile) {
 	f.Jobs = appendNew(f.Jobs, line(j.Name))
 	f.Events = appendNew(f.Events, line(j.build.Name))
 	if spec := j.Spec.StepRuntime(); spec != nil {
-		for _, name := range spec.SkippedActions {
-			action, _ := workflow.Hosted(name + "@v1")
+		for _, name := range slices.Concat(spec.SkippedActions, spec.MissingActions) {
+			action, _ := workflow.HostedInJob(&workflow.Step{Uses: name + "@v1"}, spec.SkippedActions)
 			f.NotRun = appendNew(f.NotRun, line("a step of "+j.Name+": "+action.Reason()))
 		}
 	}

@@ -54,9 +54,13 @@ func (r *Resolver) Pin(ctx context.Context, job *pipeline.Job, steps Steps) erro
 	top := frame{file: steps.File, files: steps.Files, origin: steps.Origin, reached: expr.True, values: values{
 		contexts: steps.Contexts, unknown: []expr.Reference{{"github", "token"}, {"github", "workspace"}},
 	}}
+
+	p.skipPagesSetup(top, steps.List)
 	if err := p.walk(ctx, top, steps.List); err != nil {
 		return err
 	}
+	p.finishHosted()
+
 	if err := p.finishDocker(ctx, job); err != nil {
 		return err
 	}
@@ -98,6 +102,8 @@ type pinner struct {
 	latePath bool     // the path of a native checkout is known only in the job
 	docker   dockerUse
 	failures []error
+
+	hostedUse hostedUse
 }
 
 // frame describes a list of steps: those of the job, or those of a composite action.
@@ -139,6 +145,7 @@ func (p *pinner) walk(ctx context.Context, f frame, steps []workflow.Step) error
 			f.file = f.files[i]
 		}
 		p.docker.addStep(f, step)
+		p.noteTests(f, step)
 		if p.OnStep != nil && f.reached != expr.False {
 			p.OnStep(p.job, step)
 		}

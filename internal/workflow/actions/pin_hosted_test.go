@@ -21,10 +21,10 @@ func TestHostedActions(t *testing.T) {
 		{codeQL, "uses=* skip", false, "job"},
 		{codeQL + "\nif: always()", "", true, "job"},
 		{codeQL + "\nif: github.ref == 'x'", "", false, ""},
-		{codeQL + "\nif: steps.a.outputs.x", "", true, ""},
+		{codeQL + "\nif: steps.a.outputs.x", "", true, "part"},
 		{codeQL + "\ncontinue-on-error: true", "", true, "step"},
 		{"./scan", "", true, ""},
-		{"./scan\nwith: {go: a}", "", true, "job"},
+		{"./scan\nwith: {go: a}", "", true, "part"},
 		{"./scan\nwith: {go: a}\nif: failure()", "", true, ""},
 		{attest, "", false, "error"},
 		{attest, "", true, "step"},
@@ -38,6 +38,8 @@ func TestHostedActions(t *testing.T) {
 			got = "error"
 		case spec.NotRun != "":
 			got = "job"
+		case spec.MissingActions != nil:
+			got = "part"
 		case spec.SkippedActions != nil:
 			got = "step"
 		}
@@ -48,5 +50,28 @@ func TestHostedActions(t *testing.T) {
 
 	if got := n.requests.Load(); got > 0 {
 		t.Errorf("the plans sent %d requests", got)
+	}
+}
+
+func TestJobRunsForItsOtherSteps(t *testing.T) {
+	const tests, scan, pages = "./test", "github/codeql-action/init@v3", "actions/deploy-pages@v4"
+	n := newWorld(t).node()
+	n.own = files{"test/action.yml": `{runs: {using: composite, steps: [{run: make, shell: sh}]}}`}
+	n.work.Workflow.Runners.SkipsUnsupported = true
+
+	for _, tt := range []struct {
+		uses            []string
+		runs, endsEarly bool
+	}{
+		{[]string{scan, tests}, true, false},
+		{[]string{scan, tests + "\nif: matrix.depth == 1"}, false, false},
+		{[]string{tests, "actions/configure-pages@v5", pages}, true, true},
+		{[]string{"actions/configure-pages@v5", pages}, false, true},
+		{[]string{pages, tests}, false, true},
+	} {
+		spec := n.pin(tt.uses...)
+		if (spec.NotRun == "") != tt.runs || (spec.EndsEarly != "") != tt.endsEarly || spec.Failure != "" {
+			t.Errorf("%+v: got %+v", tt, spec)
+		}
 	}
 }

@@ -50,12 +50,17 @@ type Spec struct {
 
 	// NotRun, if set, is the reason why the job is not run here if it is reached. It never has a commit status.
 	NotRun string `json:"not_run,omitempty" since:"12"`
-	// MayNotRun is true for a placeholder whose jobs may have NotRun.
+	// MayNotRun is true for a placeholder whose jobs may have NotRun or MissingActions.
 	MayNotRun bool `json:"may_not_run,omitempty" since:"12" optional:"true"`
 	// RunsRegardless lets the job run although it needs one that is not run here.
 	RunsRegardless bool `json:"runs_regardless,omitempty" since:"12" optional:"true"`
 	// SkippedActions names the actions for GitHub's services without which the job continues.
 	SkippedActions []string `json:"skipped_actions,omitempty" since:"12" optional:"true"`
+	// MissingActions names those that the job may reach, and without which it reports under another name. It runs for
+	// the sake of its other steps.
+	MissingActions []string `json:"missing_actions,omitempty" since:"12"`
+	// EndsEarly, if set, is the reason why the job is certain to end at one of MissingActions.
+	EndsEarly string `json:"ends_early,omitempty" since:"12" optional:"true"`
 
 	Program  string `json:"program,omitempty"`  // a workflow.Program
 	Contexts string `json:"contexts,omitempty"` // an object with the contexts matrix, strategy and inputs

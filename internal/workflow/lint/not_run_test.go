@@ -16,7 +16,7 @@ jobs:
   scan: {runs-on: linux, steps: [{uses: github/codeql-action/init@v3}]}
   report: {runs-on: linux, steps: [{uses: github/codeql-action/upload-sarif@v3}]}
   ship: {needs: [macos, scan, report], runs-on: linux, steps: [{run: a}]}`
-	want := []string{"3 Windows", "4 macOS", "5 a job that reaches", "6 so this step", `7 "job=ci/ship run"`, `7 "scan"`}
+	want := []string{"3 Windows", "4 macOS", "5 so this step", "6 so this step", `7 "job=ci/ship run"`, `7 "scan"`}
 
 	errs, warnings, err := Check(tree{}, Workflow, []pipeline.Document{{Path: "ci.yml", Data: []byte(text)}}, nil)
 	if errs != nil || err != nil || len(warnings) != len(want) {

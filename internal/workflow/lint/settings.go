@@ -61,7 +61,7 @@ func (r *rules) withoutSkippedJobs(w *workflow.Workflow) *workflow.Workflow {
 // hostedSteps reports the steps that need a service of GitHub.
 func (c *checker) hostedSteps(file string, steps []workflow.Step) {
 	for i := range steps {
-		switch a, ok := workflow.Hosted(steps[i].Uses); {
+		switch a, ok := workflow.HostedInJob(&steps[i], nil); {
 		case !ok:
 		case c.runsOn.SkipsAction(a, true):
 			c.warnings.add(atStep(file, &steps[i], "uses: "+a.Effect()))

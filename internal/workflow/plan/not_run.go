@@ -83,7 +83,7 @@ func (d *decl) isFalseForAllNeeds() bool {
 
 // warnIfNotRun warns about a dependency that is not run here. jobs are those of its declaration.
 func (d *decl) warnIfNotRun(need *workflow.Job, jobs []pipeline.Job) {
-	if !slices.ContainsFunc(jobs, isNotRun) && !slices.ContainsFunc(need.Steps, isEssentialAndHosted) {
+	if !slices.ContainsFunc(jobs, isNotRun) && !lacksResult(need.Steps) {
 		return
 	}
 
@@ -95,7 +95,7 @@ func (d *decl) warnIfNotRun(need *workflow.Job, jobs []pipeline.Job) {
 func (d *decl) lintNeeds(parts map[string]part) {
 	runsHere := slices.ContainsFunc(parts[d.job.ID].jobs, func(j pipeline.Job) bool { return !isNotRun(j) })
 	hasRule := d.rules.ForJob(d.ruleName(d.level, d.job.ID)) != ""
-	if !runsHere || hasRule || slices.ContainsFunc(d.job.Steps, isEssentialAndHosted) {
+	if !runsHere || hasRule || onlyPreparesHosted(d.job.Steps) {
 		return
 	}
 
@@ -107,7 +107,27 @@ func (d *decl) lintNeeds(parts map[string]part) {
 
 func isNotRun(j pipeline.Job) bool { return j.Workflow.NotRun != "" }
 
-func isEssentialAndHosted(s workflow.Step) bool {
-	a, ok := workflow.Hosted(s.Uses)
-	return ok && a.Role == workflow.Essential && s.If == ""
+// lacksResult reports whether hosted actions make a job with these steps count as not run here.
+func lacksResult(steps []workflow.Step) bool {
+	return onlyPreparesHosted(steps) || slices.ContainsFunc(steps, func(s workflow.Step) bool {
+		a, ok := workflow.HostedInJob(&s, nil)
+		return ok && a.Role == workflow.Essential && s.If == ""
+	})
+}
+
+// onlyPreparesHosted reports whether none of the steps runs here, because they only lead to a hosted action.
+func onlyPreparesHosted(steps []workflow.Step) (found bool) {
+	for i := range steps {
+		a, ok := workflow.HostedInJob(&steps[i], nil)
+		switch {
+		case workflow.MayTest(&steps[i]):
+			return false
+		case !ok || steps[i].If != "":
+		case a.Role == workflow.Essential:
+			return true
+		case a.Role == workflow.Scans:
+			found = true
+		}
+	}
+	return found
 }

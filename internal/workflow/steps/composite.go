@@ -13,6 +13,7 @@ import (
 func (r *runner) runComposite(ctx context.Context, c *call, inputs expr.Value) Result {
 	l, github := c.inner, c.scope.Contexts.Get("github")
 	l.inputs, l.env, l.failed, l.cancelCtx = inputs, c.ownEnv, false, r.jobCtx
+	l.startedAfterEnd = r.endedEarly != ""
 	if c.scope.Status.Cancelled {
 		l.cancelCtx = context.WithoutCancel(r.jobCtx)
 	}

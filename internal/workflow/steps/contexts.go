@@ -48,6 +48,10 @@ func (r *runner) stepScope(s *step, at stage) expr.Scope {
 		status := s.list.status()
 		scope.Status.Success, scope.Status.Failure = status == statusSuccess, status == statusFailure
 	}
+
+	if r.endedEarly != "" && at == mainStage && !s.list.startedAfterEnd {
+		return afterEarlyEnd(scope)
+	}
 	return scope
 }
 

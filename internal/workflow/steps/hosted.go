@@ -1,30 +1,46 @@
 package steps
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 )
 
 // hosted returns a step's action if it needs a service of GitHub, unless the plan has fetched it for one of the job's
 // own steps.
 func (r *runner) hosted(s *step) (workflow.HostedAction, bool) {
-	a, ok := workflow.Hosted(s.Uses)
+	a, ok := workflow.HostedInJob(s.Step, r.job.SkippedActions)
 	return a, ok && (s.list.owner != nil || r.job.Actions[s.Uses] == "")
 }
 
 // leaveOut returns the result of a step that has reached a hosted action.
 func (r *runner) leaveOut(c *call, a workflow.HostedAction) Result {
-	if slices.Contains(r.job.SkippedActions, a.Name) {
-		r.Host.Warnf("step %q is not run here: %s", c.title, a.Reason())
-		return Result{Status: fsm.Skipped, Cause: fsm.CauseNotRunHere}
+	isMissing := slices.Contains(r.job.MissingActions, a.Name)
+	if !isMissing && !slices.Contains(r.job.SkippedActions, a.Name) {
+		message := a.Refusal()
+		if a.DecidesStatus() { // the job already reports under its own name
+			message = a.Problem() + ", or move the step to a job of its own"
+		}
+		return r.fail(c, unsupportedError{errors.New(message)})
 	}
 
-	message := a.Refusal()
-	if a.Role == workflow.Essential { // the job has started, so it can no longer be left to the forge
-		message = a.Problem() + ", or move the step to a job of its own"
+	r.Host.Warnf("step %q is not run here: %s", c.title, a.Reason())
+	if isMissing && a.Role == workflow.Essential && !r.continuesOnError(c) {
+		r.endedEarly = cmp.Or(r.endedEarly, a.Reason())
 	}
-	return r.fail(c, unsupportedError{errors.New(message)})
+	return Result{Status: fsm.Skipped, Cause: fsm.CauseNotRunHere}
+}
+
+// afterEarlyEnd returns the scope of a main step that follows an essential action. Only the steps that do not depend on
+// the job's result still run, and none can report a success.
+func afterEarlyEnd(scope expr.Scope) expr.Scope {
+	scope.Status.Success = false
+	if job := scope.Contexts.Get("job"); job.Get("status").String() == statusSuccess {
+		scope.Contexts = scope.Contexts.With("job", job.With("status", expr.Str(statusCancelled)))
+	}
+	return scope
 }

@@ -33,8 +33,9 @@ type Job struct {
 	ToolCache string `json:"tool_cache"`
 	// Actions maps the "uses" of each action of another repository to the root of that repository's files.
 	Actions map[string]string `json:"actions,omitempty"`
-	// SkippedActions is that field of jobspec.Spec.
+	// SkippedActions and MissingActions are those fields of jobspec.Spec.
 	SkippedActions []string `json:"skipped_actions,omitempty"`
+	MissingActions []string `json:"missing_actions,omitempty"`
 	// ArtifactClients is that field of jobspec.ActionSettings.
 	ArtifactClients []string `json:"artifact_clients,omitempty"`
 	// Node is the command that starts node, without the script. If it is empty, node is looked up in PATH.

@@ -34,6 +34,9 @@ type list struct {
 	github    expr.Value // the members of the github context that describe the action
 	failed    bool
 	cancelCtx context.Context // ends if the job is canceled after the stage has started
+
+	// startedAfterEnd is true if the job had ended early before the stage started. Its steps then all run.
+	startedAfterEnd bool
 }
 
 // step is a step with the state that its stages share.

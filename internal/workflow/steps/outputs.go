@@ -3,6 +3,7 @@ package steps
 import (
 	"fmt"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -10,6 +11,12 @@ import (
 // passed.
 func (r *runner) finish() Outcome {
 	o := Outcome{Result: r.result}
+	if r.endedEarly != "" && o.Status == fsm.Passed { // its outputs are incomplete
+		o.Cause = fsm.CauseNotRunHere
+		o.Message = r.endedEarly
+		return o
+	}
+
 	var err error
 	if o.Outputs, err = r.jobOutputs(); err == nil {
 		o.EnvironmentURL, err = r.environmentURL()

@@ -40,6 +40,8 @@ type runner struct {
 	result Result     // the first failure
 	// unstarted is true until a step has ended. It is false in a Session, which does not see all steps.
 	unstarted bool
+	// endedEarly is the reason why an essential action could not run, once the job has reached one.
+	endedEarly string
 
 	exported       map[string]string // the variables from GITHUB_ENV; nil except for a Single
 	usedContainers *sync.Map         // the names of those in which a Docker action has run

@@ -23,6 +23,18 @@ func (tx *txn) settleGates(id BuildID) {
 		for tx.advanceGate(JobID{Build: id, Seq: seq}) {
 		}
 	}
+
+	b, _ = tx.builds.Get(id.key())
+	for _, j := range tx.heldJobs(b) {
+		for _, g := range j.gates() {
+			tx.replaceHeld(j, g)
+		}
+	}
+	for _, c := range b.Claims {
+		if !c.Matrix {
+			tx.yieldToRollback(b.Commit.Repo, c.Name)
+		}
+	}
 }
 
 func (tx *txn) releaseClaims(b *Build) {
@@ -106,9 +118,9 @@ func (tx *txn) advanceGate(id JobID) bool {
 // reaches the group first: the older one is replaced, unless a user has retried its job since.
 func (tx *txn) enterGroup(j *Job, g gate) {
 	b := tx.buildOf(j)
-	own := contender{groupClaim{Name: g.name, Holder: g.holder, CancelInProgress: g.cancel, Level: tx.policy().trust(b)}, b}
+	own := tx.contenderAt(j, g)
 	others := tx.contenders(j.Repo, g.name)
-	retried := slices.ContainsFunc(j.EarlierRuns, func(r earlierRun) bool { return r.Key != "" })
+	retried := j.wasReopened()
 	if !retried && tx.yieldToEndedPush(j, own) {
 		return
 	}
@@ -124,6 +136,7 @@ func (tx *txn) enterGroup(j *Job, g gate) {
 			tx.replaceClaim(c, own)
 		}
 	}
+	tx.replaceHeld(j, g)
 	for _, c := range others { // those that have ended at once must not make own wait
 		other, _ := tx.builds.Get(c.build.ID.key())
 		tx.releaseClaims(other)
@@ -168,8 +181,10 @@ func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 		return false
 	}
 	jobs := tx.members(newer)
+	replacesApproval := tx.awaitsOnlyApproval(older)
 	i := slices.IndexFunc(jobs, func(j *Job) bool { // a holder that is being canceled gives no verdict
-		return (j.Status == Queued || j.Status.Placed()) && j.CanceledBy == "" && j.RunCanceled == nil
+		isDue := j.Status == Queued || j.Status.Placed() || j.Status == Held && replacesApproval
+		return isDue && j.CanceledBy == "" && j.RunCanceled == nil
 	})
 	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool {
 		isOtherRun := n.ID == o.ID && j.workflow().File != jobs[i].workflow().File

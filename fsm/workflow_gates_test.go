@@ -73,3 +73,68 @@ func TestWorkflowsOfOneBuildWaitForEachOther(t *testing.T) {
 		env.wantGateWait(web, "")
 	}
 }
+
+// heldInGroup returns a deployment that needs an approval, in a group of the job or, with ofRun, of its workflow.
+func heldInGroup(ofRun, cancel bool) pipeline.Job {
+	group := jobspec.Group{Name: "live", Holder: "cd/deploy", CancelInProgress: cancel}
+	if ofRun {
+		group.Holder = "cd.yml"
+	}
+
+	spec := &jobspec.Spec{File: "cd.yml", Key: "deploy", RunsIf: jobspec.Succeeded, Groups: []jobspec.Group{group}}
+	return pipeline.Job{Name: "cd/deploy", Workflow: spec, Environment: "production"}
+}
+
+// afterTests returns a job that tests, and deploy with a dependency on it.
+func afterTests(deploy pipeline.Job) []pipeline.Job {
+	spec := *deploy.Workflow
+	spec.Key = "test"
+	deploy.Needs = []string{"cd/test"}
+	return []pipeline.Job{{Name: "cd/test", Workflow: &spec}, deploy}
+}
+
+func TestCancelInProgressEndsAnOlderApproval(t *testing.T) {
+	for _, ofRun := range []bool{false, true} {
+		for cancel, want := range map[bool]Status{true: Canceled, false: Held} {
+			env := newRollbackEnv(t, StateVersion)
+			env.must(setProduction(nil, "ann"))
+
+			older := env.push("main", "a", heldInGroup(ofRun, cancel))
+			newer := env.push("main", "ab", heldInGroup(ofRun, cancel))
+			env.wantStatus(older, want)
+			env.wantStatus(newer, Held)
+		}
+	}
+}
+
+func TestCancelInProgressEndsAnApprovalThatIsReachedLate(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.must(setProduction(nil, "ann"))
+	older := env.push("main", "a", afterTests(heldInGroup(false, true))...)
+	newer := env.push("main", "ab", heldInGroup(false, true))
+
+	env.run(JobID{Build: older.Build, Seq: 1}, Passed)
+	env.wantStatus(older, Canceled)
+	env.wantStatus(newer, Held)
+}
+
+func TestRollbackDoesNotWaitForAnApproval(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.must(setProduction(nil, "ann"))
+	approve := func(id JobID) { env.must(Command{DecideJob: &DecideJob{Job: id, Approve: true, By: "ann"}}) }
+
+	good := env.push("main", "a", heldInGroup(true, false))
+	approve(good)
+	env.run(good, Passed)
+	waiting := env.push("main", "ab", afterTests(heldInGroup(true, false))...)
+
+	rollback := JobID{Build: env.must(env.retryJob(good, true)).Build, Seq: good.Seq}
+	approve(rollback)
+	env.wantGateWait(rollback, "cd.yml")
+
+	env.run(JobID{Build: waiting.Build, Seq: 1}, Passed)
+	env.wantGateWait(rollback, "")
+
+	approve(waiting)
+	env.wantGateWait(waiting, "cd.yml")
+}

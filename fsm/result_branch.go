@@ -66,6 +66,8 @@ type branchJob struct {
 	Changes   pipeline.Changes `json:"changes,omitzero"`
 	Since     BuildID          `json:"since,omitempty"`
 	SettledBy BuildID          `json:"settled_by,omitempty"`
+	// Until is the last push whose own changes are among Changes. A pass for that push or a later one settles them.
+	Until BuildID `json:"until,omitempty"`
 	// Rerun is set if its last run has failed, or has deployed an older commit.
 	Rerun *rerun `json:"rerun,omitempty"`
 }
@@ -79,6 +81,7 @@ type rerun struct {
 	Filtered bool             `json:"filtered,omitempty"` // it or one of those has a path filter
 	Refused  bool             `json:"refused,omitempty"`  // it never started, so a condition that excludes it is a fix
 	Gated    bool             `json:"gated,omitempty"`    // it or a dependency may have needed an approval
+	Step     string           `json:"step,omitempty"`     // the stepDigest of the step that has failed, if that is known
 }
 
 func (r *branchRecord) key() []byte { return recordKey(r.Repo, r.Host, r.Ref) }

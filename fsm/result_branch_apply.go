@@ -137,6 +137,9 @@ func (u branchUpdate) recordPlan(plan *Job) {
 		if spec.Changes.Unchecked {
 			entry.Known, entry.OnPush = false, false
 		}
+		if !spec.Changes.Carried || entry.Since == 0 {
+			entry.Until = u.at.Build
+		}
 		entry.setChanges(spec.Changes, u.at.Build, 0)
 	}
 }

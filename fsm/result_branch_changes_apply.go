@@ -9,7 +9,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// settleChanges clears the changes of the jobs that have passed in the last planned push, or in a retry of it.
+// settleChanges clears the changes of the jobs that have passed in the last planned push, or in an earlier one
+// with the same changes, or in a retry of either.
 func (u branchUpdate) settleChanges() {
 	var unsettled []bool
 	for _, j := range u.jobs[1:] {
@@ -18,14 +19,17 @@ func (u branchUpdate) settleChanges() {
 		if entry == nil || changes.Postponed || isUnchanged(changes) && !entry.Changes.Postponed {
 			continue
 		}
-		if last, _ := u.plan(entry.Plan); last != u.at {
+
+		last, _ := u.plan(entry.Plan)
+		hasAllChanges := u.isPush() && entry.Until != 0 && entry.Until <= u.at.Build && u.at.Build < last.Build
+		if last != u.at && (!hasAllChanges || entry.Changes.Postponed) {
 			continue
 		}
 
 		if unsettled == nil {
 			unsettled = u.unsettledJobs()
 		}
-		settled := j.Status == Passed && !unsettled[j.ID.Seq] || j.isSkippedByWorkflow(u.jobs)
+		settled := j.Status == Passed && !unsettled[j.ID.Seq] || last == u.at && j.isSkippedByWorkflow(u.jobs)
 
 		switch {
 		case settled && entry.SettledBy == 0:

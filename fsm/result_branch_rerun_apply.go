@@ -3,6 +3,9 @@ package fsm
 // This file records the failures and rollbacks of a branch, and decides when they end.
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"strings"
 
@@ -44,8 +47,8 @@ func (u branchUpdate) recordResult(j *Job) {
 	}
 }
 
-// mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since awaits approval
-// or is postponed.
+// mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since, and may have
+// the step that failed, awaits approval or is postponed.
 func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 	isFiltered := r.Filtered || !isUnchanged(r.Changes)
 	if !isFiltered || r.Result.Event != EventPush || !r.Result.hasFailed() || jobNamed(u.jobs, r.Result.Name) != nil {
@@ -59,10 +62,40 @@ func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 
 		waits := entry.Changes.Postponed && strings.HasPrefix(r.Result.Name, entry.Workflow+"/") // that may not have started
 		if j := jobNamed(u.jobs, entry.Name); j != nil {
-			waits = u.isPostponed(j) || j.unreleased() && u.followsFilter(j)
+			waits = (u.isPostponed(j) || j.unreleased() && u.followsFilter(j)) && j.mayHaveStep(r.Step)
 		}
 		return waits && (r.Gated || !u.hasSuccessor(entry.Added))
 	})
+}
+
+// stepDigest identifies a step across renames of its job: by its command, or else by its name.
+func stepDigest(s pipeline.Step) string {
+	sum := sha256.Sum256([]byte(cmp.Or(strings.Join(s.Command, "\n"), s.Name)))
+	return hex.EncodeToString(sum[:8])
+}
+
+// failedStep returns the stepDigest of the first step that has failed the job, or "".
+func (j *Job) failedStep() string {
+	a, _ := j.Current()
+	first := slices.IndexFunc(a.Steps, func(r StepResult) bool { return r.Status == Failed && !r.Allowed })
+	if first < 0 || j.Spec == nil {
+		return ""
+	}
+
+	i := slices.IndexFunc(j.Spec.Steps, func(s pipeline.Step) bool { return s.Name == a.Steps[first].Name })
+	if i < 0 {
+		return ""
+	}
+	return stepDigest(j.Spec.Steps[i])
+}
+
+// mayHaveStep reports whether the job has a step with a digest. It is true if either is unknown.
+func (j *Job) mayHaveStep(digest string) bool {
+	spec := j.declared().Spec
+	if digest == "" || spec.Deferred != nil || spec.Generate != nil || len(spec.Steps) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(spec.Steps, func(s pipeline.Step) bool { return stepDigest(s) == digest })
 }
 
 // hasSuccessor reports whether a push has added a job that follows a path filter and has run. That job is more likely the
@@ -128,6 +161,7 @@ func (u branchUpdate) newRerun(j *Job) *rerun {
 	r.Result.setGroups(j, u.jobs)
 	r.Result.Groups = nil // only the name of its workflow or pipeline is needed
 	r.Refused = j.Status == Errored && j.StartedAt.IsZero()
+	r.Step = j.failedStep()
 	r.Gated = u.isOrNeeds(j, (*Job).mayNeedApproval)
 	if u.isPush() && j.ID.Seq != 0 {
 		r.Changes = j.declared().Spec.Changes

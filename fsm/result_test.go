@@ -137,6 +137,13 @@ func TestFailureOfDeletedTagYields(t *testing.T) {
 		if got := statuses()[""]; got != want {
 			t.Errorf("late webhook %t: the status is %s, want %s", isLateWebhook, got, want)
 		}
+
+		b, _ := env.Build(bad.ID.Build)
+		gone := RefUpdate{Ref: b.Commit.Ref, Was: b.Commit.SHA}
+		env.must(Command{SeeHeads: &UpdateRefs{Repo: bad.Repo, CloneURL: b.Commit.CloneURL, Heads: []RefUpdate{gone}}})
+		if got := statuses()[""]; got != Passed {
+			t.Errorf("late webhook %t: after catch-up, the status is %s", isLateWebhook, got)
+		}
 	}
 }
 
@@ -170,5 +177,49 @@ func TestBuildThatPassesBesideALaterFailureEndsItsCancellations(t *testing.T) {
 
 	if got := statuses()[""]; got != Passed {
 		t.Errorf("the status is %s", got)
+	}
+}
+
+func TestFailureOfARemovedJobAwaitsOnlyAJobWithItsStep(t *testing.T) {
+	filtered := func(name, command string) pipeline.Job {
+		steps := []pipeline.Step{{Name: "setup", Command: []string{"make tools"}}, {Name: "work", Command: []string{command}}}
+		return pipeline.Job{Name: name, Changes: pipeline.Changes{All: true}, Steps: steps}
+	}
+
+	for command, want := range map[string]Status{"make api": Failed, "make docs": Passed} {
+		env := newRollbackEnv(t, StateVersion)
+		failure := Outcome{Status: Failed, Steps: []StepResult{{Name: "setup", Status: Passed}, {Name: "work", Status: Failed}}}
+		env.must(Command{FinishAttempt: &FinishAttempt{
+			Ref: env.start(env.push("main", "a", filtered("api", "make api"))), Outcome: failure,
+		}})
+
+		added := filtered("other", command)
+		added.When.Manual = true
+		next := env.push("main", "ab", added, runsTests)
+		env.run(next, Passed)
+
+		b, _ := env.Build(next.Build)
+		if status, _ := env.BranchResult(b, Passed); status != want {
+			t.Errorf("if the new job runs %q, the branch is %s, want %s", command, status, want)
+		}
+	}
+}
+
+func TestLateApprovalSettlesTheChangesOfLaterPushes(t *testing.T) {
+	for _, isCarried := range []bool{true, false} {
+		env := newRollbackEnv(t, StateVersion)
+		job := changed(deploysManually, func(j *pipeline.Job) { j.Changes.Paths = []string{"api/main.go"} })
+		first := env.push("main", "a", job)
+		job.Changes.Carried = isCarried
+		env.push("main", "ab", job)
+
+		env.must(Command{DecideJob: &DecideJob{Job: first, Approve: true, By: "ann"}})
+		env.run(first, Passed)
+
+		next, _ := env.Build(env.must(request(EventPush, mainRef, func(c *AddBuild) { c.Commit.SHA = "abc" })).Build)
+		_, _, _, pending := env.PathChanges(next, env.job(JobID{Build: next.ID}))
+		if isSettled := len(pending[job.Name].Paths) == 0; isSettled != isCarried {
+			t.Errorf("carried %t: the next push has the changes %v", isCarried, pending)
+		}
 	}
 }

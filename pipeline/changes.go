@@ -28,6 +28,8 @@ type Changes struct {
 	Postponed bool `json:"postponed,omitempty" since:"12" optional:"true"`
 	// Unchecked means that the job is not for pushes to this branch, so its filters have not seen the changes.
 	Unchecked bool `json:"unchecked,omitempty" since:"12" optional:"true"`
+	// Carried means that only the changes of earlier pushes have matched. A pass for one of those can then settle them.
+	Carried bool `json:"carried,omitempty" since:"12" optional:"true"`
 }
 
 func (c *Changes) add(path string) {
@@ -101,6 +103,7 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 // filteredJob is like job, for a job with pending changes. It records what the job's path filters have matched.
 func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts, pending Changes) Job {
 	r.filters = pathFilters{pending: pending}
+	r.matchedOwnChange = false
 	job := r.job(f, decl, inst, base, facts)
 
 	isDue := pending.Postponed && r.filters.skips
@@ -119,6 +122,8 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 		job.Changes = Changes{Unchecked: true}
 	default:
 		job.Changes = r.filters.matched
+		hasChanges := job.Changes.hasMatch() || len(job.Changes.Steps) > 0
+		job.Changes.Carried = hasChanges && !r.matchedOwnChange && !pending.Rerun && !pending.Postponed
 	}
 	return job
 }
@@ -163,25 +168,42 @@ type pathFilters struct {
 // matchesChanges reports whether a path filter matches the commit's changes or the job's pending ones. It also matches
 // once maxGlobWork is exceeded.
 func (r *reader) matchesChanges(globs []string, f Facts) bool {
+	own, matchesOwn := r.firstMatch(globs, f.Changed)
+	r.matchedOwnChange = r.matchedOwnChange || matchesOwn || !f.ChangedKnown
 	if !f.ChangedKnown || r.filters.pending.All {
 		r.filters.matched.setAll()
 		return true
 	}
+
+	path, matches := r.firstMatch(globs, r.filters.pending.Paths)
+	if !matches {
+		path, matches = own, matchesOwn
+	}
+
+	switch {
+	case matches && path == "":
+		r.filters.matched.setAll()
+	case matches:
+		r.filters.matched.add(path)
+	}
+	return matches
+}
+
+// firstMatch returns the first path that a filter matches. Once maxGlobWork is exceeded, it returns "" and true.
+func (r *reader) firstMatch(globs, paths []string) (path string, ok bool) {
 	size := 0
 	for _, g := range globs {
 		size += len(g)
 	}
-	for _, paths := range [][]string{r.filters.pending.Paths, f.Changed} {
-		for _, path := range paths {
-			if r.globWork += size * (len(path) + 1); r.globWork > maxGlobWork {
-				r.filters.matched.setAll()
-				return true
-			}
-			if matchGlobs(globs, path) {
-				r.filters.matched.add(path)
-				return true
-			}
+
+	for _, path := range paths {
+		r.globWork += size * (len(path) + 1)
+		if r.globWork > maxGlobWork {
+			return "", true
+		}
+		if matchGlobs(globs, path) {
+			return path, true
 		}
 	}
-	return false
+	return "", false
 }

@@ -45,6 +45,8 @@ type reader struct {
 	anyEventWhen *yaml.Node // the job's "when", if it has a branch but no event
 
 	filters pathFilters // of the job that is being planned
+	// matchedOwnChange is true once a path filter of that job or of its steps has matched a change of the commit itself.
+	matchedOwnChange bool
 
 	dir       string          // see Source.Dir
 	pipeline  string          // the pipeline of dir that is being outlined

@@ -131,6 +131,8 @@ func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pip
 		return p.pendingOf(w, id)
 	}
 
+	pending := p.input.Work.Pending[job.Name]
+	matched.Carried = matched.Carried && !pending.Rerun && !pending.Postponed
 	matched.Postponed = isPostponed
 	return matched
 }

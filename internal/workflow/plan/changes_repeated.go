@@ -46,16 +46,19 @@ func (p *planner) repeatedJobs(w *workflow.Workflow) map[string]bool {
 	return repeated
 }
 
-// settledJobs returns the deployments of a started workflow that have no work, and their dependents. That requires a
-// push whose own changes do not match, and that no job in their chain of needs has pending changes.
-func (p *planner) settledJobs(w *workflow.Workflow) (map[string]bool, error) {
+// startsForEarlierChanges reports whether a started workflow is of a push whose own changes do not match.
+func (p *planner) startsForEarlierChanges(w *workflow.Workflow) (bool, error) {
 	if p.input.Changed == nil || p.input.Work.Commit.Event != fsm.EventPush {
-		return nil, nil
-	}
-	if own, err := event.Match(w, p.input.Work, p.input.Changed); err != nil || own.Skip == "" {
-		return nil, err
+		return false, nil
 	}
 
+	own, err := event.Match(w, p.input.Work, p.input.Changed)
+	return err == nil && own.Skip != "", err
+}
+
+// settledJobs returns the deployments of such a workflow that have no work, and their dependents. That requires that no
+// job in their chain of needs has pending changes.
+func (p *planner) settledJobs(w *workflow.Workflow) map[string]bool {
 	var pending, deployments []string
 	for _, j := range w.Jobs {
 		if !p.isSettled(w, j.ID) {
@@ -73,7 +76,7 @@ func (p *planner) settledJobs(w *workflow.Workflow) (map[string]bool, error) {
 	for _, id := range reachable(slices.DeleteFunc(deployments, isRunning), dependents) {
 		settled[id] = true
 	}
-	return settled, nil
+	return settled
 }
 
 // isSettled reports whether the branch has a record of a job, and none of its matrix or call has pending changes.

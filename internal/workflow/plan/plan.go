@@ -189,7 +189,11 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 		return p.matchPostponed(w, match)
 	}
 
-	p.repeated, err = p.settledJobs(w)
+	p.repeated = nil
+	match.Changes.Carried, err = p.startsForEarlierChanges(w)
+	if match.Changes.Carried {
+		p.repeated = p.settledJobs(w)
+	}
 	return match, err
 }
 

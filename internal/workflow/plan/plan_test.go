@@ -252,7 +252,10 @@ func TestPathFilterSeesPendingChanges(t *testing.T) {
 	in.Work.Pending = map[string]pipeline.Changes{"ci/renamed (1)": pending}
 	jobs := runnable(t, in)
 	equal(t, each(jobs, name), "ci/a")
-	equal(t, jobs[0].Changes, pending)
+	equal(t, jobs[0].Changes, pipeline.Changes{Paths: pending.Paths, Carried: true})
+
+	in.Changed = func() ([]string, bool, error) { return []string{"src/b.go"}, true, nil }
+	equal(t, runnable(t, in)[0].Changes, pending)
 }
 
 func TestSkippedJobStartsItsWorkflowOnceItsConditionHolds(t *testing.T) {

@@ -23,6 +23,7 @@ type branchJob struct {
 
 	changes      pending
 	added, since int
+	until        int // the last push that has added to changes
 	settledBy    *build
 
 	ran   *build
@@ -132,8 +133,18 @@ func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
 		e.filtered = e.filtered || j.changes != 0
 		e.onPush = e.onPush || e.filtered || !j.excluded
 		e.known = e.known || e.onPush || last == nil
+		if j.hasNewWork || e.since == 0 {
+			e.until = b.push.id
+		}
 		e.setChanges(j.matched(), b, nil)
 	}
+}
+
+// covers reports whether the commit of b has all pending changes of a job.
+func (s *branchState) covers(b *build, e *branchJob) bool {
+	last := s.plans[e.plan]
+	isEarlier := b.event == doPush && last != nil && e.until != 0 && e.until <= b.push.id && b.push.id < last.id
+	return last == b.push || isEarlier
 }
 
 func (e *branchJob) setChanges(p pending, b, settledBy *build) {
@@ -228,7 +239,7 @@ func (m *model) updateBranch(b *build) {
 	s := m.branch(b.ref)
 	for _, j := range b.jobs {
 		switch e := s.jobs[j.name]; {
-		case e == nil || j.matched() == (pending{}) || s.plans[e.plan] != b.push:
+		case e == nil || j.matched() == (pending{}) || !s.covers(b, e):
 		case j.complete() && e.settledBy == nil && !j.works && !j.isPlan():
 			e.setChanges(pending{step: j.stepChanges}, b, b)
 		case j.complete() && e.settledBy == nil:

@@ -50,6 +50,7 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 		}
 	}
 
+	j.ownChanges = changed
 	own, isKnown := j.shareOf(append(earlier, j.seenEarlier(planner)...), jobs)
 	if runsUnknown && !isKnown && (planner == nil || planner.kind != placeholder) {
 		changed = allDirs

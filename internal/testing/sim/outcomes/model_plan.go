@@ -26,6 +26,8 @@ type definition struct {
 	changes  dirSet // the changes that its path filters matched
 
 	stepChanges dirSet // those that the filter of its step matched
+	ownChanges  dirSet // the directories that its push has changed
+	hasNewWork  bool   // a filter has matched one of those, or it must run again
 
 	group    *groupDef
 	topGroup bool // the group counts builds
@@ -151,6 +153,7 @@ func (j *job) qualify(name string) string {
 // decideOn applies all conditions of a job. planner, which is nil in the first plan, adds j as one of jobs.
 func (m *model) decideOn(j, planner *job, jobs []*job) {
 	own := m.changesFor(j, planner, jobs)
+	j.hasNewWork = own.rerun
 	for _, changes := range []pending{own, {job: allDirs}} {
 		j.evaluate(changes)
 		j.excluded = j.excluded || planner == nil && !scheduled(j, jobs)
@@ -207,6 +210,7 @@ func (j *job) matches(c condition, changed dirSet) bool {
 		return false
 	case c.Path != "" && (j.event == doPush || j.event == doPullRequest):
 		j.changes |= dirOf(c.Path)
+		j.hasNewWork = j.hasNewWork || j.ownChanges&dirOf(c.Path) != 0
 	}
 	return (!c.Input || j.input) && (!c.Flag || j.kind == placeholder || j.reads == "true")
 }

@@ -36,7 +36,23 @@ func checkSecretsSize(t Task) *fsm.Outcome {
 	return nil
 }
 
+// awaitPermit returns once the caller of StartWhen allows the job to begin.
+func (t *Task) awaitPermit(ctx context.Context) error {
+	if t.permit == nil {
+		return nil
+	}
+	if err := t.permit(ctx); err != nil {
+		return fmt.Errorf("wait for permission to begin: %w", err)
+	}
+
+	t.permit = nil
+	return nil
+}
+
 func (t Task) requestBegin(ctx context.Context) error {
+	if t.permit != nil {
+		return errors.New("the job has no permission to begin")
+	}
 	if err := t.watch.allowBegin(); err != nil {
 		return err
 	}
@@ -46,6 +62,10 @@ func (t Task) requestBegin(ctx context.Context) error {
 // sendBegin sends the begin request, with the secrets, to the supervisor in a started container. It retries until
 // the job has begun or the container has exited. Wait reports the result in both cases.
 func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
+	if err := t.awaitPermit(ctx); err != nil {
+		return err
+	}
+
 	for {
 		beginErr := d.awaitResponse(ctx, t.requestBegin)
 		if beginErr == nil {

@@ -233,6 +233,13 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	return d.watchStart(ctx, t, d.start)
 }
 
+// StartWhen is like Start, but calls permit once the images are pulled and the services are ready. No step starts unless
+// it returns nil, not even through Adopt.
+func (d *Docker) StartWhen(ctx context.Context, t Task, permit func(context.Context) error) (Run, error) {
+	t.permit = permit
+	return d.Start(ctx, t)
+}
+
 func (d *Docker) start(ctx context.Context, t Task) (Run, error) {
 	if failed := cmp.Or(checkSecretsSize(t), t.loadWorkflow()); failed != nil {
 		return finishedRun{*failed}, nil
@@ -254,6 +261,12 @@ func (d *Docker) start(ctx context.Context, t Task) (Run, error) {
 
 	d.prefetchEngineImage(ctx, t, hold)
 	t = withImageChecks(t, images)
+	if len(t.Work.Spec.Services) == 0 { // otherwise sendBegin waits; Adopt never begins a job with services
+		if err := t.awaitPermit(ctx); err != nil {
+			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, setupError{err})
+		}
+	}
+
 	r, err := d.startContainers(ctx, t, images)
 	if err != nil {
 		return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)

@@ -77,6 +77,8 @@ type Task struct {
 	workflow *steps.Job      // set by loadWorkflow; it has no paths
 
 	builderImage string // set by withBuilder
+
+	permit func(context.Context) error // set by StartWhen, until it has returned nil
 }
 
 // Types that are shared with package supervise.

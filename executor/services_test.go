@@ -355,3 +355,35 @@ func TestSecretsInServiceOutput(t *testing.T) {
 		t.Errorf("system log:\n%s", got)
 	}
 }
+
+func TestJobBeginsOnlyWithAPermit(t *testing.T) {
+	t.Parallel()
+	h, c := newDocker(t), engineClient(t)
+	db := shellService("db", "sleep 600", nil)
+
+	for _, services := range [][]pipeline.Service{nil, {db}} {
+		task := h.task(t, "echo deployed")
+		task.Work.Spec.Services = services
+
+		refused := errors.New("refused")
+		_, err := h.ex.(*executor.Docker).StartWhen(t.Context(), task, func(ctx context.Context) error {
+			args := make(client.Filters).Add("label", "narwhal.token="+task.Ref.Token.String(), "narwhal.role=service")
+			found, err := c.ContainerList(ctx, client.ContainerListOptions{Filters: args})
+			if err != nil || len(found.Items) != len(services) {
+				t.Errorf("running services: %v, %v", found.Items, err)
+			}
+			return refused
+		})
+		if !errors.Is(err, refused) || task.StepStarted() {
+			t.Errorf("%d services: got %v, and a step has started: %t", len(services), err, task.StepStarted())
+		}
+	}
+
+	task := h.task(t, "echo deployed")
+	task.Work.Spec.Services = []pipeline.Service{db}
+	run, err := h.ex.(*executor.Docker).StartWhen(t.Context(), task, func(context.Context) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, wait(t, run), fsm.Passed, "", "")
+}

@@ -237,7 +237,8 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if err := r.awaitLease(a); err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
-	if err := r.awaitPermission(a); err != nil {
+	start, err := r.permittedStart(a)
+	if err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	r.createMaskKey(&t)
@@ -246,7 +247,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	a.reachedExecutor = true
 	r.mu.Unlock()
 
-	run, err := r.cfg.Executor.Start(a.prepCtx, t)
+	run, err := start(a.prepCtx, t)
 	a.mayBeRunning = !leftNothingRunning(err)
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil

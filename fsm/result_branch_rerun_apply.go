@@ -89,10 +89,12 @@ func (j *Job) failedStep() string {
 	return stepDigest(j.Spec.Steps[i])
 }
 
-// mayHaveStep reports whether the job has a step with a digest. It is true if either is unknown.
+// mayHaveStep reports whether the job has a step with a digest. It is true if either is unknown. A workflow's job that
+// cannot run may have only one step, with its title.
 func (j *Job) mayHaveStep(digest string) bool {
 	spec := j.declared().Spec
-	if digest == "" || spec.Deferred != nil || spec.Generate != nil || len(spec.Steps) == 0 {
+	isSummarized := spec.Workflow != nil && len(spec.Steps) == 1 && strings.HasSuffix(spec.Workflow.Title, spec.Steps[0].Name)
+	if digest == "" || spec.Deferred != nil || spec.Generate != nil || len(spec.Steps) == 0 || isSummarized {
 		return true
 	}
 	return slices.ContainsFunc(spec.Steps, func(s pipeline.Step) bool { return stepDigest(s) == digest })

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -135,4 +136,19 @@ func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pip
 	matched.Carried = matched.Carried && !pending.Rerun && !pending.Postponed
 	matched.Postponed = isPostponed
 	return matched
+}
+
+// namePostponedSteps lists the steps of a job that its condition has skipped for a change, unless a name has an expression.
+// They show whether it is the new name of a job that has failed.
+func (p *planner) namePostponedSteps(w *workflow.Workflow, job *pipeline.Job) {
+	declared := w.Job(strings.TrimPrefix(job.Name, p.pipeline+"/"))
+	if !job.Changes.Postponed || job.Skip == "" || declared == nil || len(declared.Steps) == 0 {
+		return
+	}
+
+	hasExpression := func(s workflow.Step) bool { return expr.HasExpression(expr.Str(cmp.Or(s.Name, s.Run))) }
+	if !slices.ContainsFunc(declared.Steps, hasExpression) {
+		d := p.declare(level{}, w, declared)
+		job.Steps = (&instance{decl: d, scope: d.scope}).stepNames()
+	}
 }

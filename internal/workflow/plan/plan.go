@@ -148,6 +148,7 @@ func (r *Result) add(p *planner) error {
 	}
 	for i := range jobs {
 		jobs[i].Changes = p.changesOf(w, &jobs[i], match.Changes)
+		p.namePostponedSteps(w, &jobs[i])
 	}
 	r.Jobs, r.Warnings = append(r.Jobs, jobs...), append(r.Warnings, p.warnings...)
 	return p.fatal

@@ -273,6 +273,9 @@ func TestSkippedJobStartsItsWorkflowOnceItsConditionHolds(t *testing.T) {
 		ran := ""
 		for _, j := range mustPlan(t, in).Jobs {
 			in.Work.Pending[j.Name] = j.Changes
+			if j.Changes.Postponed && j.Steps[0].Name == j.Workflow.Title {
+				t.Errorf("the postponed job %s lacks its steps", j.Name)
+			}
 			if j.Skip == "" {
 				ran += j.Name
 				in.Work.Pending[j.Name] = pipeline.Changes{}

@@ -62,10 +62,6 @@ func (t Task) requestBegin(ctx context.Context) error {
 // sendBegin sends the begin request, with the secrets, to the supervisor in a started container. It retries until
 // the job has begun or the container has exited. Wait reports the result in both cases.
 func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
-	if err := t.awaitPermit(ctx); err != nil {
-		return err
-	}
-
 	for {
 		beginErr := d.awaitResponse(ctx, t.requestBegin)
 		if beginErr == nil {

@@ -261,7 +261,7 @@ func (d *Docker) start(ctx context.Context, t Task) (Run, error) {
 
 	d.prefetchEngineImage(ctx, t, hold)
 	t = withImageChecks(t, images)
-	if len(t.Work.Spec.Services) == 0 { // otherwise sendBegin waits; Adopt never begins a job with services
+	if len(t.Work.Spec.Services) == 0 { // otherwise startJobContainer waits; Adopt never begins a job with services
 		if err := t.awaitPermit(ctx); err != nil {
 			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, setupError{err})
 		}

@@ -122,6 +122,9 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 	if err == nil && late {
 		err = startJob()
 	}
+	if err == nil { // outside the limit, because a slow leader is not the engine's fault
+		err = s.t.awaitPermit(ctx)
+	}
 	if err == nil && needsBegin(s.t) {
 		endLimit := s.t.watch.limit()
 		err = d.sendBegin(ctx, s.t, id)

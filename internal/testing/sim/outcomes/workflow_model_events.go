@@ -149,7 +149,7 @@ func (m *workflowModel) apply(e *event, w *webhook) {
 	default:
 		m.retry(b, e.Do == doRetryFailed)
 	}
-	for m.evaluate() || m.advanceClaims() {
+	for m.evaluate() || m.advanceClaims() || m.cancelApproval() {
 	}
 	for _, u := range m.units() {
 		if u.status == queued && u.nextGate() == nil {

@@ -94,7 +94,7 @@ var mayImport = map[string]string{
 	"replica":            "fsm",
 	"internal/settings": `fsm internal/lib/textfile internal/workflow/jobspec internal/workflow/runson pipeline
 		internal/job/credential internal/job/buildcache internal/job/grant`,
-	"internal/history":       "blob fsm internal/lib/backoff internal/settings internal/workflow/jobspec",
+	"internal/history":       "blob fsm internal/forge/activity internal/lib/backoff internal/settings internal/workflow/jobspec",
 	"link":                   "fsm internal/job/grant internal/lib/backoff internal/workflow/jobspec pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
 	"secret":                 "",

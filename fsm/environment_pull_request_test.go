@@ -23,10 +23,10 @@ func (env rollbackEnv) preview(number int, sha string) JobID {
 }
 
 // merge plans the build for a pull request whose merge has created the commit sha.
-func (env rollbackEnv) merge(number int, sha string, job pipeline.Job) JobID {
+func (env rollbackEnv) merge(number int, sha string, jobs ...pipeline.Job) JobID {
 	env.t.Helper()
 	merged := func(c *Commit) { c.Activity.Merged = true }
-	return env.build(env.activityOf(EventPullRequest, activity.Closed, ofPullRequest(number, sha), merged), job)
+	return env.build(env.activityOf(EventPullRequest, activity.Closed, ofPullRequest(number, sha), merged), jobs...)
 }
 
 func TestPreviewsOfStackedPullRequestsAreNotCompared(t *testing.T) {
@@ -54,4 +54,28 @@ func TestDeploymentOfAMergeDoesNotReplaceALaterOne(t *testing.T) {
 
 	env.run(env.merge(2, "abc", deploys), Passed)
 	env.wantRefused(env.merge(1, "ab", deploys), "abc")
+}
+
+// Terraform often plans in a pull request and applies after its merge, both in the same environment.
+func TestMergeAfterAPlanInItsEnvironmentDoesNotReplaceALaterOne(t *testing.T) {
+	apply := changed(deploys, func(j *pipeline.Job) { j.Name = "apply" })
+	check := pipeline.Job{Name: "check", ReadsMerged: true}
+
+	for name, jobs := range map[string][]pipeline.Job{
+		"own condition": {changed(apply, func(j *pipeline.Job) { j.ReadsMerged = true })},
+		"needed job":    {check, changed(apply, func(j *pipeline.Job) { j.Needs = []string{check.Name} })},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newRollbackEnv(t, StateVersion)
+			env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+			env.run(env.preview(1, "ax"), Passed)
+			env.run(env.merge(2, "abc", apply), Passed)
+
+			late := env.merge(1, "ab", jobs...)
+			if len(jobs) > 1 {
+				env.run(JobID{Build: late.Build, Seq: 1}, Passed)
+			}
+			env.wantRefused(late, "abc")
+		})
+	}
 }

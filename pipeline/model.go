@@ -108,6 +108,9 @@ type Job struct {
 	// Waived is true if the labels, texts or draft state of a pull request skip the job, whichever event has reported
 	// them. Its failure for an earlier event of the commit then no longer counts.
 	Waived bool `json:"waived,omitempty" since:"12" optional:"true"`
+	// ReadsMerged is true if the job, in the build for a merge, distinguishes that from another closing of its pull
+	// request. It may then deploy the base branch, instead of removing a preview.
+	ReadsMerged bool `json:"reads_merged,omitempty" since:"12" optional:"true"`
 	// Requires has the declared names of the dependencies whose skip makes "if" false, without a generator's prefix.
 	Requires []string `json:"requires,omitempty" since:"12" optional:"true"`
 	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.

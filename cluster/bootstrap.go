@@ -5,8 +5,7 @@ package cluster
 // reports the same list of waiting processes. All hosts were then without a cluster at the same moment.
 //
 // A majority would not be enough. A node that loses its disk forgets that it has agreed, so it could form a second
-// majority with a node that starts late. No timeout leads to a new cluster. lost_disk.go looks for members
-// that are not among the join hosts.
+// majority with a node that starts late. No timeout leads to a new cluster.
 
 import (
 	"context"
@@ -28,11 +27,6 @@ type bootstrapper struct {
 	hosts   []string  // sorted
 	founder *Identity // the node's identity if it creates the cluster; its NodeID identifies this process
 	waiting atomic.Pointer[[]string]
-
-	// See checkSurvivors.
-	strangers  <-chan string
-	survivor   string    // the last of strangers
-	quietSince time.Time // when that connected, or else when the node began to listen
 }
 
 // joinOrCreate gives the node an identity. It retries until ctx is done, except after a permanent error of a join.
@@ -52,7 +46,7 @@ func (c *Cluster) joinOrCreate(ctx context.Context, secret []byte) error {
 	port.setCredentials(creds)
 	requests := port.listen(alpnBootstrap, nil)
 
-	b := &bootstrapper{c: c, secret: secret, founder: founder, strangers: port.strangers, quietSince: time.Now()}
+	b := &bootstrapper{c: c, secret: secret, founder: founder}
 	b.hosts = slices.Compact(slices.Sorted(slices.Values(c.cfg.Join)))
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -108,7 +102,6 @@ func (b *bootstrapper) run(ctx context.Context) error {
 // try polls the hosts once and acts on the result. If done is false, the error is the reason to wait.
 func (b *bootstrapper) try(ctx context.Context) (done bool, _ error) {
 	statuses, err := b.poll(ctx)
-	errSurvivors := b.checkSurvivors()
 	if slices.ContainsFunc(statuses, bootstrapStatus.isMember) {
 		b.waiting.Store(nil) // no node may create a cluster while this one joins
 		return b.join(ctx, statuses)
@@ -116,10 +109,6 @@ func (b *bootstrapper) try(ctx context.Context) (done bool, _ error) {
 	if err != nil {
 		b.waiting.Store(nil)
 		return false, fmt.Errorf("need one member, or all hosts in --join for a new cluster: %w", err)
-	}
-	if errSurvivors != nil {
-		b.waiting.Store(nil)
-		return false, errSurvivors
 	}
 
 	waiting := processesOf(statuses)

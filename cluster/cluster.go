@@ -114,9 +114,6 @@ func (c *Cluster) initIdentity() error {
 	if err != nil {
 		return err
 	}
-	if id, err = c.leaveSecondCluster(id); err != nil {
-		return err
-	}
 	if id != nil && id.Left {
 		if len(c.cfg.Join) == 0 || c.cfg.Token == "" {
 			return fmt.Errorf("%w: node %s of cluster %s; start it with --join and --token to rejoin as a new node, or delete %s", ErrLeft, id.NodeID, id.ClusterID, c.cfg.DataDir)

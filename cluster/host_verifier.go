@@ -20,7 +20,7 @@ func IsMember(dir string) (bool, error) {
 		return false, err
 	}
 	id, err := loadIdentity(dir)
-	return id != nil && !id.Left && !isSecondCluster(dir, id), err
+	return id != nil && !id.Left, err
 }
 
 // HostVerifier checks whether hosts belong to the cluster of a join token. It sends no part of the token.

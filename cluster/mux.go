@@ -76,8 +76,6 @@ type mux struct {
 	ln      net.Listener
 	// bootstrapOnly is set if the credentials are of a cluster that may never exist. Other clients must not see them.
 	bootstrapOnly bool
-	// strangers receives the host of a client that has asked for Raft or gossip, and is no member. Its capacity is 1.
-	strangers chan string
 
 	mu        sync.Mutex
 	creds     *credentials
@@ -87,10 +85,7 @@ type mux struct {
 }
 
 func newMux(network Network, ln net.Listener, log *slog.Logger) *mux {
-	return &mux{
-		log: log, network: network, ln: ln, listeners: map[string]*protoListener{}, conns: map[*Conn]struct{}{},
-		strangers: make(chan string, 1),
-	}
+	return &mux{log: log, network: network, ln: ln, listeners: map[string]*protoListener{}, conns: map[*Conn]struct{}{}}
 }
 
 func (m *mux) setCredentials(creds *credentials) {
@@ -165,19 +160,14 @@ func (m *mux) close() {
 func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	var creds *credentials
-	var expectsMember bool
 	conn := tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (config *tls.Config, err error) {
-			expectsMember = slices.Contains(hello.SupportedProtos, alpnRaft) || slices.Contains(hello.SupportedProtos, alpnGossip)
 			config, creds, err = m.configFor(hello)
 			return config, err
 		}})
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
-		if expectsMember {
-			m.reportStranger(raw)
-		}
 		m.reject(raw, err)
 		return
 	}
@@ -202,13 +192,6 @@ func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 	}
 	_ = raw.SetDeadline(time.Time{})
 	l.deliver(c)
-}
-
-func (m *mux) reportStranger(raw net.Conn) {
-	select {
-	case m.strangers <- hostOf(raw.RemoteAddr()):
-	default: // an earlier one is pending
-	}
 }
 
 func (m *mux) reject(raw net.Conn, err error) {

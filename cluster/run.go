@@ -81,7 +81,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 		c.watchLeadership, c.observe, c.fastFailover, c.followGeneration, c.serveJoins, c.serveStats, c.watchAddress,
 		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop, c.serveKeyRequests, c.watchKeys, c.watchRemoval,
 		c.surveyGenerations, c.announceViews, c.members.wakeLoop, c.shareGatewaySeeds,
-		c.gossip.searchLoop, c.serveBootstrapStatus, c.watchSurvivors,
+		c.gossip.searchLoop, c.serveBootstrapStatus,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}

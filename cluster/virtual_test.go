@@ -399,8 +399,6 @@ func TestVirtualTwoClustersStayApart(t *testing.T) {
 		x := start(t, virtualConfig(t, network, "10.0.1.1"))
 		waitForLeader(t, time.Minute, a).mustApply("a")
 		waitForLeader(t, time.Minute, x).mustApply("x")
-		time.Sleep(foundingWatch) // until then, each would take the other for its own earlier cluster
-
 		// Simulate an operator's mistake: point each running cluster at the other.
 		for range 3 {
 			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil ||

@@ -60,7 +60,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 		b.Interrupted = retried.Interrupted
 		b.CheckedOut = tx.checkedOutBy(retried)
 	}
-	if c.Missed && tx.restoreUnconfirmed { // the original cluster finds the same push
+	if c.Missed && tx.mayRepeatMissedPush(c.Commit.Repo) {
 		b.Interrupted = true
 	}
 	if b.Commit.Event != EventManual {

@@ -20,11 +20,7 @@ const (
 // addRequestedBuild applies the command AddBuild.
 func (tx *txn) addRequestedBuild(c *AddBuild) Result {
 	if c.Dispatcher == nil || tx.version < stateversion.SafeDefaults {
-		r := tx.addBuild(c)
-		if c.Missed && r.Err == nil && !r.Known && tx.mayRepeatMissedPush(c.Commit.Repo) {
-			tx.markInterrupted(r.Build)
-		}
-		return r
+		return tx.addBuild(c)
 	}
 
 	j, err := tx.dispatchingJob(c)

@@ -81,14 +81,19 @@ func (c Commit) Binary(ctx context.Context) (string, error) {
 }
 
 // cached returns the path of a cache entry. If the entry is missing, create writes it to a
-// temporary path first. A file lock makes concurrent test processes wait for one another.
+// temporary path first. A file lock makes concurrent test processes wait for one another. All commits share it, because
+// they share most dependencies, which concurrent builds would each compile.
 func (c Commit) cached(name string, create func(tmp string) error) (string, error) {
 	dir, err := c.cacheDir()
 	if err != nil {
 		return "", err
 	}
 	path := filepath.Join(dir, name)
-	lock, err := os.Create(path + ".lock")
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+
+	lock, err := os.Create(filepath.Join(filepath.Dir(dir), name+".lock"))
 	if err != nil {
 		return "", err
 	}
@@ -99,6 +104,7 @@ func (c Commit) cached(name string, create func(tmp string) error) (string, erro
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
+
 	tmp := path + ".tmp"
 	if err := os.RemoveAll(tmp); err != nil {
 		return "", err

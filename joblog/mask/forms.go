@@ -2,33 +2,17 @@ package mask
 
 import (
 	"encoding/base64"
-	"encoding/json"
-	"net/url"
 	"slices"
 	"strings"
-	"unicode/utf16"
-
-	"github.com/codepr/narwhal/internal/job/workflowcmd"
 )
 
 // forms returns the representations in which programs may print a value. Each has at least MinLength bytes.
 func forms(value string) []string {
-	// Strip trailing newlines, as $(cat file) does. Masking them would join the next line to the secret's line.
-	trimmed := strings.TrimRight(value, "\r\n")
-	if !longEnough(trimmed) {
-		return nil
+	list := ownForms(value)
+	for _, inner := range innerValues(value) {
+		list = append(list, ownForms(inner)...)
 	}
-	unix := strings.ReplaceAll(trimmed, "\r\n", "\n")
-	list := []string{trimmed, unix, strings.ReplaceAll(unix, "\n", "\r\n")}
-	if lines := strings.Split(unix, "\n"); len(lines) > 1 {
-		for _, line := range lines {
-			line = strings.TrimSpace(line)
-			if longEnough(line) {
-				list = append(append(list, line), workflowcmd.Escapings(line)...)
-			}
-		}
-	}
-	list = slices.Concat(list, escaped(trimmed), escaped(unix), encoded(value), encoded(trimmed), encoded(unix))
+
 	seen := make(map[string]bool, len(list))
 	kept := list[:0]
 	for _, form := range list {
@@ -38,6 +22,28 @@ func forms(value string) []string {
 		}
 	}
 	return kept
+}
+
+// ownForms returns the forms of a whole value and of its lines. Some may be equal, or too short.
+func ownForms(value string) []string {
+	// Strip trailing newlines, as $(cat file) does. Masking them would join the next line to the secret's line.
+	trimmed := strings.TrimRight(value, "\r\n")
+	if !longEnough(trimmed) {
+		return nil
+	}
+
+	unix := strings.ReplaceAll(trimmed, "\r\n", "\n")
+	list := []string{trimmed, unix, strings.ReplaceAll(unix, "\n", "\r\n")}
+	for line := range strings.Lines(unix) {
+		if line = strings.TrimSpace(line); longEnough(line) {
+			list = append(list, escapedLine(line)...)
+		}
+	}
+
+	if !strings.Contains(unix, "\n") {
+		list = append(list, urlParts(unix)...)
+	}
+	return slices.Concat(list, escaped(trimmed), escaped(unix), encoded(value), encoded(trimmed), encoded(unix))
 }
 
 // A job can request a thousand ID tokens, and all forms of one take half a megabyte. So only the first maxFullTokens
@@ -55,56 +61,6 @@ func isSignedToken(value string) bool {
 
 // tokenForms returns a token, and the forms of the end of its signature. Without that part, a token is useless.
 func tokenForms(token string) []string { return append(forms(token[len(token)-signatureEnd:]), token) }
-
-// escaped returns the value as escaped in URLs, in JSON, in shell traces and in workflow commands.
-func escaped(v string) []string {
-	query, path := url.QueryEscape(v), url.PathEscape(v)
-	full := jsonText(v)
-	noHTMLEscapes := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(full)
-	return append([]string{
-		query, path, strings.ReplaceAll(query, "+", "%20"), lowerHex(query), lowerHex(path),
-		full, noHTMLEscapes, escapeNonASCII(noHTMLEscapes), strings.ReplaceAll(noHTMLEscapes, "/", `\/`),
-		strings.ReplaceAll(v, "'", `'\''`),
-	}, workflowcmd.Escapings(v)...)
-}
-
-func jsonText(v string) string {
-	text, err := json.Marshal(v)
-	if err != nil { // unreachable: every string can be marshaled
-		return v
-	}
-	return string(text[1 : len(text)-1])
-}
-
-// escapeNonASCII replaces each non-ASCII character with \uXXXX.
-func escapeNonASCII(v string) string {
-	const hex = "0123456789abcdef"
-	var b strings.Builder
-	for _, r := range v {
-		if r < 0x80 {
-			b.WriteRune(r)
-			continue
-		}
-		for _, u := range utf16.Encode([]rune{r}) {
-			b.WriteString(`\u`)
-			for shift := 12; shift >= 0; shift -= 4 {
-				b.WriteByte(hex[u>>shift&15])
-			}
-		}
-	}
-	return b.String()
-}
-
-// lowerHex turns %2F into %2f.
-func lowerHex(v string) string {
-	b := []byte(v)
-	for i := 0; i+2 < len(b); i++ {
-		if b[i] == '%' {
-			copy(b[i+1:i+3], strings.ToLower(v[i+1:i+3]))
-		}
-	}
-	return string(b)
-}
 
 // wrapWidths are the common line widths of base64 output.
 var wrapWidths = []int{76, 64}

@@ -98,19 +98,24 @@ func TestNoSecretComesThrough(t *testing.T) {
 			}
 			continue
 		}
+
+		var all []string
+		for _, v := range values {
+			all = append(all, forms(v)...)
+		}
+		longest := len(slices.MaxFunc(all, func(a, b string) int { return len(a) - len(b) }))
+
 		stream, out := set.Stream(), []byte(nil)
 		for rest := []byte(in); len(rest) > 0; {
 			n := 1 + r.IntN(min(len(rest), 1+r.IntN(40)))
 			out = stream.Append(out, rest[:n])
 			rest = rest[n:]
-			if longest := longest(values); len(stream.held) > longest {
+			if len(stream.held) > longest {
 				t.Fatalf("seed %d: %d bytes are held, no form is longer than %d", seed, len(stream.held), longest)
 			}
-			for _, v := range values {
-				for _, form := range forms(v) {
-					if bytes.Contains(out, []byte(form)) {
-						t.Fatalf("seed %d: %q leaked in %q", seed, form, out)
-					}
+			for _, form := range all {
+				if bytes.Contains(out, []byte(form)) {
+					t.Fatalf("seed %d: %q leaked in %q", seed, form, out)
 				}
 			}
 		}
@@ -121,16 +126,6 @@ func TestNoSecretComesThrough(t *testing.T) {
 			t.Fatalf("seed %d: String = %q, want %q", seed, got, want)
 		}
 	}
-}
-
-func longest(values []string) int {
-	n := 0
-	for _, v := range values {
-		for _, form := range forms(v) {
-			n = max(n, len(form))
-		}
-	}
-	return n
 }
 
 func TestForms(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// MaxSize limits the total bytes of a job's values. Each needs about 500 bytes of memory.
+// MaxSize limits the total bytes of a job's values. Each needs about 500 bytes of memory, or more among symbols.
 const MaxSize = 128 << 10
 
 // file is in the attempt's output directory.

@@ -216,12 +216,18 @@ func TestCloseLeavesOnlyFilesForTheNode(t *testing.T) {
 
 func TestEnv(t *testing.T) {
 	j := startJob(t, Config{})
-	const gitea, replaced = "GITHUB_SERVER_URL=https://git.example.com/git", "GITHUB_SERVER_URL=http://narwhal.localhost"
+	const gitea, replaced = "GITHUB_SERVER_URL=https://git.example.com/git", "GITHUB_SERVER_URL=http://narwhal.ghe.localhost"
 	for _, c := range []struct{ uses, env, want string }{
 		{"actions/upload-artifact@v4", gitea, replaced},
 		{"actions/upload-artifact/merge@v4", gitea, replaced},
 		{"https://code.forgejo.org/forgejo/download-artifact@v4", gitea, replaced},
 		{"actions/upload-artifact@v4", "GITHUB_SERVER_URL=https://github.com", ""},
+		{"actions/upload-artifact@v4.3.0", gitea, "GITHUB_SERVER_URL=https://github.com"},
+		{"actions/download-artifact@6b208ae046db98c579e8a3aa621ab581ff575935", gitea, "GITHUB_SERVER_URL=https://github.com"},
+		{"actions/upload-artifact@v4.3.0", "GITHUB_SERVER_URL=https://github.com", ""},
+		{"actions/download-artifact@v4.1.7", "GITHUB_SERVER_URL=http://forge.localhost", replaced},
+		{"actions/download-artifact@v4.1.7", "GITHUB_SERVER_URL=https://acme.ghe.com", ""},
+		{"actions/download-artifact@v4.3.0", gitea, replaced},
 		{"actions/checkout@v4", gitea, ""},
 		{"acme/action-download-artifact@v4", gitea, ""},
 		{"actions/cache@v4", "HTTP_PROXY=http://proxy", "NO_PROXY=127.0.0.1 no_proxy=127.0.0.1"},
@@ -244,7 +250,7 @@ func TestSettingAddsArtifactClients(t *testing.T) {
 	getenv := func(name string) string { return map[string]string{"GITHUB_SERVER_URL": "https://gitea.test"}[name] }
 
 	for uses, want := range map[string]bool{"Acme/report/upload@v1": true, "acme/other@v1": false} {
-		if got := slices.Contains(j.Env(uses, getenv), "GITHUB_SERVER_URL=http://narwhal.localhost"); got != want {
+		if got := slices.Contains(j.Env(uses, getenv), "GITHUB_SERVER_URL=http://narwhal.ghe.localhost"); got != want {
 			t.Errorf("%s: got %v", uses, got)
 		}
 	}

@@ -78,6 +78,9 @@ func (e *gitError) hint() string {
 			"store the new key with `narwhal repo set --host-keys-file`"
 	case errors.Is(e.kind, ErrForbidden):
 		return "add the protocol to the setting allow-protocol or to --allow-protocol"
+	case e.remote.hasAbsoluteSSHPath() && containsAny(e.stderr, "does not appear to be a git repository"):
+		inHome := strings.TrimSuffix(e.remote.url, e.remote.path) + "/~" + e.remote.path
+		return "check the URL " + e.remote.url + "; if its path starts at the user's home directory, use " + inHome
 	case errors.Is(e.kind, ErrAuth), errors.Is(e.kind, ErrNotFound):
 		return "check the URL " + e.remote.url + "; " + e.remote.accessHint()
 	case containsAny(e.stderr, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
@@ -85,6 +88,10 @@ func (e *gitError) hint() string {
 			"or set SSL_CERT_FILE in the node's environment"
 	}
 	return ""
+}
+
+func (r remote) hasAbsoluteSSHPath() bool {
+	return strings.HasPrefix(r.url, "ssh://") && strings.HasSuffix(r.url, r.path) && !strings.HasPrefix(r.path, "/~")
 }
 
 // accessHint explains how a node gets access to the remote.

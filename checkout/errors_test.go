@@ -70,3 +70,17 @@ func TestRefusalOfAnLFSServerIsNoTransportError(t *testing.T) {
 		t.Errorf("got %v, want %v", got, ErrAuth)
 	}
 }
+
+// git@nas:api.git is stored as an absolute path, as forges need it. On a plain server, it was relative.
+func TestHintForPathInHomeDirectory(t *testing.T) {
+	r, err := parseRemote("ssh://git@nas/api.git", allProtocols)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const stderr = "fatal: '/api.git' does not appear to be a git repository"
+	hint := (&gitError{stderr: stderr, kind: classify(stderr), remote: &r}).hint()
+	if !strings.Contains(hint, "ssh://git@nas/~/api.git") {
+		t.Errorf("hint %q", hint)
+	}
+}

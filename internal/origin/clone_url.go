@@ -3,6 +3,7 @@ package origin
 import (
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -10,7 +11,7 @@ import (
 // result.
 //
 // An absolute path becomes a file URL, and user@host:path becomes an SSH URL. A relative path in that form starts at
-// the user's home directory, except for the user git, whom forges use. A user name without a password is removed from
+// the user's home directory, except on a forge. A user name without a password is removed from
 // an HTTP URL.
 func Normalize(raw string) string {
 	raw = strings.TrimRight(strings.TrimSpace(raw), "/")
@@ -33,10 +34,20 @@ func Normalize(raw string) string {
 		return raw
 	case strings.HasPrefix(path, "/"):
 		return "ssh://" + host + path
-	case strings.HasPrefix(host, "git@") || strings.HasPrefix(path, "~"):
+	case isForgeLogin(host) || strings.HasPrefix(path, "~"):
 		return "ssh://" + host + "/" + path
 	}
 	return "ssh://" + host + "/~/" + path
+}
+
+// forgeUsers lists the SSH users of forges. Some packages of a forge name the user after it.
+var forgeUsers = []string{"git", "gitea", "forgejo", "gitlab", "gogs"}
+
+// isForgeLogin reports whether user@host belongs to a forge. GitHub also has users for organizations and enterprises.
+func isForgeLogin(login string) bool {
+	user, host, hasUser := strings.Cut(strings.ToLower(login), "@")
+	isPublicForge := publicForges[host] != "" || strings.HasSuffix(host, ".ghe.com")
+	return hasUser && (isPublicForge || slices.Contains(forgeUsers, user))
 }
 
 // RepoName derives a repository's name from a normalized clone URL. The name is the path without ".git". For a local

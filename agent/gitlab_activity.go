@@ -65,6 +65,8 @@ func parseGitLabActivity(event fsm.Event, text []byte) (parsedEvent, error) {
 		a.action, a.Subjects = more.update()
 	}
 	switch on := cmp.Or(more.MergeRequest, more.Issue); {
+	case event == fsm.EventPullRequest && e.Merge.Head.ID == "": // its source branch does not exist
+		return parsedEvent{ignored: "the merge request has no commit"}, nil
 	case event == fsm.EventPullRequest:
 		c, a.Merged, a.mergeSHA = e.mergeRequest(), action == "merge", cmp.Or(more.Object.MergeSHA, more.Object.SquashSHA)
 		a.Closed = more.Object.State == "closed" || more.Object.State == "merged"

@@ -34,6 +34,17 @@ func TestGitLabSystemHook(t *testing.T) {
 	}
 }
 
+// GitLab disables a webhook after four errors in a row.
+func TestGitLabMergeRequestWithoutCommitIsIgnored(t *testing.T) {
+	body := editedPayload(t, "gitlab_merge_request_open", `"last_commit": {`, `"last_commit": null, "unused": {`)
+
+	var q recordingQueue
+	status, response, _ := post(t, testConfig(), &q, forgeRequest("gitlab", "Merge Request Hook", body, acmeSecret))
+	if status != http.StatusOK || len(q.commits) > 0 {
+		t.Errorf("response %d %s, queued %v", status, response, q.commits)
+	}
+}
+
 func TestGitLabSigningToken(t *testing.T) {
 	const key = "0123456789abcdef0123456789abcdef"
 	token := "whsec_" + base64.StdEncoding.EncodeToString([]byte(key))

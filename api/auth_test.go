@@ -27,6 +27,7 @@ type operation struct {
 	Summary     string                `json:"summary"`
 	Role        string                `json:"x-role"`
 	Security    []map[string][]string `json:"security"`
+	Responses   map[string]struct{}   `json:"responses"`
 	Parameters  []struct {
 		Name string `json:"name"`
 		In   string `json:"in"`

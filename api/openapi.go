@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -13,6 +15,8 @@ import (
 	"github.com/codepr/narwhal/access"
 )
 
+const schemaPrefix = "#/components/schemas/"
+
 // openAPIConfig returns the huma configuration of the API.
 func openAPIConfig(version string) huma.Config {
 	config := huma.DefaultConfig("narwhal", version)
@@ -20,7 +24,7 @@ func openAPIConfig(version string) huma.Config {
 	// is disabled because it loads third-party scripts.
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath = "", "", ""
 	config.CreateHooks = nil
-	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
+	config.Components.Schemas = huma.NewMapRegistry(schemaPrefix, schemaName)
 	config.Info.Description = "Every node serves the API. A node that is not the leader responds to writes with a 307 redirect to the leader, whose address is also in " + HeaderLeader + "."
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"token": {
@@ -40,6 +44,8 @@ var noToken = []map[string][]string{{}}
 func (reg *registrar) serveOpenAPI() {
 	normalizePaths(reg.openAPI)
 	annotateRoles(reg.openAPI)
+	describeErrors(reg.openAPI)
+	describeQuotedNumbers(reg.openAPI.Components.Schemas)
 	describeStatusCounts(reg.openAPI.Components.Schemas)
 	serve := func(format string, render func() ([]byte, error)) {
 		rendered := sync.OnceValues(render)
@@ -75,17 +81,54 @@ func annotateRoles(doc *huma.OpenAPI) {
 		byPattern[documentedPattern(pattern)] = need
 	}
 	for path, item := range doc.Paths {
-		for method, op := range map[string]*huma.Operation{
-			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put,
-			http.MethodDelete: item.Delete, http.MethodPatch: item.Patch,
-		} {
-			if op == nil {
-				continue
-			}
+		for method, op := range operationsOf(item) {
 			if op.Extensions == nil {
 				op.Extensions = make(map[string]any)
 			}
 			op.Extensions["x-role"] = byPattern[method+" "+path].String()
+		}
+	}
+}
+
+// operationsOf returns the operations of a path, by method.
+func operationsOf(item *huma.PathItem) map[string]*huma.Operation {
+	all := map[string]*huma.Operation{
+		http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put,
+		http.MethodDelete: item.Delete, http.MethodPatch: item.Patch,
+	}
+	maps.DeleteFunc(all, func(_ string, op *huma.Operation) bool { return op == nil })
+	return all
+}
+
+// describeErrors adds the response for errors to the API's operations with plain handlers. huma adds it to the others.
+func describeErrors(doc *huma.OpenAPI) {
+	problem := doc.Components.Schemas.Schema(reflect.TypeFor[Problem](), true, "")
+	response := &huma.Response{
+		Description: "Error", Content: map[string]*huma.MediaType{"application/problem+json": {Schema: problem}},
+	}
+
+	for path, item := range doc.Paths {
+		for _, op := range operationsOf(item) {
+			if strings.HasPrefix(path, prefix+"/") && op.Responses["default"] == nil {
+				op.Responses["default"] = response
+			}
+		}
+	}
+}
+
+// describeQuotedNumbers corrects the type of the fields with the JSON option "string", which huma ignores.
+func describeQuotedNumbers(schemas huma.Registry) {
+	for name, schema := range schemas.Map() {
+		t := schemas.TypeFromRef(schemaPrefix + name)
+		if t == nil || t.Kind() != reflect.Struct {
+			continue
+		}
+
+		for _, field := range reflect.VisibleFields(t) {
+			tag := strings.Split(field.Tag.Get("json"), ",")
+			if member := schema.Properties[tag[0]]; member != nil && slices.Contains(tag[1:], "string") {
+				*member = huma.Schema{Type: huma.TypeString, Description: member.Description}
+			}
 		}
 	}
 }

@@ -81,6 +81,9 @@ func TestDocument(t *testing.T) {
 					op.Summary)
 			}
 			ids[op.OperationID] = name
+			if _, ok := op.Responses["default"]; !ok && strings.HasPrefix(path, "/api/v1/") {
+				t.Errorf("%s does not document its errors", name)
+			}
 			for segment := range strings.SplitSeq(path, "/") {
 				if name, ok := strings.CutPrefix(segment, "{"); ok && !op.has(strings.TrimSuffix(name, "}"), "path") {
 					t.Errorf("%s does not document the parameter %s", op.OperationID, segment)
@@ -110,6 +113,23 @@ func TestDocument(t *testing.T) {
 	for name := range schemas {
 		if strings.HasSuffix(name, "Response") {
 			t.Errorf("schema %s ends in Response, which collides with generated client types: give the response body a named type", name)
+		}
+	}
+}
+
+// A generated client rejects a member whose type differs from the document's.
+func TestNumbersInStringsAreDocumentedAsStrings(t *testing.T) {
+	d := readDocument(t, newWorld(t, nil, "a").Nodes["a"])
+
+	for _, path := range []string{"Repo.id", "AuditLog.next"} {
+		schema, member, _ := strings.Cut(path, ".")
+		at := d.raw
+		for _, key := range []string{"components", "schemas", schema, "properties", member} {
+			at, _ = at[key].(map[string]any)
+		}
+
+		if at["type"] != "string" || at["format"] != nil || at["minimum"] != nil {
+			t.Errorf("%s is %v", path, at)
 		}
 	}
 }

@@ -1,44 +1,54 @@
 package web
 
-// This file reduces the HTML of a summary to text, structure and links. It copies no tag or attribute: it writes those
-// that it knows again, and escapes everything else.
+// This file reduces the HTML of a summary to text, structure and links. Only summaryPolicy decides what is safe.
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
+	"github.com/microcosm-cc/bluemonday"
 	"golang.org/x/net/html"
 	"golang.org/x/net/html/atom"
 )
 
-// keptTags maps the tags of a summary to those of the page, whose own headings come first. No element around a summary
-// has one of them, so the summary cannot close it. None changes how a browser reads the text inside it.
-var keptTags = map[string]string{
-	"h1": "h4", "h2": "h5", "h3": "h6", "h4": "h6", "h5": "h6", "h6": "h6",
-	"p": "p", "br": "br", "hr": "hr", "pre": "pre", "blockquote": "blockquote", "details": "details", "summary": "summary",
-	"ul": "ul", "ol": "ol", "li": "li", "dl": "dl", "dt": "dt", "dd": "dd",
-	"table": "table", "caption": "caption", "thead": "thead", "tbody": "tbody", "tfoot": "tfoot", "tr": "tr", "th": "th", "td": "td",
-	"b": "strong", "strong": "strong", "i": "em", "em": "em", "s": "del", "del": "del", "ins": "ins",
-	"code": "code", "kbd": "code", "samp": "code", "tt": "code", "sub": "sub", "sup": "sup",
-}
+// keptTags has no tag of an element around a summary, so the summary cannot close one.
+var keptTags = strings.Fields(`h4 h5 h6 p br hr pre blockquote details summary ul ol li dl dt dd
+	table caption thead tbody tfoot tr th td strong em del ins code sub sup`)
 
-// keptAttributes lists the attributes that a tag keeps. They affect only its layout.
-var keptAttributes = map[string][]string{
-	"details": {"open"}, "ol": {"start"}, "th": {"align", "colspan", "rowspan"}, "td": {"align", "colspan", "rowspan"},
+// renamedTags maps other tags to keptTags. The page's own headings come first.
+var renamedTags = map[string]string{
+	"h1": "h4", "h2": "h5", "h3": "h6", "h4": "h6", "h5": "h6",
+	"b": "strong", "i": "em", "s": "del", "kbd": "code", "samp": "code", "tt": "code",
 }
 
 // droppedTags are left out, but their contents stay. Any other tag is shown as text, like the parameter in List<String>.
 var droppedTags = []string{"center", "div", "font", "picture", "source", "span"}
 
+var summaryPolicy = sync.OnceValue(func() *bluemonday.Policy {
+	p := bluemonday.NewPolicy()
+	p.AllowElements(keptTags...)
+	p.AllowAttrs("open").OnElements("details")
+	p.AllowAttrs("start").OnElements("ol")
+	p.AllowAttrs("align", "colspan", "rowspan").OnElements("th", "td")
+
+	p.AllowAttrs("href").OnElements("a")
+	p.AllowURLSchemes("http", "https", "mailto")
+	p.RequireNoFollowOnLinks(true)
+	p.RequireNoReferrerOnLinks(true)
+	return p
+})
+
 // sanitizeHTML returns a fragment whose elements are all closed. It fails if that has more than limit bytes.
 func sanitizeHTML(unsafe io.Reader, limit int) (string, error) {
+	safe := summaryPolicy().Sanitize(adaptTags(unsafe))
+
 	parent := &html.Node{Type: html.ElementNode, Data: "div", DataAtom: atom.Div}
-	nodes, err := html.ParseFragment(strings.NewReader(filterTags(unsafe)), parent)
+	nodes, err := html.ParseFragment(strings.NewReader(safe), parent)
 	if err != nil {
 		return "", err
 	}
@@ -66,8 +76,8 @@ func (l *limitedText) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
-// tagFilter writes the tokens of a summary in their safe form.
-type tagFilter struct {
+// tagAdapter keeps what summaryPolicy would delete: it renames tags, turns images into links, and escapes unknown tags.
+type tagAdapter struct {
 	out strings.Builder
 
 	inLink      bool
@@ -75,8 +85,8 @@ type tagFilter struct {
 	linkStarted int    // the length of out after the link's tag
 }
 
-func filterTags(unsafe io.Reader) string {
-	var f tagFilter
+func adaptTags(unsafe io.Reader) string {
+	var f tagAdapter
 	for tokens := html.NewTokenizer(unsafe); ; {
 		kind := tokens.Next()
 		raw := string(tokens.Raw()) // Token changes the buffer
@@ -98,13 +108,13 @@ func filterTags(unsafe io.Reader) string {
 	}
 }
 
-func (f *tagFilter) text(text string) { f.out.WriteString(html.EscapeString(text)) }
+func (f *tagAdapter) text(text string) { f.out.WriteString(html.EscapeString(text)) }
 
-func (f *tagFilter) tag(t html.Token, raw string) {
-	switch name, isKept := keptTags[t.Data]; {
-	case isKept:
-		t.Data = name
-		t.Attr = slices.DeleteFunc(t.Attr, func(a html.Attribute) bool { return !slices.Contains(keptAttributes[name], a.Key) })
+func (f *tagAdapter) tag(t html.Token, raw string) {
+	t.Data = cmp.Or(renamedTags[t.Data], t.Data)
+
+	switch {
+	case slices.Contains(keptTags, t.Data):
 		f.out.WriteString(t.String())
 	case t.Data == "a" && t.Type == html.EndTagToken:
 		f.endLink()
@@ -119,7 +129,7 @@ func (f *tagFilter) tag(t html.Token, raw string) {
 }
 
 // image writes a link in place of an image, or only its description inside another link.
-func (f *tagFilter) image(address, description string) {
+func (f *tagAdapter) image(address, description string) {
 	if f.inLink {
 		f.text(cmp.Or(description, address))
 		return
@@ -130,11 +140,8 @@ func (f *tagFilter) image(address, description string) {
 	f.endLink()
 }
 
-// startLink starts a link. If its address is not safe, only its text remains.
-func (f *tagFilter) startLink(address string) {
-	if safeLink(address) {
-		fmt.Fprintf(&f.out, `<a href="%s" rel="nofollow noreferrer">`, html.EscapeString(address))
-	}
+func (f *tagAdapter) startLink(address string) {
+	fmt.Fprintf(&f.out, `<a href="%s">`, html.EscapeString(address))
 
 	f.inLink = true
 	f.address = address
@@ -142,7 +149,7 @@ func (f *tagFilter) startLink(address string) {
 }
 
 // endLink ends the open link, if there is one. A link without text shows its address.
-func (f *tagFilter) endLink() {
+func (f *tagAdapter) endLink() {
 	if !f.inLink {
 		return
 	}
@@ -150,7 +157,7 @@ func (f *tagFilter) endLink() {
 	if f.out.Len() == f.linkStarted {
 		f.text(f.address)
 	}
-	f.out.WriteString("</a>") // the parser ignores it if the link has no tag
+	f.out.WriteString("</a>")
 	f.inLink = false
 }
 
@@ -159,10 +166,4 @@ func attributeOf(t html.Token, key string) string {
 		return t.Attr[i].Val
 	}
 	return ""
-}
-
-// safeLink reports whether an address is for the web or for mail.
-func safeLink(address string) bool {
-	u, err := url.Parse(address)
-	return err == nil && (u.Scheme == "https" || u.Scheme == "http" || u.Scheme == "mailto")
 }

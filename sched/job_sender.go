@@ -5,7 +5,8 @@ package sched
 // evidence is:
 //
 //  1. A job reports the commit as its own when it ends. The plan job waits for that.
-//  2. The sender is the token's account, which acts only while jobs run, and a job with the permission is running.
+//  2. The sender is the token's account, which is named like a bot and acts only while jobs run, and a job with the
+//     permission is running.
 //  3. Such a job is running, but the sender may be a person. A plan that could repeat a deployment is refused.
 //
 // Every chain of events that jobs may have caused is limited, also if they used another token.
@@ -19,6 +20,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/skipmarker"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
@@ -34,9 +36,13 @@ const (
 	maxUnsureChain = 10
 )
 
+// botLogin matches the logins that are not a person's. The forges do not mark such accounts.
+var botLogin = lazyregexp.New(`(?i)(^|[^a-z])(bot|robot|ci|actions|narwhal)([^a-z]|$)`)
+
 // eventSender is what is known about the cause of a build's event.
 type eventSender struct {
-	isJob bool // the GITHUB_TOKEN of a job
+	isJob   bool       // the GITHUB_TOKEN of a job
+	creator *fsm.Build // whose job has reported the commit, or nil
 
 	doubt          string // see jobspec.Run
 	doubtIfDeploys bool
@@ -58,23 +64,24 @@ type earlierJob struct {
 	protected bool
 }
 
-// loginOf returns the forge's login of the user who has caused the event of c, or "".
-func loginOf(c *fsm.Commit) string {
-	if c.Unverified {
-		return c.PushedBy
+// loginOf returns the forge's login of the user who has caused the event of b, or "". A build without a webhook can have
+// the Pusher of another push.
+func loginOf(b *fsm.Build) string {
+	if b.Commit.Unverified || b.Missed {
+		return b.Commit.PushedBy
 	}
-	return cmp.Or(c.Pusher, c.PushedBy)
+	return cmp.Or(b.Commit.Pusher, b.Commit.PushedBy)
 }
 
-func hasTokenAccount(c *fsm.Commit) bool {
-	return c.TokenAccount != "" && strings.EqualFold(loginOf(c), c.TokenAccount)
+func hasTokenAccount(b *fsm.Build) bool {
+	return b.Commit.TokenAccount != "" && strings.EqualFold(loginOf(b), b.Commit.TokenAccount)
 }
 
 // mayHaveSent reports whether b is for an event at the forge whose sender could be the token of a job.
 func (t repoTokens) mayHaveSent(b *fsm.Build) bool {
 	c := &b.Commit
 	isForgeEvent := b.IsPush() || c.Activity != nil && c.Activity.Run == nil && b.RetryOf == 0 && c.Bundle == ""
-	login := loginOf(c)
+	login := loginOf(b)
 
 	switch {
 	case !isForgeEvent || b.FromFork():
@@ -82,7 +89,7 @@ func (t repoTokens) mayHaveSent(b *fsm.Build) bool {
 	case t.isApp:
 		return login == "" || t.state.SentByApp(&fsm.Commit{CloneURL: c.CloneURL, Pusher: login})
 	}
-	return t.stored != nil && (login == "" || c.TokenAccount == "" || hasTokenAccount(c))
+	return t.stored != nil && (login == "" || c.TokenAccount == "" || hasTokenAccount(b))
 }
 
 // delayOf returns how long after a job's end narwhal may learn of its event, if a webhook takes the given time.
@@ -111,8 +118,8 @@ type senderSearch struct {
 	people map[string]bool // the logins, in lower case, that have acted while no job was running
 }
 
-// findSender returns the cause of b's event.
-func (t repoTokens) findSender(b *fsm.Build) eventSender {
+// describeSender sets the fields of run that say whether a job has caused the event of b.
+func (t repoTokens) describeSender(run *jobspec.Run, b *fsm.Build) {
 	search := senderSearch{repoTokens: t, pushed: make(map[string]bool), people: make(map[string]bool)}
 	if t.stored != nil {
 		search.people[strings.ToLower(t.stored.By)] = true
@@ -128,7 +135,34 @@ func (t repoTokens) findSender(b *fsm.Build) eventSender {
 		senders[next.ID] = sender
 		search.add(next, sender)
 	}
-	return senders[b.ID]
+
+	found := senders[b.ID]
+	run.SentByApp = found.isJob
+	run.Doubt = found.doubt
+	run.DoubtIfDeploys = found.doubtIfDeploys
+	run.Loops = found.loops()
+
+	if forge, _, _ := t.state.ConnectedForge(b.Commit.CloneURL); t.isApp && forge != nil && found.doubtIfDeploys && b.Commit.Tag() == "" {
+		run.DoubtedAuthor = forge.Connection.Account + "[bot]"
+	}
+	if found.isJob && found.creator != nil && b.Missed && b.Commit.Tag() == "" {
+		run.JobBase = found.creator.Commit.SHA
+		run.JobCommits = search.commitsBefore(b, found.creator)
+	}
+}
+
+// commitsBefore returns the commits that jobs may have pushed with their token since the last poll before b.
+func (q *senderSearch) commitsBefore(b, creator *fsm.Build) (commits []string) {
+	protected := q.state.OnProtectedRef(b.Commit)
+	delay := q.delayOf(b, slowWebhookDelay)
+
+	for _, j := range q.jobs {
+		isRecent := j.build.ID == creator.ID || ranAround(j.Job, eventTime(b), delay)
+		if isRecent && (j.protected || !protected) && q.useOf(j.Job, &b.Commit) != cannotWrite {
+			commits = append(commits, j.Commits...)
+		}
+	}
+	return commits
 }
 
 func (q *senderSearch) add(b *fsm.Build, sender eventSender) {
@@ -137,7 +171,7 @@ func (q *senderSearch) add(b *fsm.Build, sender eventSender) {
 		q.pushed[c.SHA] = true
 	}
 	if b.IsPush() && sender.chain == 0 {
-		q.people[strings.ToLower(loginOf(c))] = true
+		q.people[strings.ToLower(loginOf(b))] = true
 	}
 
 	trust := q.state.Trust(b)
@@ -165,9 +199,11 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 		switch {
 		case protected && !j.protected:
 		case c.Activity == nil && slices.Contains(j.Commits, c.SHA) && (isFirstPush || isRecent):
-			return eventSender{isJob: q.useOf(j.Job, c) != cannotWrite, chain: j.sender.chain + 1, commits: j.sender.commits + 1}
+			return eventSender{
+				isJob: q.useOf(j.Job, c) != cannotWrite, creator: j.build, chain: j.sender.chain + 1, commits: j.sender.commits + 1,
+			}
 		case ranAround(j.Job, at, slowDelay):
-			j.extend(&sender, c)
+			q.extend(&sender, c, j)
 			if isRecent && !sender.isJob {
 				q.weigh(&sender, b, j)
 			}
@@ -182,15 +218,19 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 
 // extend updates the chains of an event that j may have caused. A loop repeats the sender and the author, so others
 // start a new chain. Before its plan, a commit that a poll has found has no author.
-func (j earlierJob) extend(sender *eventSender, c *fsm.Commit) {
+func (q *senderSearch) extend(sender *eventSender, c *fsm.Commit, j earlierJob) {
 	own := &j.build.Commit
-	sender.chain = max(sender.chain, 1)
-	if c.Pusher != own.Pusher || c.Author != "" && c.Author != own.Author {
-		return
+	isAlike := c.Pusher == own.Pusher && (c.Author == "" || c.Author == own.Author)
+
+	if steps := q.programOf(j.Job); steps.writes || steps.hasOtherToken || q.useOf(j.Job, c) != cannotWrite {
+		sender.chain = max(sender.chain, 1)
+		if isAlike {
+			sender.chain = max(sender.chain, j.sender.chain+1)
+		}
 	}
 
-	sender.chain = max(sender.chain, j.sender.chain+1)
-	if j.sender.commits > 0 && j.Status.Placed() && c.Author == own.Author && c.Ref == own.Ref { // j has not reported it yet
+	isUnreported := j.sender.commits > 0 && j.Status.Placed()
+	if isUnreported && isAlike && c.Author == own.Author && c.Ref == own.Ref {
 		sender.commits = max(sender.commits, j.sender.commits+1)
 	}
 }
@@ -198,35 +238,43 @@ func (j earlierJob) extend(sender *eventSender, c *fsm.Commit) {
 // weigh updates sender for a job that was running at the time of b's event, and has not reported its commit.
 func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 	c := &b.Commit
-	login := loginOf(c)
+	login := loginOf(b)
 	use := q.useOf(j.Job, c)
-	isDedicated := q.isApp && login != "" || hasTokenAccount(c) && !q.people[strings.ToLower(login)]
+	steps := q.programOf(j.Job)
+
+	isBot := hasTokenAccount(b) && botLogin.MatchString(login) && !q.people[strings.ToLower(login)]
+	isDedicated := q.isApp && login != "" || isBot
 	tagsOwnCommit := c.Tag() != "" && (c.SHA == j.build.Commit.SHA || slices.Contains(j.Commits, c.SHA))
+
+	// A job reports the commits that git has created, so only the API can have created this one.
+	mayBeOwn := use == declaresWrite && (hasTokenAccount(b) || steps.mayCallAPI)
+	// Most jobs without permissions only read, so they count only once their own event was in doubt.
+	mayRepeat := j.sender.chain > 0 && c.Pusher == j.build.Commit.Pusher && (tagsOwnCommit || steps.namesToken)
 
 	switch {
 	case use == cannotWrite:
 	case use == declaresWrite && isDedicated:
 		sender.isJob = true
 	case tagsOwnCommit && (use == declaresWrite || isDedicated):
-		sender.doubt = q.describeDoubt(c, j.ID, use)
+		sender.doubt = q.describeDoubt(b, j.ID, use)
 		sender.doubtIfDeploys = false
-	case sender.doubt == "" && (use == declaresWrite && hasTokenAccount(c) || isDedicated):
-		sender.doubt = q.describeDoubt(c, j.ID, use)
+	case sender.doubt == "" && (mayBeOwn || mayRepeat || isDedicated):
+		sender.doubt = q.describeDoubt(b, j.ID, use)
 		sender.doubtIfDeploys = true
 	}
 }
 
-func (q *senderSearch) describeDoubt(c *fsm.Commit, job fsm.JobID, use tokenUse) string {
+func (q *senderSearch) describeDoubt(b *fsm.Build, job fsm.JobID, use tokenUse) string {
 	var fix string
 	switch {
-	case loginOf(c) == "":
-		fix = "add a webhook at the forge"
-	case c.TokenAccount == "":
-		fix = "connect the forge, and let the token read its own user"
 	case use == mayWrite:
 		fix = "give that job permissions"
+	case loginOf(b) == "":
+		fix = "add a webhook at the forge"
+	case b.Commit.TokenAccount == "":
+		fix = "connect the forge, and let the token read its own user"
 	default:
-		fix = "store a token of an account that only jobs use"
+		fix = "store a token of an account that only jobs use, with a name such as ci-bot"
 	}
 	return fmt.Sprintf("job %s may have caused this event with %s, so its workflows could repeat a deployment; "+
 		"retry the build if a person has caused it; to avoid this, %s", job, credential.ForgeTokenName, fix)

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,6 +98,13 @@ func TestSenderOfAnEvent(t *testing.T) {
 		withPAT     = `{"uses":"actions/checkout@v6","with":{"token":"${{ secrets.PAT }}"}}`
 		withCodecov = `{"uses":"codecov/codecov-action@v5","with":{"token":"${{ secrets.CODECOV }}"},` +
 			`"env":{"GH_TOKEN":"${{ secrets.GITHUB_TOKEN }}"}}`
+		commitsByAPI = `{"uses":"acme/signed-commit@v1"}`
+		pushesTag    = `{"run":"git tag v1; git push --tags"}`
+		pushesImage  = `{"uses":"docker/build-push-action@v6"},{"uses":"wagoid/commitlint-github-action@v6"}`
+		releasesTags = `{"if":"startsWith(github.ref, 'refs/tags/')","uses":"softprops/action-gh-release@v2"}`
+		// This one ends the list of steps.
+		withRenamed = `{"uses":"actions/checkout@v6","with":{"token":"${{ secrets.push }}"}}],` +
+			`"secrets":[{"values":{"PUSH":"${{ secrets.GITHUB_TOKEN }}"}}`
 	)
 	for name, c := range map[string]senderCase{
 		"a commit with a person's token":   {"ann", "write", "", "git", "ann", "wait skip"},
@@ -119,6 +127,17 @@ func TestSenderOfAnEvent(t *testing.T) {
 		"the owner's or the job's tag":     {"ann", "write", "", "tag", "ann", "refuse"},
 		"a bot's tag without permissions":  {"bot", "", "", "tag", "bot", "refuse"},
 		"an App's or a person's tag, poll": {"app", "write", "", "tag", "", "refuse"},
+
+		"the owner's first commit":          {"abbott", "write", "", "commit", "abbott", "wait refuse-deployment"},
+		"the owner's first, during tests":   {"abbott", "", "", "commit", "abbott", "run"},
+		"the API's commit in a poll":        {"", "write", commitsByAPI, "commit", "", "wait refuse-deployment"},
+		"the API's commit, unknown account": {"", "write", commitsByAPI, "commit", "ann", "wait refuse-deployment"},
+		"the App's API commit in a poll":    {"app", "write", commitsByAPI, "commit", "", "wait refuse-deployment-of-ci[bot]"},
+		"a tag without permissions":         {"ann", "", pushesTag, "tag", "ann", "refuse"},
+		"a bot's script that tags":          {"ci-bot", "", pushesTag, "tag", "ci-bot", "skip"},
+		"the owner's tag during an image":   {"ann", "", pushesImage, "tag", "ann", "run"},
+		"the owner's tag for a release":     {"ann", "", releasesTags, "tag", "ann", "run"},
+		"a caller that renames the token":   {"bot", "write", withRenamed, "git", "bot", "wait skip"},
 	} {
 		r := newSenderRepo(t, c.account)
 		first := c.commit(1)
@@ -147,6 +166,8 @@ func TestSenderOfAnEvent(t *testing.T) {
 		switch run := Work(r.state, r.assign(id)).Workflow.Run; {
 		case run.SentByApp:
 			got = append(got, "skip")
+		case run.DoubtedAuthor != "":
+			got = append(got, "refuse-deployment-of-"+run.DoubtedAuthor)
 		case run.DoubtIfDeploys:
 			got = append(got, "refuse-deployment")
 		case run.Doubt != "" || run.Loops:
@@ -169,6 +190,65 @@ func TestChainOfUnreportedCommitsEnds(t *testing.T) {
 
 	if !Work(r.state, r.assign(r.addPush(c.commit(100), false))).Workflow.Run.Loops {
 		t.Error("the chain continues")
+	}
+}
+
+func TestOverlappingPushesOfOneSender(t *testing.T) {
+	const withToken = `{"run":"make","env":{"GH_TOKEN":"${{ github.token }}"}}`
+	for name, tt := range map[string]struct {
+		senderCase
+		allowed int
+	}{
+		"jobs that only read":           {senderCase{account: "ann", login: "ann", permissions: "read", step: withToken}, 2 * maxUnsureChain},
+		"an App's jobs that read, poll": {senderCase{account: "app"}, 2 * maxUnsureChain},
+		"a script that has the token":   {senderCase{account: "ann", login: "ann", step: withToken}, 2},
+	} {
+		r := newSenderRepo(t, tt.account)
+		for n := range 2 * maxUnsureChain {
+			plan := r.assign(r.addPush(tt.commit(n), tt.login == ""))
+			run := Work(r.state, plan).Workflow.Run
+			isRefused := run.Loops || run.Doubt != ""
+			if isRefused != (n == tt.allowed) {
+				t.Errorf("%s: push %d: refused = %t", name, n, isRefused)
+			}
+			if isRefused {
+				break
+			}
+			r.finish(r.finishPlan(tt.senderCase, plan))
+		}
+	}
+}
+
+// A late webhook makes the leader build the head of its ref, with that webhook's Pusher.
+func TestHeadAfterALateWebhookOfAJob(t *testing.T) {
+	c := senderCase{account: "app", permissions: "write", login: "ann"}
+	r := newSenderRepo(t, c.account)
+	job := r.startWorkflow(c, r.addPush(c.commit(1), false))
+
+	late, head := c.commit(3), c.commit(4).SHA
+	late.Pusher = "ci[bot]"
+	late.Before = c.commit(2).SHA
+	plan := r.assign(r.addPush(late, false))
+	r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: plan, Outcome: fsm.Outcome{
+		Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test"}}}, Ref: &fsm.RefCheck{Head: head},
+	}}})
+	r.finish(job, late.SHA)
+
+	work := Work(r.state, r.assign(fsm.JobID{Build: plan.Job.Build + 1}))
+	if work.Commit.SHA != head || work.Workflow.Run.SentByApp {
+		t.Errorf("commit %s: sent by a job = %t", work.Commit.SHA, work.Workflow.Run.SentByApp)
+	}
+}
+
+func TestPlanOfAPolledCommitGetsTheCommitsOfJobs(t *testing.T) {
+	c := senderCase{account: "app", permissions: "write"}
+	r := newSenderRepo(t, c.account)
+	created := []string{c.commit(2).SHA, c.commit(3).SHA}
+	r.finish(r.startWorkflow(c, r.addPush(c.commit(1), true)), created...)
+
+	run := Work(r.state, r.assign(r.addPush(c.commit(3), true))).Workflow.Run
+	if !run.SentByApp || !slices.Equal(run.JobCommits, created) || run.JobBase != c.commit(1).SHA {
+		t.Errorf("got %+v", run)
 	}
 }
 
@@ -206,6 +286,12 @@ func (r *appRepo) addPush(c fsm.Commit, missed bool) fsm.JobID {
 // startWorkflow plans a build with the job of c, and starts that.
 func (r *appRepo) startWorkflow(c senderCase, plan fsm.JobID) fsm.AttemptRef {
 	r.t.Helper()
+	return r.finishPlan(c, r.assign(plan))
+}
+
+// finishPlan is startWorkflow for a plan that has started.
+func (r *appRepo) finishPlan(c senderCase, ref fsm.AttemptRef) fsm.AttemptRef {
+	r.t.Helper()
 	job := pipeline.Job{Name: "release", Workflow: &jobspec.Spec{
 		File: ".github/workflows/release.yml", Key: "release", RunsIf: jobspec.Succeeded,
 		Program: `{"steps":[` + c.step + `]}`,
@@ -214,7 +300,7 @@ func (r *appRepo) startWorkflow(c senderCase, plan fsm.JobID) fsm.AttemptRef {
 		job.Credentials = &credential.Spec{Permissions: credential.Permissions{"contents": credential.ParseLevel(c.permissions)}}
 	}
 
-	ref := r.assign(plan)
+	plan := ref.Job
 	work := Work(r.state, ref)
 	if work.Workflow.Run.Loops {
 		r.t.Fatalf("build %d was stopped", plan.Build)

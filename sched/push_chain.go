@@ -38,11 +38,7 @@ func addSender(run *jobspec.Run, s *fsm.State, b *fsm.Build) {
 	}
 
 	if tokens := tokensOf(s, b.Commit.Repo); tokens.mayHaveSent(b) {
-		found := tokens.findSender(b)
-		run.SentByApp = found.isJob
-		run.Doubt = found.doubt
-		run.DoubtIfDeploys = found.doubtIfDeploys
-		run.Loops = found.loops()
+		tokens.describeSender(run, b)
 	}
 }
 

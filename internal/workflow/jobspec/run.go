@@ -35,6 +35,12 @@ type Run struct {
 	// with DoubtIfDeploys, one with an environment.
 	Doubt          string `json:"doubt,omitempty"`
 	DoubtIfDeploys bool   `json:"doubt_if_deploys,omitempty"`
+	// DoubtedAuthor, if set, limits Doubt to a commit with that author or committer.
+	DoubtedAuthor string `json:"doubted_author,omitempty"`
+	// JobCommits is set if SentByApp is, and the push had no webhook. It has the commits that jobs have created, and JobBase
+	// the one that they were built for. SentByApp does not apply if the ref has got any other commit.
+	JobCommits []string `json:"job_commits,omitempty"`
+	JobBase    string   `json:"job_base,omitempty"`
 	// FromBot is true if the build gets only the secrets that are allowed for a bot.
 	FromBot bool `json:"from_bot,omitempty"`
 }

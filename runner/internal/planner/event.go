@@ -5,7 +5,6 @@ package planner
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
@@ -16,26 +15,6 @@ import (
 // objectReader is a Checkout that can read the git object of a commit.
 type objectReader interface {
 	CommitObject(ctx context.Context, c fsm.Commit) (string, error)
-}
-
-var errPushLoop = errors.New("too many builds in a row have followed the pushes of jobs, so this one does not run; " +
-	"put [skip ci] in the message of a job's commit, or retry this build to run it")
-
-// checkSender returns an error if the jobs of workflows must not start, because another job may have caused the event.
-func (p *Planner) checkSender(jobs []pipeline.Job) error {
-	if p.work.Workflow == nil || p.work.Workflow.Run.Doubt == "" {
-		return nil
-	}
-
-	run := &p.work.Workflow.Run
-	isAffected := func(j pipeline.Job) bool {
-		deploys := j.Environment != "" || j.Workflow != nil && len(j.Workflow.Environments) > 0
-		return j.Skip == "" && (deploys || !run.DoubtIfDeploys)
-	}
-	if slices.ContainsFunc(jobs, isAffected) {
-		return errors.New(run.Doubt)
-	}
-	return nil
 }
 
 // requireEvent sets p.payload. It must precede each use of github.event.

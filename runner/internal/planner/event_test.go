@@ -11,7 +11,6 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/payload"
 	"github.com/codepr/narwhal/link"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 func (*fakeCheckout) CommitObject(context.Context, fsm.Commit) (string, error) {
@@ -93,28 +92,5 @@ func TestLabelBeyondLimitExcludesJob(t *testing.T) {
 func TestLoopOfPushesGetsNoJobs(t *testing.T) {
 	if o := planOwnText(t, ownPipeline, commit(), jobspec.Run{Loops: true}); o.Status != fsm.Errored || o.Plan != nil {
 		t.Errorf("got %+v", o)
-	}
-}
-
-func TestDoubtAboutTheSender(t *testing.T) {
-	tests, deploys := pipeline.Job{Name: "test"}, pipeline.Job{Name: "deploy", Environment: "production"}
-	skipped := deploys
-	skipped.Skip = "the condition is false"
-
-	for i, c := range []struct {
-		run     jobspec.Run
-		job     pipeline.Job
-		refused bool
-	}{
-		{jobspec.Run{}, deploys, false},
-		{jobspec.Run{Doubt: "unknown"}, tests, true},
-		{jobspec.Run{Doubt: "unknown"}, skipped, false},
-		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, tests, false},
-		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, deploys, true},
-	} {
-		p := New(Config{}, Job{Work: &link.Work{Workflow: &jobspec.Assignment{Run: c.run}}})
-		if err := p.checkSender([]pipeline.Job{c.job}); (err != nil) != c.refused {
-			t.Errorf("case %d: got %v", i, err)
-		}
 	}
 }

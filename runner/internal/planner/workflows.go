@@ -22,6 +22,10 @@ const maxWarnings = 10
 // planWithWorkflows is like planPipeline, for a repository whose workflows are turned on. The build has the jobs of its
 // pipeline file, if there is one, and those of the workflows that it starts.
 func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
+	if err := p.checkPushedCommits(ctx); err != nil {
+		return failure.Outcome(err, fsm.CauseCheckout)
+	}
+
 	parts, err := p.planParts(ctx)
 	if err != nil {
 		o := failure.Outcome(err, fsm.CauseConfig)
@@ -36,7 +40,7 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 	if len(own.Jobs)+len(found.Jobs) == 0 {
 		return p.nothingToRun(ctx, own, found)
 	}
-	if err := p.checkSender(found.Jobs); err != nil {
+	if err := p.checkSender(ctx, found.Jobs); err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
 

@@ -1,0 +1,118 @@
+package planner
+
+// This file completes the leader's decision on whether a job has caused a build's event, with the facts that only git has.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+var errPushLoop = errors.New("too many builds in a row have followed the pushes of jobs, so this one does not run; " +
+	"put [skip ci] in the message of a job's commit, or retry this build to run it")
+
+// checkPushedCommits lets workflows start for a job's commit, if the ref has also got the commit of a person that has no
+// build. A poll finds only the last of several pushes.
+func (p *Planner) checkPushedCommits(ctx context.Context) error {
+	if p.work.Workflow == nil || len(p.work.Workflow.Run.JobCommits) == 0 {
+		return nil
+	}
+	if err := p.requireGit(); err != nil {
+		return err
+	}
+
+	found, err := p.findOtherCommit(ctx)
+	if err == nil && found == "" {
+		return nil
+	}
+
+	p.work = new(*p.work)
+	p.work.Workflow = new(*p.work.Workflow)
+	run := &p.work.Workflow.Run
+	run.SentByApp = false
+	if err != nil {
+		run.Doubt = fmt.Sprintf("a job has pushed this commit, and its parents are unknown (%v); retry the build to deploy it", err)
+		run.DoubtIfDeploys = true
+		return nil
+	}
+
+	p.logf("workflows start although a job has pushed this commit, because it follows %.12s", found)
+	return nil
+}
+
+// findOtherCommit returns a parent of the jobs' commits that is neither one of them nor built already, or "".
+func (p *Planner) findOtherCommit(ctx context.Context) (string, error) {
+	c, run := p.work.Commit, &p.work.Workflow.Run
+	seen := []string{c.SHA, c.Before, c.Previous, run.JobBase}
+
+	for queue := []string{c.SHA}; len(queue) > 0; queue = queue[1:] {
+		parents, err := p.commitHeaders(ctx, queue[0], "parent")
+		if err != nil {
+			return "", err
+		}
+
+		for _, parent := range parents {
+			switch {
+			case slices.Contains(seen, parent):
+			case slices.Contains(run.JobCommits, parent):
+				seen = append(seen, parent)
+				queue = append(queue, parent)
+			default:
+				return parent, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// checkSender returns an error if the jobs of workflows must not start, because another job may have caused the event.
+func (p *Planner) checkSender(ctx context.Context, jobs []pipeline.Job) error {
+	if p.work.Workflow == nil || p.work.Workflow.Run.Doubt == "" {
+		return nil
+	}
+
+	run := &p.work.Workflow.Run
+	isAffected := func(j pipeline.Job) bool {
+		deploys := j.Environment != "" || j.Workflow != nil && len(j.Workflow.Environments) > 0
+		return j.Skip == "" && (deploys || !run.DoubtIfDeploys)
+	}
+	if !slices.ContainsFunc(jobs, isAffected) || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
+		return nil
+	}
+	return errors.New(run.Doubt)
+}
+
+// hasOtherAuthor reports whether it is certain that neither the author nor the committer of the build's commit has a name.
+func (p *Planner) hasOtherAuthor(ctx context.Context, name string) bool {
+	if p.requireGit() != nil {
+		return false
+	}
+
+	people, err := p.commitHeaders(ctx, p.work.Commit.SHA, "author", "committer")
+	return err == nil && !slices.ContainsFunc(people, func(person string) bool { return strings.Contains(person, name) })
+}
+
+// commitHeaders returns the values of some keys in the git object of a commit.
+func (p *Planner) commitHeaders(ctx context.Context, sha string, keys ...string) (values []string, _ error) {
+	git, ok := p.cfg.Checkout.(objectReader)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+
+	object, err := git.CommitObject(ctx, withSHA(p.work.Commit, sha))
+	if err != nil {
+		return nil, err
+	}
+
+	headers, _, _ := strings.Cut(object, "\n\n")
+	for line := range strings.SplitSeq(headers, "\n") {
+		if key, value, _ := strings.Cut(line, " "); slices.Contains(keys, key) {
+			values = append(values, value)
+		}
+	}
+	return values, nil
+}

@@ -1,0 +1,82 @@
+package planner
+
+import (
+	"context"
+	"io/fs"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestDoubtAboutTheSender(t *testing.T) {
+	tests, deploys := pipeline.Job{Name: "test"}, pipeline.Job{Name: "deploy", Environment: "production"}
+	skipped := deploys
+	skipped.Skip = "the condition is false"
+
+	for i, c := range []struct {
+		run     jobspec.Run
+		job     pipeline.Job
+		refused bool
+	}{
+		{jobspec.Run{}, deploys, false},
+		{jobspec.Run{Doubt: "unknown"}, tests, true},
+		{jobspec.Run{Doubt: "unknown"}, skipped, false},
+		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, tests, false},
+		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, deploys, true},
+		{jobspec.Run{Doubt: "unknown", DoubtedAuthor: "ci[bot]"}, deploys, false},
+		{jobspec.Run{Doubt: "unknown", DoubtedAuthor: "author"}, deploys, true},
+	} {
+		p := New(Config{Checkout: &fakeCheckout{}}, Job{Work: &link.Work{Workflow: &jobspec.Assignment{Run: c.run}}})
+		if err := p.checkSender(t.Context(), []pipeline.Job{c.job}); (err != nil) != c.refused {
+			t.Errorf("case %d: got %v", i, err)
+		}
+	}
+}
+
+// graphCheckout has the parents of commits.
+type graphCheckout struct {
+	mergingCheckout
+	parents map[string][]string
+}
+
+func (g *graphCheckout) CommitObject(_ context.Context, c fsm.Commit) (string, error) {
+	parents, ok := g.parents[c.SHA]
+	if !ok {
+		return "", fs.ErrNotExist
+	}
+
+	object := "tree abc\n"
+	for _, sha := range parents {
+		object += "parent " + sha + "\n"
+	}
+	return object + "\nparent of nothing\n", nil
+}
+
+func TestPolledCommitOfAJobHidesNoOtherCommit(t *testing.T) {
+	c := commit()
+	c.Before = "polled"
+
+	for name, tt := range map[string]struct {
+		parents map[string][]string
+		starts  bool
+	}{
+		"after the last poll":     {map[string][]string{c.SHA: {"polled"}}, false},
+		"two commits of jobs":     {map[string][]string{c.SHA: {"job"}, "job": {"built"}}, false},
+		"rebased on another push": {map[string][]string{c.SHA: {"job"}, "job": {"person"}}, true},
+		"merged with one":         {map[string][]string{c.SHA: {"polled", "person"}}, true},
+		"an unreadable parent":    {map[string][]string{c.SHA: {"job"}}, true},
+	} {
+		git := &graphCheckout{parents: tt.parents}
+		git.content = map[string]string{ciPath: workflowWith("push", "test")}
+		run := jobspec.Run{SentByApp: true, JobCommits: []string{"job", c.SHA}, JobBase: "built"}
+		work := &link.Work{Commit: c, StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{Run: run}}
+
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+		if o.Plan == nil || (len(o.Plan.Jobs) > 0) != tt.starts || o.SentByJob == tt.starts {
+			t.Errorf("%s: got %s %q, sent by a job: %t", name, o.Status, o.Message, o.SentByJob)
+		}
+	}
+}

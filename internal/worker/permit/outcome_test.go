@@ -195,7 +195,7 @@ func TestUnknownCause(t *testing.T) {
 func TestEveryOutcomeFieldIsClassified(t *testing.T) {
 	ofPlanJobs := []string{
 		"Plan", "Packed", "Text", "Ref", "Verification", "History", "Merge", "SkipMarker", "NoPipeline", "Schedules",
-		"Payload",
+		"Payload", "SentByJob",
 	}
 	r := newRunningJob(t)
 	claimed := extremeOutcome(1, &r)

@@ -370,7 +370,7 @@ func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained 
 	if report {
 		sysLog.logf("%s", statustext.WithReason(result.Status, result.Cause, result.Message))
 	} else {
-		sysLog.logf("superseded: the job was reassigned, so this result is discarded")
+		sysLog.logf("superseded: the leader has already ended this attempt, so this result is discarded")
 	}
 	if report && r.shouldRetain(a, result) {
 		retained = r.retain(a)
@@ -387,6 +387,11 @@ func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained 
 	if err != nil {
 		return retained, err
 	}
+
+	if result.Status == fsm.Errored { // the leader may place the job again at once
+		r.disk.detectFull()
+	}
+
 	r.mu.Lock()
 	if report && a.state != aborting {
 		a.state = ended

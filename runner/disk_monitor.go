@@ -64,17 +64,33 @@ const maxExhaustedSpace = 1 << 30
 
 // exhausted returns the usage of a disk that has almost no space or inodes left, so that writes may have failed.
 func (d *diskMonitor) exhausted() (usage diskusage.Usage, found bool) {
-	d.mu.Lock()
-	paths := d.paths
-	d.mu.Unlock()
-
-	for _, path := range paths {
+	for _, path := range d.knownPaths() {
 		usage, err := d.measure(path)
 		if err == nil && (usage.Size-usage.Used < min(usage.Size/100, maxExhaustedSpace) || usage.InodesAbove(99)) {
 			return usage, true
 		}
 	}
 	return diskusage.Usage{}, false
+}
+
+func (d *diskMonitor) knownPaths() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.paths
+}
+
+// detectFull records the disks that have become full since the last check. It evicts nothing, and so does not wait.
+func (d *diskMonitor) detectFull() {
+	for _, path := range d.knownPaths() {
+		usage, err := d.measure(path)
+		if err != nil { // the next check logs it
+			continue
+		}
+
+		if _, full := assessDisk(usage, d.marks, diskPressure{}); full {
+			d.recordFull(path, usage, true)
+		}
+	}
 }
 
 // check measures all disks and evicts data from those above the high watermark.
@@ -200,9 +216,14 @@ func (d *diskMonitor) updatePrewarm(path string, low bool) {
 	}
 }
 
-// setFull records whether a disk is full, and logs changes.
+// setFull applies the result of a check.
 func (d *diskMonitor) setFull(path string, usage diskusage.Usage, full bool) {
 	d.updatePrewarm(path, full || usage.Used > d.marks.High.used(usage.Size) || usage.InodesAbove(diskusage.InodesHigh))
+	d.recordFull(path, usage, full)
+}
+
+// recordFull records whether a disk is full, and logs changes.
+func (d *diskMonitor) recordFull(path string, usage diskusage.Usage, full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if full == d.full[path] {

@@ -88,6 +88,7 @@ type fakeLeader struct {
 	acks            []link.Ack
 	beat            uint64
 	load            link.Load // from the last heartbeat
+	loadAtReport    link.Load // the value of load when the last report arrived
 	beats           uint64    // number of heartbeats received
 	images          []string  // from the last hello or heartbeat that listed them
 }
@@ -188,6 +189,7 @@ func (l *fakeLeader) handle(up *link.Up) {
 		}
 		for _, r := range up.Reports {
 			l.reports = append(l.reports, r)
+			l.loadAtReport = l.load
 			if l.noReportAcks {
 				continue
 			}

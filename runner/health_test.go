@@ -197,6 +197,46 @@ func TestFailureOnFullDisk(t *testing.T) {
 	}
 }
 
+// Otherwise the leader gives the job to the same host at once, and the second failure ends it.
+func TestFullDiskIsReportedBeforeTheOutcome(t *testing.T) {
+	for _, outcome := range []fsm.Outcome{
+		{Status: fsm.Failed, Cause: fsm.CauseFailure},
+		{Status: fsm.Errored, Cause: fsm.CauseNodeLost},
+		{Status: fsm.Errored, Cause: fsm.CauseEngine},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, a := newTestNode(t), ref(1, 1, 7)
+			n.adjust = func(c *Config) {
+				c.Probe = func(context.Context) error { return nil }
+				c.Marks = Watermarks{High: Watermark{Free: 1 << 20}, Low: Watermark{Free: 2 << 20}}
+			}
+			n.start()
+			n.leader.assign(job(a))
+			n.exec.awaitRun(t, a)
+			synctest.Wait()
+
+			var used atomic.Int64
+			used.Store(1 << 30)
+			n.r.disk.measure = func(string) (diskusage.Usage, error) {
+				return diskusage.Usage{Size: 1 << 30, Used: used.Load()}, nil
+			}
+			n.exec.exit(a, outcome)
+
+			n.leader.awaitOutcome(t, a)
+			n.leader.update(func() {
+				if !n.leader.loadAtReport.DiskFull {
+					t.Errorf("%s: the outcome arrived while the node accepted jobs", outcome.Cause)
+				}
+			})
+
+			used.Store(0)
+			time.Sleep(n.r.cfg.DiskEvery)
+			n.leader.await(t, "the node to accept jobs", func() bool { return !n.leader.load.DiskFull })
+			n.shutdown()
+		})
+	}
+}
+
 // A service manager can send SIGTERM to narwhal and to the steps at once. A step usually exits first.
 func TestStepKilledByTheShutdownIsNotTheCommits(t *testing.T) {
 	for shutsDown, want := range map[bool]fsm.Cause{true: fsm.CauseNodeLost, false: fsm.CauseFailure} {

@@ -76,10 +76,21 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 		return fmt.Errorf("send hello to leader: %w", err)
 	}
 	up := &link.Up{Beat: r.heartbeat()}
+	refusing := false // according to the last heartbeat
 	for last := uint64(0); ; {
 		if up.Reports = r.outbox.after(last); len(up.Reports) > 0 {
 			last = up.Reports[len(up.Reports)-1].ID
 		}
+
+		// The leader must know of a full disk or a broken host before it places a job that has failed here.
+		if up.Beat == nil && !refusing && r.refusesJobs() {
+			up.Beat = r.heartbeat()
+		}
+		if up.Beat != nil {
+			refusing = r.refusesJobs() // the heartbeat may be older than the reports
+			up.Beat.Load.DiskFull = refusing
+		}
+
 		if up.Beat != nil || len(up.Reports) > 0 {
 			if err := s.Send(up); err != nil {
 				return fmt.Errorf("send to leader: %w", err)

@@ -290,6 +290,24 @@ func TestCheckouts(t *testing.T) {
 	}
 }
 
+func TestDamagedCopyIsUnpackedAgain(t *testing.T) {
+	w := newWorld(t)
+	w.commit("tools/a", "1")
+	n := w.node()
+	spec := n.pin("tools/a@v1")
+	copies, err := filepath.Glob(filepath.Join(n.store.dir, "[^.]*"))
+	must(t, err)
+
+	must(t, os.Truncate(filepath.Join(copies[0], "version"), 0))
+	n.wantVersion(spec, "1")
+
+	must(t, os.Remove(filepath.Join(copies[0], "action.yml")))
+	n.wantVersion(n.pin("tools/a@v1"), "1")
+
+	must(t, os.RemoveAll(n.store.dir))
+	n.wantVersion(n.pin("tools/a@v1"), "1")
+}
+
 func TestStoreEvictsIdleCopies(t *testing.T) {
 	w := newWorld(t)
 	w.commit("tools/a", "1")

@@ -24,12 +24,24 @@ type Store struct {
 	clear func() error
 
 	mu      sync.Mutex
-	entries map[string]*blob.Info // by directory name, which is also the Digest
+	entries map[string]*entry // by directory name, which is also the Digest
+}
+
+// entry is one directory of a Store.
+type entry struct {
+	blob.Info
+	contents contents // when it was unpacked
+}
+
+// contents changes if a file of a directory is deleted or truncated.
+type contents struct {
+	files int
+	bytes int64
 }
 
 // NewStore returns a Store that owns dir.
 func NewStore(dir string) *Store {
-	s := &Store{dir: dir, entries: map[string]*blob.Info{}}
+	s := &Store{dir: dir, entries: map[string]*entry{}}
 	s.clear = sync.OnceValue(func() error { return os.RemoveAll(dir) })
 	return s
 }
@@ -39,16 +51,37 @@ func entryName(src source, sha string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// find returns the directory of a commit, if the store has it.
+// find returns the directory of a commit, if the store has it whole. An operator or a program that frees disk space may
+// have deleted files, and a job could then fail, or pass without running the action.
 func (s *Store) find(src source, sha string) (dir string, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e, ok := s.entries[entryName(src, sha)]
+	e, ok := s.use(entryName(src, sha))
 	if !ok {
 		return "", false
 	}
-	e.UsedAt = time.Now()
-	return filepath.Join(s.dir, e.Digest), true
+
+	dir = filepath.Join(s.dir, e.Digest)
+	if found, _ := measure(dir); found == e.contents {
+		return dir, true
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.entries[e.Digest] == e { // another job may have replaced it
+		delete(s.entries, e.Digest)
+	}
+	return "", false
+}
+
+// use returns an entry, and protects it from eviction.
+func (s *Store) use(name string) (*entry, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	e, ok := s.entries[name]
+	if ok {
+		e.UsedAt = time.Now()
+	}
+	return e, ok
 }
 
 // tempDir creates an empty directory, which the caller must remove.
@@ -75,31 +108,46 @@ func (s *Store) ensure(src source, sha string, fill func(dir string) error) (str
 	if err := os.Chmod(temp, 0o755); err != nil { // a job's copy gets this mode
 		return "", err
 	}
-	e := &blob.Info{Digest: entryName(src, sha), Size: treeSize(temp), UsedAt: time.Now()}
+
+	e := &entry{Digest: entryName(src, sha), UsedAt: time.Now()}
+	e.contents, e.Size = measure(temp)
 	dir := filepath.Join(s.dir, e.Digest)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.entries[e.Digest] == nil {
-		if err := os.Rename(temp, dir); err != nil {
-			return "", err
-		}
+	if s.entries[e.Digest] != nil {
+		return dir, nil
+	}
+
+	if err := os.RemoveAll(dir); err != nil { // a damaged copy
+		return "", err
+	}
+	if err := os.Rename(temp, dir); err != nil {
+		return "", err
 	}
 	s.entries[e.Digest] = e
 	return dir, nil
 }
 
-func treeSize(dir string) (bytes int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // an estimate is enough
+// measure returns the contents of a directory, and the disk space that it takes.
+func measure(dir string) (c contents, diskBytes int64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // an error omits files
 		if err != nil {
 			return err
 		}
 		info, err := d.Info()
-		if err == nil {
-			bytes += blob.DiskUsage(info.Size())
+		if err != nil {
+			return err
 		}
-		return err
+
+		diskBytes += blob.DiskUsage(info.Size())
+		if !d.IsDir() {
+			c.files++
+			c.bytes += info.Size()
+		}
+		return nil
 	})
-	return bytes
+	return c, diskBytes
 }
 
 // List returns the directories that can be evicted, least recently used first.
@@ -112,7 +160,7 @@ func (s *Store) List() ([]blob.Info, error) {
 func (s *Store) idle() (list []blob.Info) {
 	for _, e := range s.entries {
 		if time.Since(e.UsedAt).Abs() > minIdleTime {
-			list = append(list, *e)
+			list = append(list, e.Info)
 		}
 	}
 	slices.SortFunc(list, func(a, b blob.Info) int { return a.UsedAt.Compare(b.UsedAt) })

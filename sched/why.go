@@ -36,7 +36,7 @@ func jobReasons(sel *selector, fleet Fleet, now time.Time, j *fsm.Job, replayed 
 		return []fsm.Reason{behindReason(replayed().behind[j.ID])}
 	}
 	if message := orderWait(s, j); message != "" {
-		return []fsm.Reason{{Code: fsm.ReasonGroup, Message: message}}
+		return []fsm.Reason{{Code: fsm.ReasonGroup, Message: message + silentRivalsNote(s, fleet, j)}}
 	}
 	if r, waiting := groupReason(sel, now, j); waiting {
 		r.Message += silentHoldersNote(s, fleet, j)

@@ -23,13 +23,24 @@ func silentNodeNote(s *fsm.State, fleet Fleet, j *fsm.Job) string {
 
 // silentHoldersNote is silentNodeNote for the jobs that share a group with a waiting job.
 func silentHoldersNote(s *fsm.State, fleet Fleet, waiting *fsm.Job) string {
+	return silentJobsNote(s, fleet, func(j *fsm.Job) bool { return s.SharesGroup(j, waiting) })
+}
+
+// silentRivalsNote is silentNodeNote for the jobs that deploy to the environment of a waiting job.
+func silentRivalsNote(s *fsm.State, fleet Fleet, waiting *fsm.Job) string {
+	return silentJobsNote(s, fleet, func(j *fsm.Job) bool {
+		return j.Repo == waiting.Repo && j.Environment() == waiting.Environment()
+	})
+}
+
+func silentJobsNote(s *fsm.State, fleet Fleet, matches func(*fsm.Job) bool) string {
 	var notes strings.Builder
 	for n := range s.Nodes() {
 		if n.Placed == 0 || fleet[n.ID].Connected {
 			continue
 		}
 		for j := range s.Placed(n.ID) {
-			if s.SharesGroup(j, waiting) {
+			if matches(j) {
 				notes.WriteString(silentNodeNote(s, fleet, j))
 			}
 		}

@@ -13,8 +13,9 @@ import (
 
 var firstDeployment, secondDeployment = fsm.JobID{Build: 1, Seq: 1}, fsm.JobID{Build: 2, Seq: 1}
 
-// deployTwice returns a state in which firstDeployment is on node n1, and secondDeployment is queued.
-func deployTwice(t *testing.T, spec pipeline.Job, then ...fsm.Command) *fsm.State {
+// deployTwice returns a state in which firstDeployment is on node n1, and secondDeployment is queued. history
+// is that of the second commit, or nil.
+func deployTwice(t *testing.T, history *fsm.CommitHistory, spec pipeline.Job, then ...fsm.Command) *fsm.State {
 	t.Helper()
 	s := fsm.New()
 	apply := func(c fsm.Command) fsm.Result {
@@ -31,19 +32,19 @@ func deployTwice(t *testing.T, spec pipeline.Job, then ...fsm.Command) *fsm.Stat
 		j, _ := s.Job(id)
 		return j.Ref(j.Attempts[0])
 	}
-	push := func(sha string) {
+	push := func(sha string, history *fsm.CommitHistory) {
 		build := apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: sha, Commit: fsm.Commit{Repo: "acme/api", SHA: sha}}}).Build
 		apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: spec.Environment}})
-		plan := fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{spec}}}
+		plan := fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{spec}}, History: history}
 		apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: assign(fsm.JobID{Build: build}), Outcome: plan}})
 	}
 
 	spec.Name, spec.Environment = "deploy", "production"
 	apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Name: "rack-1", Incarnation: 1, Executor: "process"}}})
-	push("a")
+	push("a", nil)
 	assign(firstDeployment)
-	push("b")
+	push("b", history)
 	for _, c := range then {
 		apply(c)
 	}
@@ -61,12 +62,14 @@ func TestDeploymentKeepsItsGroupOnASilentNode(t *testing.T) {
 	cancel := []fsm.Command{{CancelJob: &fsm.CancelJob{Job: firstDeployment, By: "ann"}}}
 
 	for name, c := range map[string]struct {
+		newer  *fsm.CommitHistory
 		spec   pipeline.Job
 		exited bool
 		then   []fsm.Command
 		fix    string // empty if the job is lost
 	}{
 		"group":                {spec: pipeline.Job{Concurrency: group}, fix: "cancel 1.1"},
+		"older commit":         {newer: fsm.NewCommitHistory([]string{"a"}), spec: workflow(false), fix: "cancel 1.1"},
 		"workflow":             {spec: workflow(false), fix: "cancel 1.1"},
 		"replaced":             {spec: workflow(true), fix: "cancel 1.1"},
 		"narwhal has crashed":  {spec: workflow(false), exited: true, fix: "cancel 1.1"},
@@ -78,7 +81,7 @@ func TestDeploymentKeepsItsGroupOnASilentNode(t *testing.T) {
 		"safe to repeat":       {spec: pipeline.Job{Concurrency: group, ExplicitRerun: true}},
 		"stopped by its lease": {spec: pipeline.Job{Concurrency: group, OnNodeLoss: pipeline.NodeLossFail}},
 	} {
-		s := deployTwice(t, c.spec, c.then...)
+		s := deployTwice(t, c.newer, c.spec, c.then...)
 		start := time.Unix(1, 0)
 		now := start.Add(10 * time.Minute)
 		leases := NewLeases(s, time.Second, 10*time.Second, start)

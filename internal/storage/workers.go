@@ -55,12 +55,19 @@ type WorkerLogs struct {
 
 type workerLog struct {
 	path  string
-	ended bool // the replicator is sealing it
 	holes holeRange
+
+	attemptEnded time.Time // when this node learned of it
+	ended        bool      // the replicator is sealing it
+	sealedSize   int64     // set with ended
 }
 
-// ErrLogEnded is returned when a worker appends to a log that is being sealed.
+// ErrLogEnded is returned when a log needs no more data from its worker.
 var ErrLogEnded = errors.New("the log has ended")
+
+// errSealedEarly is returned for new data of a log that was sealed while its worker was cut off. The worker sends the
+// whole log again, to another node or after this one has deleted its file. The longer log then replaces the sealed one.
+var errSealedEarly = peer.Errorf(http.StatusServiceUnavailable, "a part of the log is being sealed")
 
 // Append adds data to a log, and returns where the worker continues: at the log's size, or at its first hole. It ignores
 // data that would leave a gap.
@@ -71,9 +78,16 @@ func (l *WorkerLogs) Append(worker fsm.NodeID, ref fsm.AttemptRef, offset int64,
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	log := l.logs[ref]
-	if log != nil && log.ended || offset > l.storage.cfg.Logs.Limit+joblog.Slack {
+	switch {
+	case offset > l.storage.cfg.Logs.Limit+joblog.Slack:
+		return 0, ErrLogEnded
+	case log == nil || !log.ended:
+	case offset+int64(len(data)) > log.sealedSize:
+		return 0, errSealedEarly
+	default:
 		return 0, ErrLogEnded
 	}
+
 	size, err := l.Files.Append(worker, ref, offset, data)
 	if err != nil {
 		return size, err
@@ -166,9 +180,19 @@ func (l *WorkerLogs) sealEnded(ctx context.Context, ended EndedLogs) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, f := range files {
+		if sizes[i] < 0 {
+			continue
+		}
+
+		log := l.logs[f.Ref]
+		if log.attemptEnded.IsZero() { // after an outage, a worker's result can arrive before the rest of its log
+			log.attemptEnded = time.Now()
+		}
+
 		complete := sizes[i] > 0 && f.Bytes >= sizes[i]
-		if complete || sizes[i] >= 0 && time.Since(f.At) > workerLogWait {
-			l.logs[f.Ref].ended = true
+		if complete || min(time.Since(f.At), time.Since(log.attemptEnded)) > workerLogWait {
+			log.ended = true
+			log.sealedSize = f.Bytes
 			l.storage.LogReplicator.Over(f.Ref, f.Path)
 		}
 	}

@@ -33,6 +33,7 @@ POST /give
 GET /grants/{digest}
 POST /handoff/inventory
 POST /handoff/moved
+POST /handoff/verify
 POST /heads
 POST /preview
 POST /held

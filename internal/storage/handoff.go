@@ -23,6 +23,8 @@ const (
 	handoffConcurrency = 4
 	// movedBatch limits the blobs in one message to the leader.
 	movedBatch = 2048
+	// verifyBatch limits the blobs that another node reads for one request.
+	verifyBatch = 64
 )
 
 // A handoff copies a leaving node's files to the nodes that stay. It works from the files on disk, because the
@@ -30,6 +32,7 @@ const (
 //
 // Invariant: a copy counts only if it is in the bucket, or in the inventory of a node that is not leaving. A node stops
 // serving its inventory before it lists its own files. If it leaves later, it therefore hands off that copy too.
+// If a file has only one such copy on a node, that node has checked its digest.
 
 // handoffOrder is the order in which the stores get room on other nodes.
 var handoffOrder = []fsm.BlobKind{replication.Segment, fsm.BlobBundle, fsm.BlobLog, fsm.BlobArchive}
@@ -71,6 +74,13 @@ func (s *Storage) HandOff(ctx context.Context, force bool, report func(api.Leave
 			}
 		}
 	}
+
+	for _, m := range moves {
+		if err := m.verifyLastCopies(ctx, force); err != nil {
+			return 0, err
+		}
+	}
+
 	for _, m := range moves {
 		lost += len(m.plan.stranded)
 		if err := m.record(ctx); err != nil && (!force || ctx.Err() != nil) {
@@ -152,6 +162,28 @@ func (m *storeMove) replicate(ctx context.Context, copies int, force bool) error
 			m.tried[t.Replica] = err
 		})
 	}
+}
+
+// verifyLastCopies has the other nodes verify the files that will have no second copy, and replaces the corrupt ones.
+func (m *storeMove) verifyLastCopies(ctx context.Context, force bool) error {
+	unverified := make(map[fsm.NodeID][]string)
+	for digest, holders := range m.plan.holders {
+		err, tried := m.tried[fileOf(m.store.kind, blob.Info{Digest: digest}).On(holders[0])]
+		wasSent := tried && err == nil
+		if len(holders) == 1 && !wasSent {
+			unverified[holders[0]] = append(unverified[holders[0]], digest)
+		}
+	}
+	if len(unverified) == 0 {
+		return nil
+	}
+
+	for node, digests := range unverified {
+		if err := m.verifyOn(ctx, node, m.store.kind, digests); err != nil && !force {
+			return fmt.Errorf("verify the %s on node %s: %w", kinds[m.store.kind].name, m.nodeName(node), err)
+		}
+	}
+	return m.replicate(ctx, 1, force)
 }
 
 // upload stores the files in the bucket unless they are there already. It does nothing if no other node could read them

@@ -17,6 +17,8 @@ import (
 var (
 	// inventoryCall lists the store with the given name. Its timeout is short, because a leave makes many in sequence.
 	inventoryCall = peer.Call[string, inventory]{Path: "/node/v1/handoff/inventory", Timeout: 30 * time.Second, Limit: 1 << 30}
+	// verifyCall makes a node delete those of the requested files that are corrupt.
+	verifyCall = peer.Call[heldRequest, peer.None]{Path: "/node/v1/handoff/verify", Timeout: 30 * time.Minute}
 	// movedCall makes the leader update the holders in the replicated state.
 	movedCall = peer.Call[movedBlobs, peer.None]{Path: "/node/v1/handoff/moved"}
 )
@@ -68,6 +70,35 @@ func (s *Storage) inventory(_ context.Context, name string) (list inventory, _ e
 		return list, nil
 	}
 	return list, peer.ErrNotFound
+}
+
+// verifyOn makes another node delete its corrupt copies of some files. A node of an earlier release does nothing.
+func (s *Storage) verifyOn(ctx context.Context, node fsm.NodeID, kind fsm.BlobKind, digests []string) error {
+	for batch := range slices.Chunk(digests, verifyBatch) {
+		_, err := verifyCall.On(ctx, s.deps.Peers.WithoutHeaderTimeout().Unpooled(), node, heldRequest{kind, batch})
+		if peer.IsUnknownRoute(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Storage) verifyFiles(ctx context.Context, r heldRequest) (peer.None, error) {
+	store, ok := s.stores()[r.Kind.Store()]
+	if !ok {
+		return peer.None{}, peer.ErrNotFound
+	}
+
+	for _, digest := range r.Digests {
+		err := store.Verify(ctx, digest, -1)
+		if err != nil && !errors.Is(err, blob.ErrCorrupt) && !errors.Is(err, blob.ErrNotFound) {
+			return peer.None{}, err
+		}
+	}
+	return peer.None{}, nil
 }
 
 // recordMoved replaces a leaving node in the holders of its blobs. It works only on the leader.

@@ -66,6 +66,7 @@ func (s *Storage) Register(mux *http.ServeMux) {
 	manifestCall.Handle(mux, s.manifest)
 	unneededCall.Handle(mux, s.serveUnneeded)
 	inventoryCall.Handle(mux, s.inventory)
+	verifyCall.Handle(mux, s.verifyFiles)
 	movedCall.Handle(mux, s.recordMoved)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/archive"
+	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -187,9 +188,12 @@ var archiveLimits = archive.Limits{}
 func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) (io.ReadCloser, error) {
 	f, err := h.blobs.Fetch(ctx, list.Artifacts.Archive)
 	if errors.Is(err, ErrNoBlob) && !errors.Is(err, ErrBucket) {
+		advice := fmt.Sprintf("try again when one of %v is back", list.Artifacts.Archive.Holders)
+		if errors.Is(err, blob.ErrNotFound) || errors.Is(err, blob.ErrGone) {
+			advice = fmt.Sprintf("they were evicted or lost; to create them again, run `narwhal retry %s`", list.Job)
+		}
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"no reachable node has the artifacts of job %s: try again when one of %v is back (%s)", list.Job,
-			list.Artifacts.Archive.Holders, err)
+			"no reachable node has the artifacts of job %s: %s (%s)", list.Job, advice, err)
 	}
 	if err != nil {
 		return nil, h.asProblem(err)

@@ -100,7 +100,8 @@ func writePayload(w io.Writer, header Header, state io.Reader) error {
 		return err
 	}
 	if _, err := io.Copy(compressed, state); err != nil {
-		return errors.Join(err, compressed.Close())
+		_ = compressed.Close() // it repeats a write error
+		return err
 	}
 	return compressed.Close()
 }

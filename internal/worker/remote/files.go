@@ -110,6 +110,8 @@ func (f files) Copy(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
 		if rejections == maxRejectedUploads || hasStatus(err, http.StatusForbidden) || !backoff.Sleep(ctx, delays.Next()) {
 			return "", err
 		}
+
+		f.c.cfg.Log.Warn("cannot upload a job's files; retrying", "bytes", size, "error", err)
 		f.c.preferNext()
 	}
 }

@@ -105,6 +105,10 @@ func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint)
 	ran := false
 	for seq := range b.Jobs {
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())
+		if version >= stateversion.SafeDefaults && b.waitsForCombination(j) && len(j.EarlierRuns) == 0 {
+			continue // the other combinations decide; a retried job may have a failure that still counts
+		}
+
 		j = j.lastRun().withRunCancel()
 		downstream := downstreamVerdict(get, builds, j, version)
 		ran = ran || downstream != Skipped && j.doesWork()

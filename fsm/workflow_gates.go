@@ -85,6 +85,16 @@ func (b *Build) nextGate(j *Job) (g gate, waits bool) {
 	return gate{}, false
 }
 
+// waitsForCombination reports whether max-parallel keeps a queued job of b behind other combinations of its matrix.
+func (b *Build) waitsForCombination(j *Job) bool {
+	if j.Status != Queued {
+		return false
+	}
+
+	g, waits := b.nextGate(j)
+	return waits && g.limit > 0
+}
+
 // matrixHolders returns the holders of the slots of a max-parallel limit.
 func (b *Build) matrixHolders(g gate) (holders []string) {
 	for _, c := range b.Claims {

@@ -33,9 +33,15 @@ func pushSequence(t *testing.T, failFast bool) (env rollbackEnv, first, second J
 func TestHeldCombinationKeepsItsPlaceInTheMatrix(t *testing.T) {
 	env, first, second := pushSequence(t, true)
 	env.wantGateWait(second, "max-parallel: 1")
+	if b, _ := env.Build(first.Build); b.Outcome() != AwaitingApproval || b.Result() != Skipped {
+		t.Errorf("the build is %s, with the result %s", b.Outcome(), b.Result())
+	}
 
 	env.must(Command{DecideJob: &DecideJob{Job: first, Approve: true, By: "ann"}})
 	env.wantGateWait(second, "max-parallel: 1")
+	if b, _ := env.Build(first.Build); b.Outcome() != Running {
+		t.Errorf("after the approval, the build is %s", b.Outcome())
+	}
 
 	env.run(first, Passed)
 	env.wantGateWait(second, "")

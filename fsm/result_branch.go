@@ -184,7 +184,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 
 	switch {
 	case planned && !b.retriesOlderCommit():
-		changes.addRecord(r, own, func(j *branchJob) bool { return j.Known })
+		changes.addRecord(tx.withoutHeldChanges(r, own), own, func(j *branchJob) bool { return j.Known })
 		if last.Build < own.Build {
 			changes.runUnknownJobs()
 		}

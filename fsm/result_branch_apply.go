@@ -49,6 +49,7 @@ func (tx *txn) newBranchUpdate(b *Build) branchUpdate {
 // finish applies the build's result so far, and stores the record.
 func (u branchUpdate) finish() {
 	u.settleChanges()
+	u.postponeDeclined()
 	u.dropReruns()
 	u.store()
 }
@@ -178,13 +179,14 @@ func (u branchUpdate) dropRemovedJobs(plan string, added []*Job) {
 		return slices.ContainsFunc(added, func(j *Job) bool { return j.mayAdd(name) })
 	}
 
+	held := u.tx.heldWorkflows(u.branchRecord, u.at)
 	for _, j := range slices.Clone(u.Jobs) {
 		isRemoved := !names[j.Name] && (j.Plan == plan || plan == "" && !mayReturn(j.Name))
 		isIdle := j.Workflow != "" && !started[j.Workflow]
 
 		switch {
 		case !isRemoved, isIdle && u.tx.SentByApp(&u.build.Commit): // such a push starts no workflow
-		case isIdle && j.Changes.Postponed:
+		case isIdle && (j.Changes.Postponed || slices.Contains(held, j.Workflow)):
 		case j.Rerun == nil && !(isIdle && j.Filtered):
 			i, _ := u.find(j.Name)
 			u.Jobs = slices.Delete(u.Jobs, i, i+1)

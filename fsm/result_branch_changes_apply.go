@@ -29,7 +29,7 @@ func (u branchUpdate) settleChanges() {
 		if unsettled == nil {
 			unsettled = u.unsettledJobs()
 		}
-		settled := j.Status == Passed && !unsettled[j.ID.Seq] || last == u.at && j.isSkippedByWorkflow(u.jobs)
+		settled := j.Status == Passed && !unsettled[j.ID.Seq] || j.isSkippedByWorkflow(u.jobs)
 
 		switch {
 		case settled && entry.SettledBy == 0:
@@ -86,10 +86,12 @@ func (u branchUpdate) unsettledJobs() []bool {
 // for, and the commit can pass without it.
 func (u branchUpdate) optionalJobs() func(*Job) bool {
 	return u.tx.behindJobs(u.jobs, func(j *Job) bool {
-		isDeclared := j.NeedsApprover || j.Spec != nil && j.Spec.When.Manual
-		return isDeclared && j.Cause != CauseNeeds && !j.blocksCommit()
+		return j.declaresApproval() && j.Cause != CauseNeeds && !j.blocksCommit()
 	})
 }
+
+// declaresApproval reports whether the job's file or environment asks for an approval.
+func (j *Job) declaresApproval() bool { return j.NeedsApprover || j.Spec != nil && j.Spec.When.Manual }
 
 // markRequired marks a job and those without which it cannot run.
 func markRequired(jobs []*Job, seq uint32, marked []bool) {

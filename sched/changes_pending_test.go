@@ -364,3 +364,48 @@ func TestCleanupSeesRevertedChangesOfItsPullRequest(t *testing.T) {
 		t.Errorf("the plan is %+v, %v", p.Jobs, err)
 	}
 }
+
+func TestDeclinedDeploymentIsOfferedAgain(t *testing.T) {
+	const jobs = `  build: {extends: .x, when: {path: api}}
+  gate: {extends: .x, needs: [build], when: manual}
+  production: {extends: .x, needs: [gate], environment: production}
+  staging: {extends: .x, needs: [build], environment: staging}`
+
+	for name, tt := range map[string]struct{ between, want string }{
+		"at once":                 {"", "build gate?"},
+		"after an unrelated push": {"docs", "build gate?"},
+		"after a newer request":   {"api", ""},
+	} {
+		f := newFilteredBranch(t, jobs)
+		push := func(path string) (fsm.BuildID, string) {
+			b := f.commit(path)
+			f.planFile(b)
+			return b, f.run(b, "")
+		}
+
+		first := f.commit("api")
+		for _, env := range []string{"staging", "production"} {
+			f.apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: env}})
+		}
+		f.planFile(first)
+		f.run(first, "")
+
+		if tt.between != "" {
+			push(tt.between)
+		}
+		f.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: first, Seq: 2}, By: "ann"}})
+
+		b, got := push("docs")
+		if _, later := push("docs"); got != tt.want || later != "" {
+			t.Fatalf("%s: the next pushes ran %q and %q, want only %q", name, got, later, tt.want)
+		}
+		if got == "" {
+			continue
+		}
+
+		f.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 2}, Approve: true, By: "ann"}})
+		if got := f.run(b, ""); got != "gate production" {
+			t.Errorf("%s: the approval ran %q", name, got)
+		}
+	}
+}

@@ -123,7 +123,7 @@ func (p *planner) excludes(w *workflow.Workflow, id string) bool {
 func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pipeline.Changes) pipeline.Changes {
 	hasFilter := matched.All || len(matched.Paths) > 0
 	id := strings.TrimPrefix(job.Name, p.pipeline+"/")
-	if p.repeated[id] && !matched.Postponed { // see settledJobs
+	if p.repeated[id] && !matched.Postponed || p.deployed[job.Name] { // see settledJobs
 		return pipeline.Changes{}
 	}
 

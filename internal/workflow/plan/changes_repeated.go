@@ -10,7 +10,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/pipeline"
 )
+
+const noChange = "no change applies to it"
 
 // repeatedJobs returns the deployments outside the chain of each due deployment, and their dependents outside the chain
 // of each due job.
@@ -89,13 +92,68 @@ func (p *planner) isSettled(w *workflow.Workflow, id string) (isRecorded bool) {
 		}
 
 		isGone := !slices.ContainsFunc(w.Jobs, func(j workflow.Job) bool { return j.ID == other })
-		hasChanges := len(c.Paths) > 0 || c.All || c.Rerun || c.Postponed
-		if hasChanges && (other == id || isGone) {
+		if isPending(c) && (other == id || isGone) {
 			return false
 		}
 		isRecorded = isRecorded || other == id
 	}
 	return isRecorded
+}
+
+func isPending(c pipeline.Changes) bool { return len(c.Paths) > 0 || c.All || c.Rerun || c.Postponed }
+
+// settledCombinations reports for each recorded combination of such a workflow whether it has deployed all changes. A later
+// deployment may need the artifacts of all combinations, so those of a matrix that it needs are never settled.
+func (p *planner) settledCombinations(w *workflow.Workflow) map[string]bool {
+	_, dependents := edgesOf(w)
+	deploys := func(id string) bool { return p.mayDeploy(w.Job(id)) }
+
+	settled := make(map[string]bool)
+	for name, c := range p.input.Work.Pending {
+		id, isOwn := p.jobID(name)
+		if !isOwn {
+			continue
+		}
+		if w.Job(id) == nil && isPending(c) { // see isSettled
+			return nil
+		}
+
+		combination := p.combinationOf(name, id)
+		if combination == "" || w.Job(id) == nil {
+			continue
+		}
+
+		isSettled, isKnown := settled[combination]
+		if !isKnown {
+			isSettled = deploys(id) && !slices.ContainsFunc(reachable(dependents[id], dependents), deploys)
+		}
+		settled[combination] = isSettled && !isPending(c)
+	}
+	return settled
+}
+
+// combinationOf returns the name of the combination of the entry id that a job is or is called by, or "".
+func (p *planner) combinationOf(name, id string) string {
+	if !strings.HasPrefix(name, p.pipeline+"/"+id+" (") {
+		return ""
+	}
+
+	if call, _, ok := strings.Cut(name, ")/"); ok {
+		return call + ")"
+	}
+	return name
+}
+
+// skipIfDeployed returns the instance as a skipped job, if it is among the settledCombinations.
+func (in *instance) skipIfDeployed() (job pipeline.Job, ok bool) {
+	if in.trial || !in.deployed[in.level.Name+in.job.ID+in.suffix] {
+		return job, false
+	}
+
+	job, _ = in.header() // a skipped job has no errors
+	job.Skip = noChange
+	job.Workflow.RunsIf = 0
+	return job, true
 }
 
 // edgesOf returns the direct dependencies and dependents of each job.

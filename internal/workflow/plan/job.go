@@ -85,7 +85,7 @@ func (p *planner) evaluate(d *decl) part {
 	case runsIf == 0:
 		return d.skipped(d.falseCondition())
 	case p.repeated[d.level.Key+d.job.ID]:
-		return d.skipped("no change applies to it")
+		return d.skipped(noChange)
 	case p.rules.ForJob(p.ruleName(d.level, d.job.ID)) == runson.Skip:
 		return d.leftOut(runsIf)
 	case err != nil:
@@ -175,6 +175,10 @@ func (d *decl) instances(runsIf jobspec.States) part {
 		in.scope = expr.Scope{Contexts: d.scope.Contexts.Merge(in.own)}
 		if !d.spend(len(d.after) * len(d.level.Name)) {
 			break
+		}
+		if job, ok := in.skipIfDeployed(); ok {
+			all.jobs = append(all.jobs, job)
+			continue
 		}
 		if d.job.Uses == "" {
 			all.jobs = append(all.jobs, in.plan())

@@ -194,6 +194,7 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 	match.Changes.Carried, err = p.startsForEarlierChanges(w)
 	if match.Changes.Carried {
 		p.repeated = p.settledJobs(w)
+		p.deployed = p.settledCombinations(w)
 	}
 	return match, err
 }

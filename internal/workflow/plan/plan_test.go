@@ -445,3 +445,29 @@ func FuzzWorkflows(f *testing.F) {
 		}
 	})
 }
+
+func TestRerunRepeatsNoCombinationThatHasDeployed(t *testing.T) {
+	const matrix = "strategy: {matrix: {to: [staging, production]}}"
+	const steps = "deploy: {" + matrix + `, environment: "${{ matrix.to }}", RUNS}`
+	const call = "deploy: {" + matrix + ", uses: ./.github/workflows/ship.yml}"
+
+	for _, tt := range []struct{ deploy, called, after, path, want string }{
+		{steps, "", "RUNS", "README.md", "ci/deploy (production); ci/after"},
+		{steps, "", "RUNS", "src/b.go", "ci/deploy (staging); ci/deploy (production); ci/after"},
+		{steps, "", "environment: release, RUNS", "README.md", "ci/deploy (staging); ci/deploy (production); ci/after"},
+		{call, "/ship", "RUNS", "README.md", "ci/deploy (production)/ship; ci/after"},
+		{"deploy: {" + matrix + ", RUNS}", "", "RUNS", "README.md", "ci/deploy (staging); ci/deploy (production); ci/after"},
+	} {
+		in := push(files{
+			"ci.yml":   file("{push: {paths: [src/**]}}", tt.deploy, "after: {needs: deploy, if: always(), "+tt.after+"}"),
+			"ship.yml": file("workflow_call", "ship: {environment: live, RUNS}"),
+		})
+		in.Changed = func() ([]string, bool, error) { return []string{tt.path}, true, nil }
+		in.Work.Pending = map[string]pipeline.Changes{
+			"ci/deploy (staging)" + tt.called: {}, "ci/deploy (production)" + tt.called: {Paths: []string{"src/a.go"}}, "ci/after": {},
+		}
+
+		isLeftOut := func(j pipeline.Job) bool { return j.Skip != "" && len(j.Changes.Paths) == 0 }
+		equal(t, each(slices.DeleteFunc(runnable(t, in), isLeftOut), name), tt.want)
+	}
+}

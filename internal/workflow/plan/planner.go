@@ -53,6 +53,7 @@ type planner struct {
 
 	excluded map[string]bool // the results of excludes
 	repeated map[string]bool // the result of repeatedJobs or settledJobs, if earlier changes have started the workflow
+	deployed map[string]bool // the result of settledCombinations, in the same case
 }
 
 func newPlanner(in *Input, name, file string) *planner {

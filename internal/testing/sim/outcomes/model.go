@@ -76,6 +76,7 @@ type build struct {
 
 	activity *occurrence // nil for the events that every job runs for
 	needed   []string    // see neededJobs
+	reruns   []string    // see withPostponed
 
 	push     *build // the build of the push that this is or retries
 	previous *build // of the push before that

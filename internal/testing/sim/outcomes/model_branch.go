@@ -25,6 +25,7 @@ type branchJob struct {
 	added, since int
 	until        int // the last push that has added to changes
 	settledBy    *build
+	postponed    bool
 
 	ran   *build
 	rerun *rerun
@@ -149,6 +150,7 @@ func (s *branchState) covers(b *build, e *branchJob) bool {
 
 func (e *branchJob) setChanges(p pending, b, settledBy *build) {
 	e.changes, e.settledBy = p, settledBy
+	e.postponed = false
 	if p == (pending{}) {
 		e.since = 0
 	} else if e.since == 0 {
@@ -239,7 +241,8 @@ func (m *model) updateBranch(b *build) {
 	s := m.branch(b.ref)
 	for _, j := range b.jobs {
 		switch e := s.jobs[j.name]; {
-		case e == nil || j.matched() == (pending{}) || !s.covers(b, e):
+		case e == nil || j.matched() == (pending{}) && !e.postponed || !s.covers(b, e):
+		case e.postponed && s.plans[e.plan] != b.push:
 		case j.complete() && e.settledBy == nil && !j.works && !j.isPlan():
 			e.setChanges(pending{step: j.stepChanges}, b, b)
 		case j.complete() && e.settledBy == nil:
@@ -248,6 +251,7 @@ func (m *model) updateBranch(b *build) {
 			e.setChanges(j.matched(), b, nil)
 		}
 	}
+	m.postponeDeclined(b)
 	if !b.isOfBranch() || b.result.open() || b.result == canceled || b.unplanned != "" {
 		return
 	}

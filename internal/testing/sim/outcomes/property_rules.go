@@ -33,7 +33,7 @@ const (
 	exceptDeletedRef = "deleted ref"
 	// 1: a badge is not about a job that only a scheduled workflow runs, even while another job of that run makes it red.
 	exceptScheduled = "scheduled workflow"
-	// 3: a user has rejected or canceled the approval that these files need.
+	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"
 	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.
 	exceptReplaced = "replaced approval"
@@ -253,6 +253,7 @@ func (o *observer) checkService(j *propertyJob) {
 		isHeld := func(u *propertyJob) bool { return u.Name == h.key.name }
 		return j.isFor(h.build.ref) && h.build.commit.version(dir) == want && then.anyUpstream(then.find(j.Name), isHeld)
 	}
+	isDeclinedLast := func(h buildJob) bool { return blocks(h) && (head.ref.isTag() || h.build.canceledAt > head.createdAt) }
 	isLaterTag := func(b *seenBuild) bool { return b.ref.isTag() && j.isFor(b.ref) && b.id > head.id }
 	wasReplaced := j.Group && j.Cancel && slices.ContainsFunc(o.builds, isLaterTag)
 
@@ -260,7 +261,7 @@ func (o *observer) checkService(j *propertyJob) {
 	case !jobs.isDue(j, head.ref), live != nil && live.build.commit.version(dir) == want:
 	case o.lastRollback(j) > first.createdAt, slices.ContainsFunc(o.held, blocks):
 	case o.excuse(exceptDeletedRef, head.refDeleted):
-	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, blocks)):
+	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, isDeclinedLast)):
 	case o.excuse(exceptReplaced, wasReplaced && slices.ContainsFunc(o.unapproved, blocks)):
 	default:
 		o.violate("3-undeployed-"+head.event+triggerSuffix(j), "all is green, but production lacks version %d of %s", want, dir)

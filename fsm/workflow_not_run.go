@@ -88,8 +88,11 @@ func (tx *txn) endIfNotRunHere(j *Job, r readiness) bool {
 
 func (tx *txn) notRunOutcome(j *Job, r readiness) (o Outcome, ok bool) {
 	w := j.declared().workflow()
-	if tx.version < stateversion.SafeDefaults || w == nil || r == needsPending {
+	if tx.version < stateversion.SafeDefaults || r == needsPending {
 		return o, false
+	}
+	if w == nil {
+		return tx.refusalAfterRun(j, r)
 	}
 
 	need := tx.unknownResult(j, r)
@@ -103,6 +106,18 @@ func (tx *txn) notRunOutcome(j *Job, r readiness) (o Outcome, ok bool) {
 		return Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: tx.withPlanAdvice(j, message)}, true
 	}
 	return o, false
+}
+
+// refusalAfterRun is notRunOutcome for a job of narwhal.yml. One that another job has added shares that job's rule.
+func (tx *txn) refusalAfterRun(j *Job, r readiness) (o Outcome, ok bool) {
+	run, spec := tx.buildOf(j).Commit.run(), j.declared().Spec
+	if run == nil || run.NotRun == "" || r != runnable || j.Parent != 0 || spec.RunsRegardless {
+		return o, false
+	}
+
+	message := fmt.Sprintf(`it needs %s, which is not run here; add the rule "job=%s run" with `+
+		"`narwhal config set runs-on RULE --add --repo %s`, then retry", run.NotRun, spec.DeclaredName(), j.Repo)
+	return Outcome{Status: Errored, Cause: CauseNeedsNotRun, Message: tx.withPlanAdvice(j, message)}, true
 }
 
 // unknownResult returns the name of a job that was not run here and whose result j depends on, or "". After

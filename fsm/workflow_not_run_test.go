@@ -129,8 +129,9 @@ func TestWorkflowRunNeedsTheJobsThatAreNotRunHere(t *testing.T) {
 
 		next := env.newest().ID
 		ship := workflowJob("cd/ship", func(j *pipeline.Job) { j.Workflow.RunsRegardless = regardless })
-		env.finishPlan(next, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{ship}}})
-		env.wantJobs(next, want)
+		own := pipeline.Job{Name: "ship", RunsRegardless: regardless}
+		env.finishPlan(next, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{ship, own}}})
+		env.wantJobs(next, want, want)
 	}
 }
 

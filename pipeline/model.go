@@ -111,6 +111,8 @@ type Job struct {
 	// ReadsMerged is true if the job, in the build for a merge, distinguishes that from another closing of its pull
 	// request. It may then deploy the base branch, instead of removing a preview.
 	ReadsMerged bool `json:"reads_merged,omitempty" since:"12" optional:"true"`
+	// RunsRegardless lets a job of narwhal.yml follow a run that has a job that was not run here.
+	RunsRegardless bool `json:"runs_regardless,omitempty" since:"12" optional:"true"`
 	// Requires has the declared names of the dependencies whose skip makes "if" false, without a generator's prefix.
 	Requires []string `json:"requires,omitempty" since:"12" optional:"true"`
 	// Blocking keeps the commit pending while the job awaits approval, and from passing if it is rejected.

@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/runson"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -18,6 +19,19 @@ func (p *planner) ruleName(lv level, id string) string { return p.pipeline + "/"
 
 // RuleName is ruleName for a job of the workflow that an event starts.
 func RuleName(file, id string) string { return pipelineName(file, nil) + "/" + id }
+
+// ApplyRunRules sets RunsRegardless in the jobs of a pipeline file, if they follow a run with a job that was not run here.
+func ApplyRunRules(work *link.Work, jobs []pipeline.Job) {
+	a := work.Commit.Activity
+	if work.Workflow == nil || a == nil || a.Run == nil || a.Run.NotRun == "" {
+		return
+	}
+
+	rules, _ := runson.Parse(work.Workflow.Runners.Labels...) // without rules, the jobs are refused
+	for i := range jobs {
+		jobs[i].RunsRegardless = rules.ForJob(jobs[i].DeclaredName()) == runson.Run
+	}
+}
 
 // leftOut returns the job of a declaration that a rule skips by its name.
 func (d *decl) leftOut(runsIf jobspec.States) part {

@@ -321,6 +321,7 @@ func (p *Planner) planJobs(ctx context.Context, file *pipeline.File) (none pipel
 	if err != nil {
 		return none, err
 	}
+	workflows.ApplyRunRules(p.work, plan.Jobs)
 	if len(file.Schedules) > 0 && len(plan.Schedules) == 0 && facts.Branch != "" && !plan.FollowUp {
 		p.logf("no schedule applies to branch %s; the first schedule is for branch %s",
 			facts.Branch, file.Schedules[0].Branch)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
 )
@@ -169,6 +170,23 @@ func TestMissingPipelineNamesTheSettingForWorkflows(t *testing.T) {
 		if !o.NoPipeline || strings.Contains(o.Message, "--workflows") != want {
 			t.Errorf("%s: got %+v", file, o)
 		}
+	}
+}
+
+func TestRuleLetsAJobOfThePipelineFileFollowAPartialRun(t *testing.T) {
+	c := commit()
+	c.Event = activity.WorkflowRun
+	c.Action = activity.Completed
+	c.Activity = &activity.Activity{Subjects: []string{"CI"}, Run: &activity.Run{NotRun: "ci/windows"}}
+
+	const job = "{when: {event: workflow_run, workflow: CI}, steps: [{command: make}]}"
+	git := &mergingCheckout{fakeCheckout: fakeCheckout{content: map[string]string{"narwhal.yml": "jobs: {a: " + job + ", b: " + job + "}"}}}
+	rules := jobspec.Runners{Labels: []string{"job=a run"}}
+	work := &link.Work{Commit: c, StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{Runners: rules}}
+
+	o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+	if o.Plan == nil || !o.Plan.Jobs[0].RunsRegardless || o.Plan.Jobs[1].RunsRegardless {
+		t.Errorf("got the plan %+v; %s", o.Plan, o.Message)
 	}
 }
 

@@ -151,7 +151,7 @@ func (tx *txn) finishAttempt(c *FinishAttempt) error {
 			return nil
 		}
 		if !tx.followHead(j, a, c.Outcome) && !tx.discardPlanAfterRun(j, a, c.Outcome) {
-			tx.endAttempt(j, a, c.Outcome)
+			tx.endAttempt(j, a, tx.skipIfNoPipeline(j, c.Outcome))
 		}
 	case a.Status != c.Outcome.Status || a.Cause != c.Outcome.Cause:
 		return ErrStale // the attempt was declared lost before this report arrived

@@ -2,8 +2,10 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // concludePlan ends a plan job and adds the jobs of its pipeline, unless the build is superseded or
@@ -59,6 +61,32 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	if o.Plan != nil { // schedules build the head of the branch, even if its push was skipped
 		tx.updateSchedules(tx.buildOf(j), o.Plan)
 	}
+}
+
+// skipIfNoPipeline returns o, or a plan without jobs if the push of a branch or tag such as gh-pages has no files to run.
+// The error stays for the default branch, until another push has a plan, and if a pending status would become a success.
+func (tx *txn) skipIfNoPipeline(j *Job, o Outcome) Outcome {
+	if tx.version < stateversion.SafeDefaults || j.ID.Seq != 0 || o.Status != Errored || !o.NoPipeline {
+		return o
+	}
+
+	b := tx.buildOf(j)
+	c := &b.Commit
+	isOtherRef := b.IsPush() && c.Event != EventPullRequest && c.Ref != tx.defaultRef(c.Repo)
+	_, hasForge := tx.forgeOf(c)
+	if !isOtherRef || hasForge && !b.Unreported || !tx.hasPlannedPush(c.Repo) {
+		return o
+	}
+
+	o.Status = Passed
+	o.Cause = ""
+	o.Plan = new(pipeline.Pipeline)
+	return o
+}
+
+func (tx *txn) hasPlannedPush(repo string) bool {
+	records := collect(&tx.branchRecords, seqKey(uint64(tx.repoID(repo))))
+	return slices.ContainsFunc(records, func(r *branchRecord) bool { return len(r.Plans) > 0 })
 }
 
 // mayBeLate reports whether b was never checked and its commit has an earlier build on the same ref.

@@ -1,7 +1,8 @@
 package fsm
 
 // This file admits the builds of activities; see package activity. Apply cannot read a commit's files, so plans report
-// what the files ask for, and an event that none of them lists starts no build.
+// what the files ask for, and an event that none of them lists starts no build. A release that arrives before any file was
+// read is the exception.
 //
 // Such a build is never a push: it moves no head, and replaces no build, status or result of a push or a pull request.
 
@@ -13,6 +14,9 @@ import (
 	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
+
+// unknownSHA is the provisional commit of a release in a repository of which no commit is known.
+const unknownSHA = "0000000000000000000000000000000000000000"
 
 // subscribed holds the subscriptions of a repository's default branch.
 type subscribed struct {
@@ -78,8 +82,10 @@ func (s *State) CheckActivity(c *Commit) error {
 	switch {
 	case s.version < stateversion.Outcomes:
 		return activity.ErrOldCluster
-	case !ok || c.Ref == "" && !c.matches(r.subscriptions()):
+	case !ok:
 		return c.notSubscribed()
+	case c.Ref == "" && !c.matches(r.subscriptions()):
+		return begin(s, s.index).whyIgnored(r, c)
 	}
 	return nil
 }
@@ -110,6 +116,22 @@ func (c *Commit) notSubscribed() error {
 	return fmt.Errorf("%w: no file of the default branch asks for this %s (%s)", activity.ErrIgnored, c.Event, c.Action)
 }
 
+// whyIgnored returns the error for an activity that no known file of r asks for.
+func (tx *txn) whyIgnored(r *Repo, c *Commit) error {
+	if tx.hasReadDefaultBranch(r, c) {
+		return c.notSubscribed()
+	}
+	return fmt.Errorf("%w: no file is known to ask for this %s (%s), because no push of the default branch has been "+
+		"built; `narwhal start %s` reads its files", activity.ErrIgnored, c.Event, c.Action, r.Name)
+}
+
+// hasReadDefaultBranch reports whether the subscriptions of r are known. c is a commit of r.
+func (tx *txn) hasReadDefaultBranch(r *Repo, c *Commit) bool {
+	head := *c
+	head.Ref = tx.defaultRef(r.Name)
+	return tx.version < stateversion.SafeDefaults || r.Subscribed != nil || len(tx.branchOf(&head).Plans) > 0
+}
+
 // admitActivity completes the commit of a new activity, or returns why it starts no build. It does nothing for a retry,
 // for the upload of `narwhal run`, or for another build. The commit of a ref is provisional until the plan job has asked the remote.
 func (tx *txn) admitActivity(add *AddBuild) error {
@@ -136,11 +158,13 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		c.SHA = valid.Commit.SHA
 	}
 
+	isUnread := push == nil || push.Jobs == 1 && !push.Status.Terminal()
 	switch {
 	case push != nil && c.matches(push.Subscriptions):
 		c.SHA = cmp.Or(c.SHA, push.Commit.SHA)
+	case c.Event == activity.Release && isUnread && !tx.hasReadDefaultBranch(r, c): // its plan decides
 	case !c.matches(r.subscriptions()):
-		return c.notSubscribed()
+		return tx.whyIgnored(r, c)
 	}
 	if push != nil {
 		tx.inferLabels(c, slices.Concat(push.Subscriptions, r.subscriptions()))
@@ -149,9 +173,10 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 	if head, ok := tx.heads.Get(nameKey(c.Repo, c.Ref)); ok {
 		c.SHA = cmp.Or(c.SHA, head.SHA)
 	}
-	if c.SHA == "" {
-		c.SHA = r.Subscribed.SHA
+	if r.Subscribed != nil {
+		c.SHA = cmp.Or(c.SHA, r.Subscribed.SHA)
 	}
+	c.SHA = cmp.Or(c.SHA, unknownSHA)
 	return tx.admitSender(c)
 }
 

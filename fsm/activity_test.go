@@ -102,6 +102,24 @@ func TestReleaseBuildsItsTag(t *testing.T) {
 	}
 }
 
+func TestReleaseBeforeTheFirstBuild(t *testing.T) {
+	env := newGrantEnv(t)
+	env.must(openPull(false)) // creates the repository
+	if r := env.do(env.activityOf(activity.IssueComment, "created")); r.Err == nil || !strings.Contains(r.Err.Error(), "narwhal start") {
+		t.Errorf("the result of a comment is %v", r.Err)
+	}
+
+	id, plan := env.must(env.activityOf(activity.Release, "published")).Build, &pipeline.Pipeline{Jobs: []pipeline.Job{runsTests}}
+	env.finishPlan(id, Outcome{Plan: plan, Ref: &RefCheck{Head: "tagged"}})
+	env.finishPlan(id, Outcome{Plan: plan})
+	if b := env.newest(); b.Commit.SHA != "tagged" || b.Jobs != 2 {
+		t.Errorf("the build is %+v", b)
+	}
+
+	env.planAsking(pushOfCommit("", "a"), "", runsTests)
+	env.want(activity.ErrIgnored, env.activityOf(activity.Release, "published"))
+}
+
 func TestTrustOfAComment(t *testing.T) {
 	env := newGrantEnv(t)
 	env.must(setKey(env.restriction("protected")))

@@ -241,14 +241,10 @@ func (tx *txn) endBuild(b *Build) {
 	next := *b
 	next.EndedAt = tx.now
 	next.Status = Passed
-	for seq := range b.Jobs {
-		j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
-		j = j.withRunCancel()
-		if !j.CountsAsPassed() && severity(j.Status) > severity(next.Status) {
-			next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
-			if j.Cause == CauseSkipped || b.RefState == RefSuperseded || b.unapproved() {
-				next.Message = j.Message // describes the build, not the plan job
-			}
+	if j := tx.worstJob(b); j != nil {
+		next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
+		if j.Cause == CauseSkipped || b.RefState == RefSuperseded || b.unapproved() {
+			next.Message = j.Message // describes the build, not the plan job
 		}
 	}
 	if b.CanceledBy != "" && next.Status != Passed {
@@ -266,6 +262,29 @@ func (tx *txn) endBuild(b *Build) {
 	tx.emitBuild(&next)
 	tx.recordBuild(&next, TimelineEnded)
 	tx.endUpstream(&next)
+}
+
+// worstJob returns the job that gives an ended build its status, or nil if the build has passed. A job that has failed
+// after one of its dependencies may only report that failure, so the dependency comes first.
+func (tx *txn) worstJob(b *Build) (worst *Job) {
+	status := Passed
+	for seq := range b.Jobs {
+		j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
+		j = j.withRunCancel()
+		if !j.CountsAsPassed() && severity(j.Status) > severity(status) {
+			worst, status = j, j.Status
+		}
+	}
+
+	hasFailedToo := func(need *Job) bool { return need.hasFailed() && need.Status == status }
+	for worst != nil && tx.version >= stateversion.SafeDefaults {
+		need := findDependency(tx.jobs.Get, worst, hasFailedToo)
+		if need == nil {
+			break
+		}
+		worst = need
+	}
+	return worst
 }
 
 // severity ranks job statuses. A build gets the status of its most severe job.

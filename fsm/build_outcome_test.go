@@ -2,8 +2,11 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // TestRaisingVersionReclassifiesHeldBuilds checks that no new field is written before version 11, and that a build
@@ -73,5 +76,20 @@ func TestPushThatRanNothingSendsNoPassForOtherBranch(t *testing.T) {
 		if got := env.lastStatuses(); got[""] != want || got["deploy"] == Passed || got["deploy"] == Skipped {
 			t.Errorf("%q: the statuses are %v, want %s", script, got, want)
 		}
+	}
+}
+
+func TestReasonNamesTheDependencyThatHasFailed(t *testing.T) {
+	env := newGrantEnv(t)
+	env.planPush("", "a", workflowJob("ci/test", asPlaceholder), workflowJob("ci/check", afterJobs("ci/test"), runsAlways))
+	plan := &pipeline.Pipeline{FollowUp: true, Jobs: []pipeline.Job{workflowJob("ci/test (1)")}}
+	env.must(Command{FinishAttempt: &FinishAttempt{
+		Ref: env.start(JobID{Build: 1, Seq: 1}), Outcome: Outcome{Status: Passed, Plan: plan},
+	}})
+
+	env.run(JobID{Build: 1, Seq: 3}, Failed)
+	env.run(JobID{Build: 1, Seq: 2}, Failed)
+	if b, _ := env.Build(1); !strings.HasPrefix(b.Message, "ci/test (1): ") {
+		t.Errorf("the reason is %q", b.Message)
 	}
 }

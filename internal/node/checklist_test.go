@@ -223,6 +223,7 @@ jobs:
 		"failure job ci/last: config set runs-on 'job=ci/last skip' --add",
 		"failure job ci/ship: config set runs-on 'job=ci/ship skip' --add", "failure node cpu: ",
 	},
+	texts: []string{"job ci/train: once you add its rule", "job ci/ship: once you add its rule"},
 }, {
 	name: "remote",
 	files: ciWorkflow(`on: {push: {branches: [main]}}

@@ -81,7 +81,8 @@ type checker struct {
 
 	files   []preview.File
 	builds  []*build
-	planned *fsm.State // the state of their plans
+	planned *fsm.State      // the state of their plans
+	notRun  map[string]bool // the jobs that are not run here without an assumed rule
 
 	list      api.Checklist
 	positions map[itemKey]int // in list.Items
@@ -110,6 +111,17 @@ func (s Service) Checklist(ctx context.Context, state *fsm.State, head fsm.Commi
 
 // runPlanChecks repeats each check while it assumes settings, because a job reports only its first error.
 func (c *checker) runPlanChecks(ctx context.Context) error {
+	if err := c.plan(ctx); err != nil {
+		return err
+	}
+
+	c.notRun = make(map[string]bool)
+	for _, j := range c.allJobs() {
+		if w := j.Spec.Workflow; w != nil && w.NotRun != "" {
+			c.notRun[j.Name] = true
+		}
+	}
+
 	for _, check := range planChecks {
 		for range maxRounds {
 			if err := c.plan(ctx); err != nil {

@@ -141,17 +141,21 @@ func (c *checker) describeFiles() []api.ChecklistFile {
 
 	for _, j := range c.allJobs() {
 		if w := j.Spec.Workflow; w != nil {
-			j.describe(byPath[w.File])
+			c.describeJob(j, byPath[w.File])
 		} else {
-			j.describe(&files[0])
+			c.describeJob(j, &files[0])
 		}
 	}
 	return slices.DeleteFunc(files, func(f api.ChecklistFile) bool { return len(f.Jobs)+len(f.NotRun) == 0 })
 }
 
-func (j job) describe(f *api.ChecklistFile) {
+func (c *checker) describeJob(j job, f *api.ChecklistFile) {
 	if j.Cause == fsm.CauseNotRunHere && !j.runs {
-		f.NotRun = appendNew(f.NotRun, line("job "+j.Name+": "+j.Message))
+		reason := "once you add its rule from this checklist to the setting runs-on"
+		if c.notRun[j.Name] {
+			reason = j.Message
+		}
+		f.NotRun = appendNew(f.NotRun, line("job "+j.Name+": "+reason))
 	}
 	if !j.runs || j.failure() != "" {
 		return

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/workflow/apiproxy"
 	"github.com/codepr/narwhal/internal/workflow/nativecheckout"
 )
 
@@ -26,6 +27,7 @@ const (
 type forgeToken struct {
 	mu        sync.Mutex
 	issued    []string // oldest first; empty if the job has no token
+	server    string   // the URL of their forge
 	renewAt   time.Time
 	expiresAt time.Time
 	checkouts *nativecheckout.Mover // nil if the job has no actions
@@ -90,6 +92,7 @@ func (r *run) requestForgeToken(ctx context.Context) (credential.Response, error
 		return response, err
 	}
 	t.renewAt, t.expiresAt = time.Now().Add(response.RenewIn), response.ExpiresAt
+	t.server = response.Server
 	if !slices.Contains(t.issued, response.Value) {
 		r.mask.Add(nativecheckout.Login(response.Value))
 		t.issued = append(t.issued, response.Value)
@@ -154,6 +157,16 @@ func (r *run) forgeTokenEnv(ctx context.Context) []string {
 		return nil
 	}
 	return []string{credential.ForgeTokenName + "=" + replace(first)}
+}
+
+// ghHostEnv returns the variables that direct gh to the forge of the job's token, for a command with the variables env.
+func (r *run) ghHostEnv(env []string) []string {
+	t := &r.forgeToken
+	t.mu.Lock()
+	server := t.server
+	t.mu.Unlock()
+
+	return apiproxy.GHHostEnv(server, env, r.isForgeToken)
 }
 
 // replaceIn puts the current token in place of the earlier ones in a step's variables.

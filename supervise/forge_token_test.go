@@ -40,7 +40,9 @@ func (j *job) runWithForgeTokens(tokens ...string) fsm.Outcome {
 			response := channel.CredentialResponse{Error: "GitHub is down"}
 			if n <= len(tokens) && tokens[n-1] != "" {
 				response.Error = ""
-				response.Encrypted, err = request.Encrypt(credential.Response{Value: tokens[n-1], ExpiresAt: time.Now().Add(time.Hour)})
+				response.Encrypted, err = request.Encrypt(credential.Response{
+					Value: tokens[n-1], Server: "https://git.example.com", ExpiresAt: time.Now().Add(time.Hour),
+				})
 			}
 			if err := errors.Join(err, channel.WriteJSON(in, channel.CredentialFile(n), response)); err != nil {
 				j.t.Error(err)
@@ -81,6 +83,14 @@ func TestStepsKeepTheTokenIfItsRenewalFails(t *testing.T) {
 	j.runWithForgeTokens(forgeTokens[0], forgeTokens[1], forgeTokens[2], "", forgeTokens[3])
 	j.expectPrinted("2 2", "2 2", "2 2") // the last step does not wait for another request
 	j.expectLogged("cannot renew GITHUB_TOKEN")
+}
+
+func TestCommandDirectsGHToTheForgeOfItsToken(t *testing.T) {
+	const show = `echo "= $GH_HOST ${GH_ENTERPRISE_TOKEN#*-}."`
+	j := workflowJob{newJob(t, show, `echo GH_TOKEN=other >>$NARWHAL_ENV`, show)}
+	j.task.Credentials = &credential.Spec{Permissions: credential.Permissions{"contents": credential.Read}}
+	j.runWithForgeTokens(forgeTokens...)
+	j.expectPrinted("git.example.com 1.", " .")
 }
 
 func TestJobRunsWithoutItsFirstToken(t *testing.T) {

@@ -142,6 +142,7 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 	r.forgeToken.replaceIn(withValues.Env)
 	if step.Plugin == nil && step.Build == nil && step.Runtime.Source() == "" { // for a source, workflowHost adds them
 		withValues.Env = append(withValues.Env, r.toolsEnv(r.host.env, withValues.Env, secrets)...)
+		secrets = slices.Concat(secrets, r.ghHostEnv(slices.Concat(r.host.env, withValues.Env, secrets)))
 	}
 	res := runner.runOnce(ctx, i, &withValues, secrets)
 	testLists, err := files.splitReport()

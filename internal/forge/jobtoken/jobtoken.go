@@ -63,13 +63,14 @@ func (is *Issuer) Issue(ctx context.Context, s *fsm.State, b *fsm.Build, j *fsm.
 		return credential.Response{}, fmt.Errorf("the job may not have a token; see `narwhal why %s`", j.ID)
 	}
 	target, _ := s.NotificationTarget(g.Forge)
+	server := target.Connection.WebURL
 	attempt, _ := j.Current()
 	for _, t := range slices.Backward(target.JobTokens) {
 		if t.Attempt != j.Ref(attempt) || !time.Now().Before(t.RenewAt) {
 			continue
 		}
 		if value, err := is.Open("", t.SealedFor(target), t.Sealed); err == nil {
-			response := credential.Response{Value: value, ExpiresAt: t.ExpiresAt, RenewIn: time.Until(t.RenewAt)}
+			response := credential.Response{Value: value, Server: server, ExpiresAt: t.ExpiresAt, RenewIn: time.Until(t.RenewAt)}
 			if s.Version() >= stateversion.SafeDefaults { // the first request was the node's, and this is the job's
 				token := forge.Token{Permissions: parsePermissions(t.Permissions)}
 				response.Permissions, response.Warning = describe(token, g, j.Spec.Credentials.ForgePermissions())
@@ -91,7 +92,7 @@ func (is *Issuer) Issue(ctx context.Context, s *fsm.State, b *fsm.Build, j *fsm.
 	}
 
 	response := credential.Response{
-		Value: token.Value, ExpiresAt: token.ExpiresAt, RenewIn: time.Until(token.ExpiresAt) / renewalFraction,
+		Value: token.Value, Server: server, ExpiresAt: token.ExpiresAt, RenewIn: time.Until(token.ExpiresAt) / renewalFraction,
 	}
 	response.Permissions, response.Warning = describe(token, g, j.Spec.Credentials.ForgePermissions())
 	if err := is.store(ctx, target, j.Ref(attempt), response); err != nil {

@@ -169,6 +169,8 @@ type Response struct {
 	Subject   string            `json:"subject,omitempty"`   // of an IDToken
 	Secrets   map[string]string `json:"secrets,omitempty"`   // for VaultSecrets, by name
 
+	// Server is the URL of the forge that accepts a ForgeToken.
+	Server string `json:"server,omitempty"`
 	// RenewIn is the time after which a request for a ForgeToken gets a new one.
 	RenewIn time.Duration `json:"renew_in,omitempty"`
 	// Permissions describes a new ForgeToken, and Warning names a permission or a secret that was refused.

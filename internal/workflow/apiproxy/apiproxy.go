@@ -95,7 +95,7 @@ func (p *Proxy) Env(ctx context.Context, step Step) (extra []string, err error) 
 		}
 	}
 
-	extra = append(extra, p.ghHostEnv(env)...)
+	extra = append(extra, GHHostEnv(p.Server, step.Env, p.IsToken)...)
 	if !p.needsPort(step.Command, env) {
 		return extra, nil
 	}

@@ -52,16 +52,17 @@ func (p *Proxy) ghEnv(ctx context.Context, env variables) ([]string, error) {
 	return extra, writeGHConfig(dir, usual, listener.Addr().String())
 }
 
-// ghHostEnv returns the variables that direct gh to the job's forge, if the step has given it the token for that forge
+// GHHostEnv returns the variables that direct gh to the job's forge, if a step's variables have the token for that forge
 // and no host. gh would otherwise send that token to github.com.
-func (p *Proxy) ghHostEnv(env variables) []string {
-	server, err := url.Parse(p.Server)
+func GHHostEnv(forgeURL string, stepEnv []string, isToken func(string) bool) []string {
+	server, err := url.Parse(forgeURL)
 	if err != nil || server.Hostname() == "" || server.Hostname() == "github.com" {
 		return nil
 	}
 
+	env := parseVariables(stepEnv)
 	token := cmp.Or(env["GH_TOKEN"], env["GITHUB_TOKEN"])
-	if env["GH_HOST"] != "" || token == "" || !p.IsToken(token) {
+	if env["GH_HOST"] != "" || token == "" || !isToken(token) {
 		return nil
 	}
 

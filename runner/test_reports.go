@@ -25,7 +25,7 @@ func (at *archiveTransfer) collectReports(ctx context.Context, t executor.Task, 
 	if declaresTests || t.Work.DetectReports {
 		o.Tests, o.Durations = at.summarizeTests(ctx, t)
 	}
-	if o.Tests != nil && o.Cause == fsm.CauseFailure {
+	if o.Tests != nil && len(o.Tests.Flaky) > 0 && o.Cause == fsm.CauseFailure && !at.failsAfterReports(ctx, t, o.Steps) {
 		rejectFalseReruns(o.Tests)
 	}
 	if t.Work.DetectReports {
@@ -42,7 +42,7 @@ func (at *archiveTransfer) collectReports(ctx context.Context, t executor.Task, 
 func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) (*fsm.TestReport, fsm.DurationTable) {
 	shards := t.Work.Spec.Shard.Total
 	summary := junit.Reports{Secrets: t.Mask(), RecordDurations: shards > 0}
-	err := at.eachReport(ctx, t, executor.JUnitFile, summary.Add)
+	err := at.eachReport(ctx, t, executor.JUnitFile, func(e archive.Entry, r io.Reader) { summary.Add(e.Path, r) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -50,6 +50,18 @@ func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) 
 		summary.Broken("test reports", err)
 	}
 	return withoutUnmasked(t, summary.Report()), summary.Durations(fsm.MaxDurations / max(shards, 1))
+}
+
+// failsAfterReports reports whether the first step that has failed started after the last JUnit report was written. The
+// steps that ran the tests have then passed. An archive has times in whole seconds.
+func (at *archiveTransfer) failsAfterReports(ctx context.Context, t executor.Task, steps []fsm.StepResult) bool {
+	isLater := slices.ContainsFunc(steps, func(s fsm.StepResult) bool { return s.Status == fsm.Failed })
+	err := at.eachReport(ctx, t, executor.JUnitFile, func(e archive.Entry, _ io.Reader) {
+		isLater = isLater && !slices.ContainsFunc(steps, func(s fsm.StepResult) bool {
+			return s.Status == fsm.Failed && !s.StartedAt.After(e.ModTime)
+		})
+	})
+	return err == nil && isLater
 }
 
 // rejectFalseReruns corrects the report of a failed job in which each failure seems to have passed on a rerun. The job
@@ -90,9 +102,9 @@ func (at *archiveTransfer) summarizeCoverage(ctx context.Context, t executor.Tas
 			at.warnf(t, logf, "coverage: cannot read a report")
 		}
 	}
-	err := at.eachReport(ctx, t, coverage.ArchiveFile, func(name string, r io.Reader) {
-		if err := reports.Add(name, r); err != nil && ctx.Err() == nil {
-			warn(name, err)
+	err := at.eachReport(ctx, t, coverage.ArchiveFile, func(e archive.Entry, r io.Reader) {
+		if err := reports.Add(e.Path, r); err != nil && ctx.Err() == nil {
+			warn(e.Path, err)
 		}
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil {
@@ -108,14 +120,14 @@ func (at *archiveTransfer) summarizeCoverage(ctx context.Context, t executor.Tas
 }
 
 // eachReport calls add for each file in an archive of reports that the job has packed.
-func (at *archiveTransfer) eachReport(ctx context.Context, t executor.Task, file string, add func(string, io.Reader)) error {
+func (at *archiveTransfer) eachReport(ctx context.Context, t executor.Task, file string, add func(archive.Entry, io.Reader)) error {
 	f, err := openOutput(t, file, at.limits.withDefaults().Reports)
 	if err != nil {
 		return err
 	}
 	err = archive.Each(ctx, f, reportfinder.Limits, func(e archive.Entry, r io.Reader) error {
 		if e.Mode.IsRegular() {
-			add(e.Path, r)
+			add(e, r)
 		}
 		return nil
 	})

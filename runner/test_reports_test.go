@@ -3,6 +3,7 @@ package runner
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -40,6 +41,11 @@ func TestSameNameIsNoRerunIfTheJobFails(t *testing.T) {
 		other = `<testcase name="pays"><failure/></testcase>`
 	)
 	failed := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure}
+	failedAt := func(offset time.Duration) fsm.Outcome {
+		o := failed
+		o.Steps = []fsm.StepResult{{Status: fsm.Failed, StartedAt: time.Now().Add(offset)}}
+		return o
+	}
 
 	for name, c := range map[string]struct {
 		outcome fsm.Outcome
@@ -49,6 +55,8 @@ func TestSameNameIsNoRerunIfTheJobFails(t *testing.T) {
 		"the job passes":      {passedOutcome, twice, testresult.Passed},
 		"another test fails":  {failed, twice + other, testresult.Passed},
 		"no other test fails": {failed, twice, testresult.Failed},
+		"the tests' step":     {failedAt(-time.Hour), twice, testresult.Failed},
+		"a later step":        {failedAt(time.Hour), twice, testresult.Passed},
 		"an explicit rerun":   {failed, `<testcase name="adds"><flakyFailure/></testcase>`, testresult.Passed},
 	} {
 		fx := newArchiveFixture(t)

@@ -24,6 +24,8 @@ const (
 	pruneRetryDelay = 6 * time.Hour
 	// pruneIdleTime is how long a mirror must be unused. It covers the readers that have no workspace.
 	pruneIdleTime = 5 * time.Minute
+	// busyPrunePeriod is the period of a mirror that is never idle for so long. Any use still ends the attempt.
+	busyPrunePeriod = 2 * prunePeriod
 
 	periodFile = "narwhal-period" // the elapsed part of the period
 	usedFile   = "narwhal-used"   // the commits that were used in it
@@ -69,11 +71,16 @@ func (s *Mirrors) pruneIfDue(ctx context.Context, m *mirror, elapsed time.Durati
 	lastUse := m.used
 	used := slices.Collect(maps.Keys(m.usedCommits))
 	s.mu.Unlock()
+
+	period := prunePeriod
 	if time.Since(lastUse).Abs() < pruneIdleTime {
+		period = busyPrunePeriod
+	}
+	if age < period {
 		return m.setPeriod(age)
 	}
 
-	if err := m.setPeriod(prunePeriod - pruneRetryDelay); err != nil {
+	if err := m.setPeriod(period - pruneRetryDelay); err != nil {
 		return err
 	}
 	if err := s.prune(ctx, m, lastUse, used); !errors.Is(err, errMirrorUsed) {

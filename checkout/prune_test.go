@@ -75,3 +75,18 @@ func TestPruneDeletesOnlyUnreachableObjects(t *testing.T) {
 		})
 	}
 }
+
+func TestMirrorThatIsNeverIdleIsPrunedLater(t *testing.T) {
+	o, s := newOrigin(t), open(t)
+	main := o.commitAt(o.chain("refs/heads/main", 1), "refs/heads/main")
+	runJob(t, s, main, 1, Scope{})
+
+	for _, want := range []time.Duration{prunePeriod, 0} {
+		if err := s.Prune(t.Context(), prunePeriod, func() []string { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if got := read(t, filepath.Join(mirrorOf(t, s, main).dir, periodFile)); got != want.String() {
+			t.Fatalf("the elapsed part of the period is %s, want %s", got, want)
+		}
+	}
+}

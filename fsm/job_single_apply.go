@@ -100,14 +100,29 @@ func (tx *txn) jobsToRerun(old *Build, retried ...uint32) map[uint32]bool {
 			}
 		}
 	}
-	for i := 0; i < len(list); i++ {
-		for _, need := range jobs[list[i]].Needs {
-			if jobs[need].CountsAsPassed() && tx.artifactsExpired(jobs[need]) {
-				add(need)
+	tx.addExpiredNeeds(jobs, rerun)
+	return rerun
+}
+
+// addExpiredNeeds adds the dependencies whose artifacts the jobs in rerun need, but which have expired. A deployment is not
+// repeated for its artifacts.
+func (tx *txn) addExpiredNeeds(jobs []*Job, rerun map[uint32]bool) {
+	queue := slices.DeleteFunc(slices.Clone(jobs), func(j *Job) bool { return !rerun[j.ID.Seq] })
+	for ; len(queue) > 0; queue = queue[1:] {
+		spec := queue[0].declared().Spec
+		for _, seq := range queue[0].Needs {
+			need := jobs[seq]
+			if rerun[seq] || !need.CountsAsPassed() || !tx.artifactsExpired(need) {
+				continue
+			}
+
+			isUnused := spec.Skip != "" || spec.NeedOf(need.Spec).NoArtifacts
+			if tx.version < stateversion.SafeDefaults || !isUnused && need.Environment() == "" {
+				rerun[seq] = true
+				queue = append(queue, need)
 			}
 		}
 	}
-	return rerun
 }
 
 // auditManualBuild records a build that a user started or retried. A push is not recorded, even if an API token

@@ -143,9 +143,16 @@ func (tx *txn) reusePolicy(b, old *Build) func(*Job) bool {
 		rerun := tx.jobsToRerun(old, b.RetryJob)
 		return func(j *Job) bool { return !rerun[j.ID.Seq] }
 	}
-	memo := make(map[uint32]bool)
+
+	jobs := collect(&tx.jobs, old.ID.key())
+	memo, rerun := make(map[uint32]bool), make(map[uint32]bool)
+	for _, j := range jobs {
+		rerun[j.ID.Seq] = !tx.reusable(j, memo)
+	}
+	tx.addExpiredNeeds(jobs, rerun)
+
 	return func(j *Job) bool {
-		return tx.reusable(j, memo) && j.Status != Skipped // a skipped job is evaluated and skipped again
+		return !rerun[j.ID.Seq] && j.Status != Skipped // a skipped job is evaluated and skipped again
 	}
 }
 
@@ -159,14 +166,15 @@ func (tx *txn) reuseJob(j *Job, src JobID) {
 }
 
 // reusable reports whether a job's result stays valid when the failed jobs are re-run: the job and all its
-// dependencies passed or were skipped. A job that ran because another failed is not reusable, and neither is a job
-// whose artifacts have expired. memo caches the results by Seq.
+// dependencies passed or were skipped. A job that ran because another failed is not reusable. Before state version
+// 12, neither is a job whose artifacts have expired. memo caches the results by Seq.
 func (tx *txn) reusable(j *Job, memo map[uint32]bool) bool {
 	if reuse, ok := memo[j.ID.Seq]; ok {
 		return reuse
 	}
-	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !tx.artifactsExpired(j) && !tx.generatedInvalidFile(j) &&
-		j.RunCanceled == nil
+
+	hasExpired := tx.version < stateversion.SafeDefaults && tx.artifactsExpired(j)
+	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !hasExpired && !tx.generatedInvalidFile(j) && j.RunCanceled == nil
 	for _, seq := range j.Needs {
 		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
 		reuse = reuse && ok && tx.reusable(need, memo)

@@ -155,3 +155,33 @@ func TestLostDeploymentMayStillBeRunning(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiredArtifactsRepeatNoDeployment(t *testing.T) {
+	after := func(name string, needs ...string) pipeline.Job {
+		return pipeline.Job{Name: name, Needs: needs, Environment: "production"}
+	}
+	jobs := []pipeline.Job{{Name: "build"}, after("api", "build"), after("web", "build", "api"), {Name: "lint"}}
+
+	for _, tt := range []struct {
+		failed, retried uint32
+		want            []Status
+	}{
+		{failed: 4, want: []Status{Passed, Passed, Passed, Queued}},
+		{failed: 3, want: []Status{Queued, Passed, Blocked, Passed}},
+		{retried: 3, want: []Status{Queued, Passed, Blocked, Passed}},
+	} {
+		env := newRollbackEnv(t, StateVersion)
+		id := env.push("main", "a", jobs...).Build
+		for seq := uint32(1); seq <= 4; seq++ {
+			o := Outcome{Status: Passed, Artifacts: &Artifacts{Files: 1, ExpireAt: time.Unix(0, 0)}}
+			if seq == tt.failed {
+				o = Outcome{Status: Failed}
+			}
+			env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(JobID{Build: id, Seq: seq}), Outcome: o}})
+		}
+
+		b, _ := env.Build(id)
+		retry := env.retry(b, func(c *AddBuild) { c.Failed, c.RetryJob = tt.failed != 0, tt.retried })
+		env.wantJobs(env.must(retry).Build, tt.want...)
+	}
+}

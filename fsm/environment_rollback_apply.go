@@ -44,7 +44,7 @@ func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
 // wouldRevert reports whether j deploys an older commit than d, of the same service.
 func (tx *txn) wouldRevert(j *Job, d *Deployment) bool {
 	b := tx.buildOf(j)
-	isSameService := b.serviceOf(j.declared()).mayBecome(d.service()) && !tx.isOtherPreview(j, d)
+	isSameService := (tx.mayDeployServiceOf(j, d) || tx.mayUndo(j, d)) && !tx.isOtherPreview(j, d)
 	if tx.version >= stateversion.SafeDefaults && !isSameService {
 		return false
 	}

@@ -235,6 +235,37 @@ func (e *Environment) deployedBy(b *Build, j *Job) *Deployment {
 	return e.Jobs[i]
 }
 
+// mayDeployServiceOf reports whether j, at an older commit, may deploy the same service as d.
+func (tx *txn) mayDeployServiceOf(j *Job, d *Deployment) bool {
+	return tx.buildOf(j).serviceOf(j.declared()).mayBecome(d.service()) && !tx.wereDeployedTogether(j, d)
+}
+
+// wereDeployedTogether reports whether j and d are variants that one build has deployed to the environment of j.
+func (tx *txn) wereDeployedTogether(j *Job, d *Deployment) bool {
+	own := tx.buildOf(j).serviceOf(j.declared()).job
+	env, ok := tx.policy().environment(j.Repo, j.Environment())
+	if !ok || !own.isVariantOf(d.service().job) {
+		return false
+	}
+
+	return slices.ContainsFunc(env.Deployments, func(first *Deployment) bool {
+		isBeside := func(second *Deployment) bool {
+			return second.JobName == d.JobName && second.Status == Passed && second.Job.Build == first.Job.Build
+		}
+		return first.JobName == own.name && first.Status == Passed && slices.ContainsFunc(env.Deployments, isBeside)
+	})
+}
+
+// mayUndo reports whether j follows a job that did not pass, and depends on a job for the service of d in its own
+// environment. Such a job often reverts that service, which a newer commit may have replaced since.
+func (tx *txn) mayUndo(j *Job, d *Deployment) bool {
+	didNotPass := func(need *Job) bool { return need.hasFailed() || need.Status == Canceled }
+	deploysService := func(need *Job) bool {
+		return need.Kind == KindRun && need.Environment() == j.Environment() && tx.mayDeployServiceOf(need, d)
+	}
+	return findDependency(tx.jobs.Get, j, didNotPass) != nil && findDependency(tx.jobs.Get, j, deploysService) != nil
+}
+
 // mayBeMerged reports whether d is of a newer commit that no longer has j, so that its job may have taken over the work.
 func (tx *txn) mayBeMerged(j *Job, d *Deployment) bool {
 	b := tx.buildOf(j)
@@ -286,10 +317,10 @@ func (tx *txn) mayBeOtherService(env *Environment, j *Job) bool {
 }
 
 // mayBeOtherThan reports whether d and newer, which are treated as one service under two names, could be two because
-// several jobs were renamed.
+// they are variants, or several jobs were renamed.
 func (d *Deployment) mayBeOtherThan(newer *Deployment) bool {
 	own, other := d.service(), newer.service()
-	return own.job.isOneOfRenamed(other.job) || own.trigger.isOneOfRenamed(other.trigger)
+	return own.job.isVariantOf(other.job) || own.job.isOneOfRenamed(other.job) || own.trigger.isOneOfRenamed(other.trigger)
 }
 
 func (j jobIdentity) isOneOfRenamed(newer jobIdentity) bool {

@@ -114,9 +114,9 @@ func (tx *txn) memoizedMayCancel() func(newer, older *Job) bool {
 }
 
 // mayStop reports whether the build n, with its job newer, has the privileges of the job older of the build o, and
-// that job is not a later rollback.
+// need not spare it as a rollback.
 func (tx *txn) mayStop(n *Build, newer *Job, o *Build, older *Job) bool {
-	if n.predatesRollback(tx.jobs.Get, o, older) {
+	if n.sparesRollback(tx.jobs.Get, o, older) {
 		return false
 	}
 

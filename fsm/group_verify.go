@@ -79,12 +79,12 @@ func (s *State) verifyReplaced() error {
 	return nil
 }
 
-// sparesRollback reports whether newer would cancel a later rollback if it replaced j.
+// sparesRollback reports whether newer would cancel a rollback if it replaced j.
 func (s *State) sparesRollback(newer *Build, j *Job) bool {
 	b, _ := s.Build(j.ID.Build)
 	c, _ := j.Group()
 	for other := range s.Jobs(b.ID) {
-		if (other == j || c.PerBuild) && newer.predatesRollback(s.jobs.Get, b, other) {
+		if (other == j || c.PerBuild) && newer.sparesRollback(s.jobs.Get, b, other) {
 			return true
 		}
 	}

@@ -45,10 +45,17 @@ func (b *Build) began() moment {
 	return moment{Build: b.ID}
 }
 
-// predatesRollback reports whether the job j of other belongs to a rollback that was requested after b began.
-func (b *Build) predatesRollback(get jobLookup, other *Build, j *Job) bool {
+// sparesRollback reports whether a concurrency group must not cancel the job j of other for b, because j belongs to a
+// rollback. Only a later rollback replaces that: any other build may deploy nothing, and leave the bad commit in place.
+func (b *Build) sparesRollback(get jobLookup, other *Build, j *Job) bool {
 	r := rollbackOf(get, other, j)
-	return r != nil && b.ID != other.ID && b.began().precedes(r.At)
+	if r == nil || b.ID == other.ID {
+		return false
+	}
+
+	// A workflow keeps its group while it awaits approval, which can take weeks.
+	isIdleWorkflow := j.workflow() != nil && j.Status != Queued && !j.Status.Placed()
+	return b.began().precedes(r.At) || b.ownRollback() == nil && !isIdleWorkflow
 }
 
 func beginningOf(get jobLookup, b *Build, j *Job) moment {
@@ -124,7 +131,8 @@ func (tx *txn) areRivals(a, b *Job) bool {
 
 	first, second := tx.deploymentOf(a), tx.deploymentOf(b)
 	isRollback := tx.rollbackOf(a) != nil || tx.rollbackOf(b) != nil
-	return isRollback && first.competesWith(second) || tx.wouldRevert(a, second) || tx.wouldRevert(b, first)
+	competes := isRollback && first.competesWith(second) && !tx.wereDeployedTogether(a, second)
+	return competes || tx.wouldRevert(a, second) || tx.wouldRevert(b, first)
 }
 
 // competesWith reports whether two deployments put different commits on one service. Each pull request has its own
@@ -147,19 +155,28 @@ func (tx *txn) deploymentOf(j *Job) *Deployment {
 	}
 }
 
-// undoneRollback returns a rollback that j would replace although j began before it, or nil.
-func (tx *txn) undoneRollback(j *Job) *Deployment {
+// undoneRollback returns a rollback that j would replace although j began before it, or nil. It prefers one that is
+// certainly of the same service.
+func (tx *txn) undoneRollback(j *Job) (uncertain *Deployment) {
 	env, ok := tx.policy().environment(j.Repo, j.Environment())
 	if !ok || j.SkipsAllSteps() {
 		return nil
 	}
 
 	for _, d := range env.active() {
-		if d.RolledBack != (moment{}) && tx.beginningOf(j).precedes(d.RolledBack) && d.competesWith(tx.deploymentOf(j)) {
+		if d.RolledBack == (moment{}) || !tx.beginningOf(j).precedes(d.RolledBack) {
+			continue
+		}
+
+		switch own := tx.deploymentOf(j); {
+		case !d.competesWith(own) || tx.wereDeployedTogether(j, d):
+		case d.mayBeOtherThan(own):
+			uncertain = d
+		default:
 			return d
 		}
 	}
-	return nil
+	return uncertain
 }
 
 func rolledBackMessage(j *Job, rollback JobID) string {

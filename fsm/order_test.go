@@ -171,3 +171,94 @@ func TestCleanupOfAnInvalidHeadRunsTheLastValidFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestPushDoesNotCancelARollback(t *testing.T) {
+	grouped := changed(deploys, func(j *pipeline.Job) {
+		j.Concurrency = &pipeline.Concurrency{Group: "live", Limit: 1, CancelInProgress: true, PerBuild: true}
+	})
+
+	for _, job := range []pipeline.Job{grouped, heldInGroup(true, true), heldInGroup(false, true)} {
+		env := newRollbackEnv(t, StateVersion)
+		good := env.push("main", "a", job)
+		env.run(good, Passed)
+		env.run(env.push("main", "ab", job), Passed)
+
+		rollback := JobID{Build: env.must(env.retryJob(good, true)).Build, Seq: good.Seq}
+		next := env.push("main", "abc", job)
+		env.wantStatus(rollback, Queued)
+
+		env.run(rollback, Passed)
+		env.run(next, Passed)
+	}
+}
+
+func TestPushDoesNotTakeThePlaceOfAWaitingRollback(t *testing.T) {
+	env, job := newRollbackEnv(t, StateVersion), heldInGroup(true, false)
+	good := env.push("main", "a", job)
+	env.run(good, Passed)
+	tested := env.push("main", "ab", afterTests(job)...)
+	env.start(JobID{Build: tested.Build, Seq: 1})
+
+	rollback := JobID{Build: env.must(env.retryJob(good, true)).Build, Seq: good.Seq}
+	replaced := env.push("main", "abc", job)
+	env.push("main", "abcd", job)
+	env.wantGateWait(rollback, "cd.yml")
+	env.wantStatus(replaced, Canceled)
+}
+
+func TestFailureOfAnOlderBuildDoesNotUndoANewerDeployment(t *testing.T) {
+	smoke := pipeline.Job{Name: "smoke", Needs: []string{"deploy"}}
+	undo := pipeline.Job{Name: "undo", Needs: []string{"smoke"}, Environment: "production", When: pipeline.When{On: pipeline.OnFailure}}
+
+	for isReplaced, want := range map[bool]Status{true: Canceled, false: Queued} {
+		env := newRollbackEnv(t, StateVersion)
+		older := env.push("main", "a", deploys, smoke, undo)
+		env.run(JobID{Build: older.Build, Seq: 1}, Passed)
+
+		newer := JobID{Build: env.push("main", "ab", deploys, smoke, undo).Build, Seq: 1}
+		if isReplaced {
+			env.run(newer, Passed)
+		}
+
+		env.run(JobID{Build: older.Build, Seq: 2}, Failed)
+		env.wantStatus(older, want)
+		if !isReplaced {
+			env.wantWait(newer, env.start(older).Job)
+		}
+	}
+}
+
+// pushMatrix plans a dynamic matrix of deployments, and returns its first job.
+func (env rollbackEnv) pushMatrix(sha string, services ...string) JobID {
+	plan := env.push("main", sha, changed(deploys, func(j *pipeline.Job) { j.Deferred = &pipeline.Deferred{} }))
+
+	var jobs []pipeline.Job
+	for _, name := range services {
+		jobs = append(jobs, pipeline.Job{Name: "deploy (" + name + ")", Of: "deploy", Environment: "production"})
+	}
+	env.passPlan(plan, jobs...)
+	return JobID{Build: plan.Build, Seq: plan.Seq + 1}
+}
+
+func TestServicesOfADynamicMatrixDoNotReplaceEachOther(t *testing.T) {
+	for wereTogether, want := range map[bool]Status{true: Queued, false: Errored} {
+		for _, byRollback := range []bool{false, true} {
+			env := newRollbackEnv(t, StateVersion)
+			if wereTogether {
+				first := env.pushMatrix("a", "api", "web")
+				env.run(first, Passed)
+				env.run(JobID{Build: first.Build, Seq: first.Seq + 1}, Passed)
+			}
+
+			good := env.pushMatrix("ab", "web")
+			env.run(good, Passed)
+			api := env.pushMatrix("abc", "api")
+			if byRollback {
+				env.must(env.retryJob(good, true))
+			} else {
+				env.run(env.pushMatrix("abcd", "web"), Passed)
+			}
+			env.wantStatus(api, want)
+		}
+	}
+}

@@ -96,8 +96,11 @@ func (m *model) refuse(j *job) {
 		return
 	}
 
-	isCertain := func(d *job) bool { return m.conflicts(j, d) && !j.isVariantOf(d) }
-	if !m.undoesRollback(j) && !slices.ContainsFunc(m.deployments(env), isCertain) {
+	undoes := m.undoesRollback(j)
+	isCertain := func(d *job) bool {
+		return (undoes && m.undoes(j, d) || !undoes && m.conflicts(j, d)) && !j.isVariantOf(d)
+	}
+	if !slices.ContainsFunc(m.deployments(env), isCertain) {
 		m.end(j, errored, 0)
 		return
 	}
@@ -231,7 +234,7 @@ func (j *job) isVariantOf(other *job) bool {
 // recordDeployment records a job that has passed.
 func (m *model) recordDeployment(env environment, j *job) {
 	d := *j
-	d.deployment = &deployment{j.beganAt(), j.rollbackAt()}
+	d.deployment = &deployment{j.beganAt(), j.rollbackAt(), append(slices.Clip(m.passedIn(env)), j)}
 	m.services[env] = slices.DeleteFunc(m.services[env], func(old *job) bool {
 		if old.name == j.name && old.ref != j.ref && old.commit != j.commit && j.rollbackAt() != 0 {
 			m.recordOlderDeployment(m.branch(old.ref), j)
@@ -248,10 +251,21 @@ func (m *model) recordDeployment(env environment, j *job) {
 }
 
 // deployment holds the times that order the deployment of a job.
-type deployment struct{ began, rolledBack int }
+type deployment struct {
+	began, rolledBack int
+	passed            []*job // the environment's deployments up to this one
+}
+
+// passedIn returns all deployments to an environment that have passed.
+func (m *model) passedIn(env environment) []*job {
+	if all := m.services[env]; len(all) > 0 {
+		return all[len(all)-1].deployment.passed
+	}
+	return nil
+}
 
 func (j *job) times() *deployment {
-	return cmp.Or(j.deployment, &deployment{j.beganAt(), j.rollbackAt()})
+	return cmp.Or(j.deployment, &deployment{began: j.beganAt(), rolledBack: j.rollbackAt()})
 }
 
 // hasOlderCommit reports whether j is of an older commit than d.
@@ -267,7 +281,13 @@ func (m *model) hasOlderCommit(j, d *job) bool {
 func (m *model) reverts(j, d *job) bool {
 	isOtherPreview := j.ref.name != d.ref.name && j.isPreview() && d.isPreview()
 	isOlder := m.hasOlderCommit(j, d) || j.followsOlderRun(d.build) || j.source.olderThan(d.source)
-	return j.mayBecome(d) && !isOtherPreview && isOlder
+	deploysService := func(own *job) bool {
+		return !own.isPlan() && own.def.Environment == j.def.Environment && own.mayBecome(d) && !m.deployedTogether(own, d)
+	}
+
+	didNotPass := func(need *job) bool { return need.hasFailed() || need.status == canceled }
+	mayUndo := j.dependsOn(didNotPass) && j.dependsOn(deploysService)
+	return (j.mayBecome(d) && !m.deployedTogether(j, d) || mayUndo) && !isOtherPreview && isOlder
 }
 
 // conflicts reports whether j would revert d, and has no rollback for that.
@@ -285,8 +305,19 @@ func (m *model) conflicts(j, d *job) bool {
 // undoesRollback reports whether j began before a rollback that it would replace.
 func (m *model) undoesRollback(j *job) bool {
 	env, deploys := j.environment()
-	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool {
-		return j.beganAt() < d.times().rolledBack && d.competesWith(j)
+	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool { return m.undoes(j, d) })
+}
+
+func (m *model) undoes(j, d *job) bool {
+	return j.beganAt() < d.times().rolledBack && d.competesWith(j) && !m.deployedTogether(j, d)
+}
+
+// deployedTogether reports whether one build has deployed two variants to the environment of the first.
+func (m *model) deployedTogether(j, other *job) bool {
+	env, _ := j.environment()
+	return j.isVariantOf(other) && slices.ContainsFunc(m.passedIn(env), func(first *job) bool {
+		isBeside := func(second *job) bool { return second.build == first.build && second.isSame(other) }
+		return first.isSame(j) && slices.ContainsFunc(m.passedIn(env), isBeside)
 	})
 }
 
@@ -304,7 +335,7 @@ func (b *build) isPreview() bool { return b.ref.branch() == "" && !b.ref.isTag()
 func (m *model) areRivals(a, b *job) bool {
 	env, deploys := a.environment()
 	other, alsoDeploys := b.environment()
-	competes := a.rollbackAt()+b.rollbackAt() != 0 && a.competesWith(b)
+	competes := a.rollbackAt()+b.rollbackAt() != 0 && a.competesWith(b) && !m.deployedTogether(a, b)
 	return deploys && alsoDeploys && env == other && a.build != b.build && (competes || m.reverts(a, b) || m.reverts(b, a))
 }
 
@@ -323,6 +354,9 @@ func (m *model) stopWorkBefore(j *job) {
 	for _, other := range m.openJobs() {
 		switch {
 		case !isActive(other) || other.beganAt() >= j.rollbackAt() || !m.areRivals(j, other):
+		case other.status == queued && j.isVariantOf(other):
+			m.end(other, errored, 0)
+		case j.isVariantOf(other): // the rollback waits for it
 		case other.status == queued:
 			other.refused = true
 			m.end(other, canceled, byRejection)

@@ -100,14 +100,18 @@ func (j *job) replaces(older *job) bool {
 	waits := !j.approved && (j.needsApproval() || j.needsConfirmation() && !j.survivor)
 	competes := j.status.open() && j.stop == 0 && !waits && (j.topGroup || j.status != blocked)
 	sameSource := j.ref.repo == older.ref.repo && j.event == older.event && (j.event != doPullRequest || j.ref == older.ref)
-	yields := j.activity != nil && older.activity == nil || j.source.precedes(older.source) || j.predatesRollbackOf(older)
+	yields := j.activity != nil && older.activity == nil || j.source.precedes(older.source) || j.sparesRollbackOf(older)
 	return competes && sameSource && !yields && j.retryOf == nil && !j.canceled && j.trustedToStop(older)
 }
 
-// predatesRollbackOf reports whether replacing an older job would cancel a rollback that was requested after b began.
-func (b *build) predatesRollbackOf(older *job) bool {
-	began := cmp.Or(cmp.Or(b.source, &sourceCommit{}).began, b.createdAt)
-	return older.has(func(o *job) bool { return (o == older || older.topGroup) && began < o.rollbackAt() })
+// sparesRollbackOf reports whether replacing an older job would cancel a rollback, and b is not a later one.
+func (b *build) sparesRollbackOf(older *job) bool {
+	source := cmp.Or(b.source, &sourceCommit{})
+	began, isRollback := cmp.Or(source.began, b.createdAt), b.rollback+source.rollback != 0
+
+	return older.has(func(o *job) bool {
+		return (o == older || older.topGroup) && o.rollbackAt() != 0 && (began < o.rollbackAt() || !isRollback)
+	})
 }
 
 // precedes reports whether s is an earlier event of the same branch as other, or an earlier tag, and no later rollback.

@@ -29,6 +29,7 @@ func (u branchUpdate) recordResult(j *Job) {
 	u.markOnPush(j)
 
 	switch {
+	case old != nil && u.hasOtherInputsThan(old.Rerun):
 	case old != nil && u.at.precedes(old.Ran):
 		if deploys := j.Environment() != "" || j.IsTrigger(); deploys && old.Rerun == nil && j.Cause != CauseDenied {
 			u.recordOlderDeployment(old, j)
@@ -45,6 +46,12 @@ func (u branchUpdate) recordResult(j *Job) {
 			u.Repaired = u.at
 		}
 	}
+}
+
+// hasOtherInputsThan reports whether r, which may be nil, is the failure of a push, and the build is not a push and has
+// inputs. Those can select other work, such as another environment.
+func (u branchUpdate) hasOtherInputsThan(r *rerun) bool {
+	return r != nil && r.Result.hasFailed() && r.Result.Event == EventPush && !u.isPush() && len(u.build.Inputs) > 0
 }
 
 // mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since, and may have

@@ -223,3 +223,23 @@ func TestLateApprovalSettlesTheChangesOfLaterPushes(t *testing.T) {
 		}
 	}
 }
+
+func TestPassWithOtherInputsDoesNotEndTheFailureOfAPush(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.run(env.push("main", "a", deploys), Failed)
+
+	staging := map[string]string{"target": "staging"}
+	for i, tt := range []struct {
+		inputs       map[string]string
+		result, want Status
+	}{{staging, Passed, Failed}, {staging, Failed, Failed}, {staging, Passed, Failed}, {nil, Passed, Passed}, {staging, Passed, Passed}} {
+		start := request(EventManual, mainRef, func(c *AddBuild) { c.Key, c.Inputs = fmt.Sprint("start", i), tt.inputs })
+		id := env.build(start, deploys)
+		env.run(id, tt.result)
+
+		b, _ := env.Build(id.Build)
+		if status, _ := env.BranchResult(b, b.Status); status != tt.want {
+			t.Errorf("after build %d, the branch is %s, want %s", b.ID, status, tt.want)
+		}
+	}
+}

@@ -187,6 +187,7 @@ func (m *model) recordResult(j *job) {
 
 	r := m.newRerun(s, j)
 	switch {
+	case e != nil && e.rerun != nil && e.rerun.status != "" && e.rerun.job.event == doPush && j.input:
 	case e != nil && j.precedes(e.ran):
 		if (j.def.Environment != "" || j.def.Trigger) && !j.isPlan() && !j.denied() {
 			m.recordOlderDeployment(s, j)

@@ -83,9 +83,14 @@ func (b *Build) isChosen() bool {
 // one that has them. A trigger of a protected build is a privilege too.
 func (s *State) buildPrivileges(b *Build) (all []limit, privileged bool) {
 	p := s.policy()
+	if p.deploysProtectedBase(b) { // it runs on the workers of protected builds
+		all = []limit{{protectedOnly, b.Commit.Repo}}
+		privileged = true
+	}
+
 	limited, protected := len(p.limits(b.Commit.Repo)) > 0, p.trust(b) == TrustProtected
 	if !limited && !protected {
-		return nil, false
+		return all, privileged
 	}
 	for j := range s.Jobs(b.ID) {
 		var limits []limit

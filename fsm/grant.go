@@ -157,7 +157,7 @@ func (p policy) actionRepos(b *Build, j *Job) (used []grant.Include) {
 
 // grantScopes adds the scopes of caches, results and package images.
 func (s *State) grantScopes(g *grant.Grant, b *Build, j *Job) {
-	g.CacheScopes, g.PackageScope = s.BuildCacheScopes(b), g.Level+":"+j.Repo
+	g.CacheScopes, g.PackageScope = s.BuildCacheScopes(b), string(s.WorkerTrust(b))+":"+j.Repo
 	if g.Bot != "" {
 		g.PackageScope = g.Bot + ":" + g.PackageScope
 	}

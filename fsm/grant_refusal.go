@@ -99,9 +99,7 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 			"skip the job in pull requests with "+key)
 	}
 
-	rule := limit{env.Restriction, j.Repo}
-	admitsBase := b.OnBase && p.whyRefused(rule, b.asBuildOfBase()) == ""
-	if reason := p.whyRefused(rule, b); reason != "" && !admitsBase {
+	if reason := p.whyEnvironmentRefuses(limit{env.Restriction, j.Repo}, b); reason != "" {
 		return p.withFix("environment "+name+" "+reason, fmt.Sprintf(
 			"skip the job in such builds with %s, or ask an admin to allow them with `narwhal environment set %s --repo %s`",
 			key, name, j.Repo))

@@ -32,7 +32,7 @@ func (p policy) placementKey(b *Build, j *Job) string {
 		scope = "from " + JobID{Build: b.ID, Seq: j.Parent}.String() + strconv.FormatBool(j.hasFixedRunner())
 	}
 	level := p.trust(b)
-	add(string(j.Kind), j.Repo, string(level), scope)
+	add(string(j.Kind), j.Repo, string(level), strconv.FormatBool(p.deploysProtectedBase(b)), scope)
 
 	// For other builds, the repository and the level decide.
 	mayHaveProtectedRef := level == TrustProtected || b.Commit.Event == EventPullRequest

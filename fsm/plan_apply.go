@@ -15,7 +15,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.applyRefCheck(tx.buildOf(j), o.Ref)
 		tx.replaceUnapproved(tx.buildOf(j))
 	}
-	tx.applyVerification(tx.buildOf(j), o.Verification)
+	tx.applyVerification(tx.buildOf(j), &o)
 	tx.recordHistory(tx.buildOf(j), &o)
 	b := tx.buildOf(j)
 	if b.RefState == RefSuperseded {

@@ -155,14 +155,14 @@ func (tx *txn) classifyEvent(b, reused *Build) {
 	}
 }
 
-// applyVerification stores a plan job's report, which may be nil.
-func (tx *txn) applyVerification(b *Build, v *RefVerification) {
+// applyVerification stores a plan job's report, if it has one.
+func (tx *txn) applyVerification(b *Build, o *Outcome) {
+	v := o.Verification
 	if v == nil || tx.version < stateversion.Trust {
 		return
 	}
 	next := *b
 	next.Verification = v.Result
-	next.OnBase = v.OnBase && b.Commit.isMerge() && tx.version >= stateversion.SafeDefaults
 	if !b.Commit.eventMatchesRef() && (tx.version < stateversion.Outcomes || b.Commit.Event != EventPullRequest) {
 		next.Verification = NotOnRef
 	} else if !b.Commit.eventMatchesRef() && v.Result == Verified { // a request has named a branch as a pull request
@@ -174,19 +174,10 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 	if next.Verification == Verified && b.Commit.Event == EventPush && v.Head != b.Commit.SHA && !tx.wasPushed(b, v.Head) {
 		next.CountsAsManual = true
 	}
+	next.OnBase = v.OnBase && b.Commit.isMerge() && tx.version >= stateversion.SafeDefaults && tx.policy().needsBase(&next, o.Plan)
+
 	tx.protectFirstBranch(&b.Commit, v.DefaultBranch)
 	tx.putVerified(b, &next)
-}
-
-// isMerge reports whether c is the commit that the merge of a pull request has created.
-func (c *Commit) isMerge() bool { return c.closesPullRequest() && c.Activity.Merged }
-
-// asBuildOfBase returns b as a verified build of its base branch. b must have OnBase.
-func (b *Build) asBuildOfBase() *Build {
-	moved := *b
-	moved.Commit.Ref = branchPrefix + b.Commit.Base
-	moved.Verification = Verified
-	return &moved
 }
 
 // protectFirstBranch protects the default branch of a repository that was empty when it was added.

@@ -126,7 +126,7 @@ func (p policy) tokenRefusal(t *WorkerToken, b *Build, j *Job) string {
 	if !Covers(t.Repos, j.Repo) {
 		return fmt.Sprintf("its token %s does not include %s", t.Name, j.Repo) // the reader may not see its repositories
 	}
-	level := p.trust(b)
+	level := p.workerTrust(b)
 	switch {
 	case slices.Contains(t.Trust, level):
 		return ""
@@ -159,7 +159,7 @@ func (p policy) workerRefusal(n *Node, b *Build, j *Job) string {
 func (tx *txn) recordWorkerJob(n *Node, j *Job) {
 	if old, ok := tx.workerTokens.Get([]byte(n.Worker.Token)); ok && old.SingleUse && !old.HadJob {
 		token := *old
-		token.HadJob, token.Trust = true, []TrustLevel{tx.policy().trust(tx.buildOf(j))}
+		token.HadJob, token.Trust = true, []TrustLevel{tx.policy().workerTrust(tx.buildOf(j))}
 		tx.putWorkerToken(&token)
 	}
 }

@@ -86,7 +86,7 @@ func (p policy) workflowPrivileges(b *Build, j *Job) (all []limit, protected boo
 	for i, name := range slices.Concat([]string{j.Environment()}, j.workflow().Environments) {
 		if env, ok := p.environment(j.Repo, name); ok && i > 0 {
 			l := limit{env.Restriction, j.Repo}
-			if p.whyRefused(l, b) != "" {
+			if p.whyEnvironmentRefuses(l, b) != "" {
 				continue
 			}
 			protected = protected || len(env.Approvers) > 0

@@ -93,7 +93,7 @@ func workerSummary(sel *selector, j *fsm.Job, reasons []fsm.Reason) string {
 	case !slices.ContainsFunc(reasons, func(r fsm.Reason) bool { return r.Code != fsm.ReasonReservedFor }):
 		b, _ := sel.state.Build(j.ID.Build)
 		return fmt.Sprintf("no worker's token admits the job: start a worker with a token for %s and the trust level %s",
-			j.Repo, sel.state.Trust(b))
+			j.Repo, sel.state.WorkerTrust(b))
 	case slices.ContainsFunc(reasons, func(r fsm.Reason) bool { return r.Code == fsm.ReasonCapability }):
 		return "no suitable worker allows the job's capabilities: both its token and its --allow must have them"
 	}

@@ -45,13 +45,13 @@ func dockerRefusals(s *fsm.State, b *fsm.Build, g *grant.Grant) jobspec.DockerRe
 	return r
 }
 
-// plannedTrust returns the trust level that a build is expected to have after its plan job.
+// plannedTrust returns the fsm.State.WorkerTrust that a build is expected to have after its plan job.
 func plannedTrust(s *fsm.State, b *fsm.Build) fsm.TrustLevel {
 	planned := *b
 	if s.NeedsVerification(b) { // the plan job does that, and usually succeeds
 		planned.Verification = fsm.Verified
 	}
-	return s.Trust(&planned)
+	return s.WorkerTrust(&planned)
 }
 
 // offers reports whether a node, a worker token or a pool has a capability for a build. What workers claim does not count,

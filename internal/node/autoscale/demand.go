@@ -117,7 +117,7 @@ func (r *round) existingBins(pools []*poolRound, reserved map[fsm.NodeID]*fsm.Jo
 
 func (k *packing) newClass(s *fsm.State, j *fsm.Job, pools []*poolRound) *jobClass {
 	b, _ := s.Build(j.ID.Build)
-	class := &jobClass{job: j, level: s.Trust(b)}
+	class := &jobClass{job: j, level: s.WorkerTrust(b)}
 	for _, p := range pools {
 		if p.expected != nil && fits(j.Request(), p.Size) && k.allows(j, p.expected) {
 			class.pools = append(class.pools, p)

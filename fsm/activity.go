@@ -15,8 +15,9 @@ import (
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
-// unknownSHA is the provisional commit of a release in a repository of which no commit is known.
-const unknownSHA = "0000000000000000000000000000000000000000"
+// unknownSHA is the provisional commit of a release in a repository of which no commit is known. A checkout rejects
+// one that has only zeros before it looks up the ref.
+const unknownSHA = "0000000000000000000000000000000000000001"
 
 // subscribed holds the subscriptions of a repository's default branch.
 type subscribed struct {

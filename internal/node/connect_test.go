@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +62,22 @@ func TestConnectedForges(t *testing.T) {
 		run("no-fetch-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testBuildWithoutFetch)
 	}
 	run("no-fetch-app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBuildWithoutFetch)
+	run("first-release", &forgetest.Forge{Kind: "github"}, (*connectFixture).testReleaseBeforeAnyBuild)
+}
+
+func (fx *connectFixture) testReleaseBeforeAnyBuild(t *testing.T) {
+	const file = "jobs: {publish: {when: {event: release}, steps: [{command: 'true'}]}}"
+	sha := fx.Commit(t, fx.api, "main", map[string]string{"narwhal.yml": smallJobs + file})
+	fx.SetTag(t, fx.api, "v1", sha)
+	fx.connect(t, api.NewConnection{Token: forgeToken})
+	fx.add(t)
+
+	if got := fx.PublishRelease(t, fx.api, "v1"); len(got) != 1 || got[0].Code != http.StatusAccepted {
+		t.Fatalf("webhook responses = %+v", got)
+	}
+	if b := waitBuild(t, fx.c, slices.Max(buildIDs(t, fx.c))); b.SHA != sha || b.Outcome != fsm.Passed {
+		t.Errorf("the build is %+v, want a pass for %s", b, sha)
+	}
 }
 
 func (fx *connectFixture) address() string { return strings.TrimPrefix(fx.URL, "http://") }

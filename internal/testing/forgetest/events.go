@@ -60,6 +60,15 @@ func (f *Forge) RequestMergeGroupChecks(t testing.TB, project, ref string) []Del
 	})
 }
 
+// PublishRelease sends the event of GitHub or Gitea for the release of an existing tag.
+func (f *Forge) PublishRelease(t testing.TB, project, tag string) []Delivery {
+	t.Helper()
+	return f.deliver(t, project, "release", "release", object{
+		"action": "published", "repository": f.describe(project), "sender": f.userObject("otter"),
+		"release": object{"tag_name": tag},
+	})
+}
+
 // pullRequest asks to merge a ref of source into the main branch of project.
 type pullRequest struct {
 	project, source, ref string

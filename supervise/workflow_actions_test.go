@@ -51,14 +51,19 @@ steps:
 
 func TestFailedActionNamesTheMissingToken(t *testing.T) {
 	needs.Packages(t, "nodejs")
-	for with, want := range map[string]bool{"{}": true, "{api-token: other}": false} {
-		j := newWorkflowJob(t, "\nsteps: [{uses: acme/api@v1, with: "+with+"}]")
+	for _, tt := range []struct{ with, secretSource, want string }{
+		{"{}", "Actions", "api-token, store a token as the secret GITHUB_TOKEN"},
+		{"{}", "None", "api-token, skip the step for forks, which get no stored token"},
+		{"{api-token: other}", "Actions", "exited with code 1"},
+	} {
+		j := newWorkflowJob(t, "\nsteps: [{uses: acme/api@v1, with: "+tt.with+"}]")
+		j.task.Workflow.Contexts = expr.Map().With("github", expr.Strings(map[string]string{"secret_source": tt.secretSource}))
 		j.addAction("acme/api@v1", "main.js", "process.exitCode = 1", "action.yml", `
 inputs: {api-token: {default: "${{ github.token }}"}}
 runs: {using: node24, main: main.js}`)
 		o := j.run(t.Context())
-		if o.Status != fsm.Failed || strings.Contains(o.Message, "api-token, store a token as the secret GITHUB_TOKEN") != want {
-			t.Errorf("with %s: got %s, %q", with, o.Status, o.Message)
+		if o.Status != fsm.Failed || !strings.HasSuffix(o.Message, tt.want) {
+			t.Errorf("%+v: got %s, %q", tt, o.Status, o.Message)
 		}
 	}
 }

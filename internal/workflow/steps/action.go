@@ -146,7 +146,11 @@ func (r *runner) runActionProcess(ctx context.Context, c *call, p Process, env m
 	}
 	res := r.runProcess(ctx, c, p, env, r.describeUse(c, with))
 	if name := tokenInput(a.Inputs, with); res.Cause == fsm.CauseFailure && name != "" && r.Secrets[tokenSecret] == "" {
-		res.Message += fmt.Sprintf("; if it needs its input %s, store a token as the secret %s", name, tokenSecret)
+		advice := "store a token as the secret " + tokenSecret
+		if isFork := r.contexts.Get("github", "secret_source").String() == "None"; isFork {
+			advice = "skip the step for forks, which get no stored token"
+		}
+		res.Message += fmt.Sprintf("; if it needs its input %s, %s", name, advice)
 	}
 	return res
 }

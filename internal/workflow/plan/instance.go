@@ -294,6 +294,9 @@ func (in *instance) setProgram(job *pipeline.Job, containerEnv expr.Value) error
 	spec := job.Workflow
 	spec.Program, spec.Contexts = in.shared.Program, string(contexts)
 	spec.Secrets, spec.AllSecrets = in.shared.Secrets, in.shared.AllSecrets
+	if in.skipsPagesSetup() {
+		spec.SkippedActions = []string{workflow.ConfigurePages}
+	}
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/apiproxy"
@@ -22,7 +23,13 @@ func (r *run) startAPIProxy(services *actionServices) (stop func()) {
 
 	runID, _ := strconv.ParseUint(github.Get("run_id").String(), 10, 64) // the node has formatted it
 	listsActions := r.task.Credentials.ForgePermissions()[credential.ActionsScope] > credential.None
+	var merge string
+	if strings.HasPrefix(github.Get("ref").String(), "refs/pull/") { // a merged one has the ref of its base
+		merge = github.Get("sha").String()
+	}
+
 	r.apiProxy = apiproxy.New(apiproxy.Config{
+		Merge: merge, Head: github.Get("event", "pull_request", "head", "sha").String(),
 		API: api, Repository: github.Get("repository").String(), RunID: runID, Temp: job.Temp,
 		AllSteps: listsActions && !r.mayStartContainers(), HasToken: r.task.SecretValues[credential.ForgeTokenName] != "",
 		Call: r.node.CallAPI, DownloadURL: services.downloadURL, Mask: r.mask, Printf: r.log.Printf,

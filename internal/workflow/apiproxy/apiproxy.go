@@ -36,6 +36,8 @@ type Config struct {
 	// IsToken reports whether a value is github.token, now or before a renewal.
 	IsToken func(string) bool
 	Server  string // github.server_url
+	// Merge is github.sha if the build is for a pull request that is not merged. Head is the last commit of that.
+	Merge, Head string
 
 	Call func(context.Context, channel.APIRequest) (channel.Response, error)
 	// DownloadURL returns a URL on the job's loopback interface for the artifact of a response.
@@ -121,7 +123,7 @@ func (v variables) get(name string) string { return v[name] }
 
 var (
 	// actionForRuns matches the names of the actions that are likely to ask for runs.
-	actionForRuns = lazyregexp.New(`(?i)^\S*(artifact|workflow|dispatch)\S*$`)
+	actionForRuns = lazyregexp.New(`(?i)^\S*(artifact|workflow|dispatch|set-shas|last-successful)\S*$`)
 	// codeForRuns matches such a path or such a method of Octokit, in a script or an input.
 	codeForRuns = lazyregexp.New(`/actions/(runs|jobs|artifacts|workflows)\b|\.actions\.\w*(Workflow|Artifact)`)
 	// downloadAction ignores its input run-id unless it has a token.
@@ -135,7 +137,7 @@ func (p *Proxy) needsPort(command string, env variables) bool {
 		return false
 	}
 
-	if p.mayListPullFiles(command, env) {
+	if p.mayListPullFiles(command, env) || p.mayNameMerge(env) {
 		return true
 	}
 

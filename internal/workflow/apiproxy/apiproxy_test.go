@@ -115,6 +115,7 @@ func TestStepsThatGetTheProxy(t *testing.T) {
 	}{
 		{request, "", false, true},
 		{"actions/github-script@v7", "INPUT_SCRIPT=github.rest.actions.listWorkflowRuns({})", false, true},
+		{"nrwl/nx-set-shas@v4", "", false, true},
 		{"./release.sh", "", true, true},
 		{"./release.sh", "", false, false},
 		{"./release.sh", "DOCKER_HOST=unix:///engine", true, false},

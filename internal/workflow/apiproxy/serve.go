@@ -63,6 +63,7 @@ func (p *Proxy) serveAPI(w http.ResponseWriter, r *http.Request, root string) {
 			r.URL.RawPath = p.actionsPath() + response.Path
 			r.URL.Path, _ = url.PathUnescape(r.URL.RawPath) // the leader has escaped it
 		}
+		p.replaceMerge(r)
 		p.forward(w, r, p.API, root)
 		return
 	}

@@ -100,8 +100,9 @@ type hubEvent struct {
 		User giteaUser `json:"user"`
 	} `json:"comment"`
 	Release struct {
-		Tag   string `json:"tag_name"`
-		Draft bool   `json:"draft"`
+		Tag        string `json:"tag_name"`
+		Draft      bool   `json:"draft"`
+		Prerelease *bool  `json:"prerelease"`
 	} `json:"release"`
 	Changes struct { // only newer versions of Gitea name the labels
 		Added   []label `json:"added_labels"`
@@ -144,6 +145,12 @@ func (e *hubEvent) activity() forgeActivity {
 	a.Author, a.Closed = e.Comment.User.displayName(), e.Pull.State == "closed"
 	if e.Issue.Number != 0 { // Gitea's comment on a pull request has both
 		a.labels = labelNames(e.Issue.Labels)
+	}
+	if prerelease := e.Release.Prerelease; prerelease != nil {
+		a.Stage = activity.Stable
+		if *prerelease {
+			a.Stage = activity.Prerelease
+		}
 	}
 	if e.Action == "label_updated" {
 		a.action, a.Subjects = labelChange(labelNames(e.Changes.Added), labelNames(e.Changes.Removed))
@@ -193,7 +200,8 @@ func checkActivity(c fsm.Commit) error {
 		return invalidField("activity", c.Event, "want an event that a forge sends")
 	}
 	err := cmp.Or(checkNames("subjects", a.Subjects), checkText("activity.id", a.ID, maxDeliveryID),
-		checkText("activity.author", a.Author, maxAuthor), checkText("activity.unconfirmed", a.Unconfirmed, 0))
+		checkText("activity.author", a.Author, maxAuthor), checkText("activity.unconfirmed", a.Unconfirmed, 0),
+		checkText("activity.stage", a.Stage, len(activity.Prerelease)))
 	if a.Head != "" {
 		err = cmp.Or(err, checkSHA(a.Head))
 	}

@@ -34,6 +34,8 @@ func TestActivitiesOfEachForge(t *testing.T) {
 		{"gitea", "pull_request", `"action": "label_updated", "changes": {"removed_labels": [{"name": "b"}]}, ` + pull + `"labels": [{"name": "a"}]}`,
 			"pull_request unlabeled head [a] [b]"},
 		{"gitea", "release", `"action": "updated", "release": {"tag_name": "v1"}`, "release edited refs/tags/v1 [] []"},
+		{"gitea", "release", `"action": "updated", "release": {"tag_name": "v1", "prerelease": true}`, "release edited refs/tags/v1 [] [] prerelease"},
+		{"gitea", "release", `"action": "updated", "release": {"tag_name": "v1", "prerelease": false}`, "release edited refs/tags/v1 [] [] stable"},
 		{"gitea", "issues", `"action": "opened", "issue": {"number": 3, "pull_request": null}`, "issues opened [] [] issue 3"},
 		{"gitlab", "Merge Request Hook", merge + `"action": "update"}, "labels": [{"title": "b"}],
 			"changes": {"labels": {"previous": [{"title": "a"}], "current": [{"title": "b"}]}}`, "pull_request labeled head [b] [b]"},
@@ -58,7 +60,7 @@ func describeActivity(e parsedEvent) string {
 	if a == nil {
 		return "ignored" + string(c.Event)
 	}
-	text := fmt.Sprintf("%s %s %s %s %s", c.Event, c.Action, firstNonEmpty(c.SHA, c.Ref), c.Labels, a.Subjects)
+	text := fmt.Sprintf("%s %s %s %s %s %s", c.Event, c.Action, firstNonEmpty(c.SHA, c.Ref), c.Labels, a.Subjects, a.Stage)
 	switch {
 	case a.Merged:
 		text += " merged"

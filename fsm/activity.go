@@ -151,6 +151,7 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		tx.markRefGone(*c)
 	}
 
+	tx.inferRelease(c)
 	push := tx.subscriberOf(c)
 	if valid := tx.pushWithCleanup(c); valid != nil {
 		push = valid
@@ -168,7 +169,9 @@ func (tx *txn) admitActivity(add *AddBuild) error {
 		return tx.whyIgnored(r, c)
 	}
 	if push != nil {
-		tx.inferLabels(c, slices.Concat(push.Subscriptions, r.subscriptions()))
+		if err := tx.inferLabels(c, slices.Concat(push.Subscriptions, r.subscriptions())); err != nil {
+			return err
+		}
 	}
 	c.Ref = cmp.Or(c.Ref, tx.defaultRef(c.Repo))
 	if head, ok := tx.heads.Get(nameKey(c.Repo, c.Ref)); ok {

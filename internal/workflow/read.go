@@ -55,6 +55,18 @@ func (w *Workflow) Job(id string) *Job {
 	return nil
 }
 
+// Quotes reports whether a value in the file has the text in quotes, in any letter case.
+func (w *Workflow) Quotes(text string) bool { return w.source.quotes(strings.ToLower(text)) }
+
+func (n *node) quotes(lower string) bool {
+	if len(n.members) > 0 {
+		return slices.ContainsFunc(n.members, func(member *node) bool { return member.quotes(lower) })
+	}
+
+	value := strings.ToLower(n.text())
+	return strings.Contains(value, "'"+lower+"'") || strings.Contains(value, `"`+lower+`"`)
+}
+
 // maxJobs limits the jobs of a file, before matrices are expanded.
 const maxJobs = 1000
 

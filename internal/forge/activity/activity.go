@@ -33,6 +33,14 @@ const (
 	Labeled     = "labeled"
 	Unlabeled   = "unlabeled"
 	Completed   = "completed"
+	Published   = "published"
+	Released    = "released"
+)
+
+// The values of Activity.Stage.
+const (
+	Prerelease = "prerelease"
+	Stable     = "stable"
 )
 
 // PushActions lists the actions of a pull request that always start a build. They are not activities.
@@ -53,7 +61,7 @@ var Kinds = []Kind{
 	{Event: PullRequest, Actions: strings.Fields(`opened synchronize reopened assigned auto_merge_disabled
 		auto_merge_enabled closed converted_to_draft demilestoned dequeued edited enqueued labeled locked milestoned
 		ready_for_review review_request_removed review_requested stacked unassigned unlabeled unlocked`)},
-	{Event: Release, Default: "published",
+	{Event: Release, Default: Published,
 		Actions: strings.Fields("created deleted edited prereleased published released unpublished")},
 	{Event: IssueComment, Default: "created", Public: true, Actions: strings.Fields("created deleted edited")},
 	{Event: Issues, Default: Opened, Public: true, Actions: strings.Fields(`assigned closed deleted demilestoned edited
@@ -116,6 +124,8 @@ type Activity struct {
 	Head string `json:"head,omitempty" since:"12" optional:"true"`
 	// Closed is true if the pull request is not open, whichever the action is.
 	Closed bool `json:"closed,omitempty"`
+	// Stage says whether a release is a pre-release. It is empty if that is unknown.
+	Stage string `json:"stage,omitempty" since:"12" optional:"true"`
 
 	Issue         int  `json:"issue,omitempty"`           // number of the issue, or of the pull request with the comment
 	OnPullRequest bool `json:"on_pull_request,omitempty"` // Issue is a pull request

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -91,9 +92,27 @@ func activityEvent(w *link.Work, run jobspec.Run, repo expr.Value) expr.Value {
 		issue = issue.With("pull_request", texts("url", fmt.Sprintf("%s/repos/%s/pulls/%d", run.APIURL, run.Repository, a.Issue)))
 	}
 	if event = event.With("issue", issue); c.Event == activity.IssueComment {
-		return event.With("comment", texts("body", a.Subject()).With("user", texts("login", cmp.Or(a.Author, c.Pusher))))
+		return event.With("comment", commentObject(c, run))
 	}
 	return event
+}
+
+// commentObject returns github.event.comment. Only GitHub sends the author's association, so write access stands for it.
+func commentObject(c fsm.Commit, run jobspec.Run) expr.Value {
+	a := c.Activity
+	author := cmp.Or(a.Author, c.Pusher)
+	comment := texts("body", a.Subject()).With("user", texts("login", author))
+
+	association := "COLLABORATOR"
+	switch {
+	case a.Unconfirmed != "":
+		return comment
+	case !a.Writer:
+		association = "NONE"
+	case strings.EqualFold(author, owner(run.Repository)):
+		association = "OWNER"
+	}
+	return comment.With("author_association", expr.Str(association))
 }
 
 // runObject returns github.event.workflow_run.
@@ -134,6 +153,18 @@ func withLabel(event expr.Value, c fsm.Commit) expr.Value {
 		return event.With("label", texts("name", name))
 	}
 	return event
+}
+
+// namedLabel returns Result.Label. GitHub starts a run for each changed label, but one build has only one run of a workflow.
+func namedLabel(wf *workflow.Workflow, c fsm.Commit) string {
+	if actionMembers[c.Action] != "label" || c.Activity == nil || len(c.Activity.Subjects) < 2 {
+		return ""
+	}
+
+	if i := slices.IndexFunc(c.Activity.Subjects, wf.Quotes); i >= 0 {
+		return c.Activity.Subjects[i]
+	}
+	return ""
 }
 
 func labelObjects(names []string) expr.Value {

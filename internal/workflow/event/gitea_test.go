@@ -6,6 +6,9 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
+	"github.com/codepr/narwhal/internal/workflow"
+	"github.com/codepr/narwhal/internal/workflow/expr"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/internal/workflow/payload"
 )
 
@@ -26,6 +29,8 @@ func TestOneWebhookStandsForSeveralTypes(t *testing.T) {
 		{"gitea", "release", "published", early, "prereleased, released", "prereleased"},
 		{"gitea", "release", "published", early, "released", ""},
 		{"gitea", "release", "edited", stable, "created, released", ""},
+		{"gitea", "release", "released", stable, "released", "released"},
+		{"gitea", "release", "released", stable, "created, published", ""},
 		{"gitlab", "release", "published", `{"object_kind": "release"}`, "released", "released"},
 		{"github", "release", "published", stable, "created, released", ""},
 
@@ -54,6 +59,54 @@ func TestOneWebhookStandsForSeveralTypes(t *testing.T) {
 		subscribed := Subscriptions(wf, w).Match(tt.event, tt.action, nil, "")
 		if tt.want != "" && !subscribed || tt.forge == "github" && subscribed {
 			t.Errorf("%+v: subscribed = %t", tt, subscribed)
+		}
+	}
+}
+
+// GitHub sends a webhook for each label.
+func TestWorkflowSeesTheLabelThatItNames(t *testing.T) {
+	c := commits()["labeled"]
+	c.Activity.Subjects = []string{"pre", "Preview", "view"}
+
+	for condition, want := range map[string]string{
+		"github.event.label.name == 'preview'":                    "Preview",
+		`contains(fromJSON('["view"]'), github.event.label.name)`: "view",
+		"github.event.label.name":                                 "pre",
+	} {
+		text := "on: {pull_request: {types: [labeled]}}\njobs:\n  a:\n    runs-on: linux\n    steps: [{run: make}]\n    if: "
+		wf, errs := workflow.Read(ciPath, []byte(text+condition))
+		result, err := Match(wf, workOf(c), nil)
+		if errs != nil || err != nil {
+			t.Fatal(errs, err)
+		}
+
+		contexts := WithWorkflow(Contexts(workOf(c), 9, ""), &jobspec.Spec{Label: result.Label})
+		if got := contexts.Get("github", "event", "label", "name").String(); got != want {
+			t.Errorf("with %s, the label is %q", condition, got)
+		}
+	}
+}
+
+func TestAuthorAssociationFollowsWriteAccess(t *testing.T) {
+	for _, tt := range []struct {
+		facts      activity.Activity
+		sent, want string
+	}{
+		{activity.Activity{Author: "ann", Writer: true}, "", "COLLABORATOR"},
+		{activity.Activity{Author: "Acme", Writer: true}, "", "OWNER"},
+		{activity.Activity{Author: "acme"}, "", "NONE"},
+		{activity.Activity{Author: "ann", Writer: true}, `"author_association": "MEMBER"`, "MEMBER"},
+		{activity.Activity{Author: "ann", Unconfirmed: "no response"}, "", ""},
+	} {
+		c := commits()["comment"]
+		c.Repo = "acme/api"
+		c.Activity = &tt.facts
+		c.Payload = payload.Pack([]byte(`{"comment": {` + tt.sent + `}}`))
+
+		scope := expr.Scope{Contexts: Contexts(workOf(c), 9, ""), Status: expr.Status{Success: true}}
+		holds, err := scope.Condition("github.event.comment.author_association == '" + tt.want + "'")
+		if isUnknown := tt.want == ""; (err != nil) != isUnknown || holds == isUnknown {
+			t.Errorf("%+v: got %t, %v", tt, holds, err)
 		}
 	}
 }

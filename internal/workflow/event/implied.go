@@ -12,9 +12,7 @@ import (
 )
 
 const (
-	published   = "published"
 	created     = "created"
-	released    = "released"
 	prereleased = "prereleased"
 
 	readyForReview   = "ready_for_review"
@@ -32,11 +30,11 @@ func forgeOf(w *link.Work) string {
 // sentAs returns the action of the webhook in which a forge reports an activity type.
 func sentAs(forge, event, action string) string {
 	isGitea, isGitLab := forge == string(fsm.KindGitea), forge == string(fsm.KindGitLab)
-	isNewRelease := action == created || action == released || action == prereleased
+	isNewRelease := action == created || action == activity.Released || action == prereleased
 
 	switch {
 	case event == activity.Release && isNewRelease && (isGitea || isGitLab):
-		return published
+		return activity.Published
 	case event == PullRequest && (action == readyForReview || action == convertedToDraft) && isGitea:
 		return activity.Edited
 	case event == PullRequest && action == activity.Labeled && isGitea: // the changed label follows from the previous event
@@ -49,6 +47,10 @@ func sentAs(forge, event, action string) string {
 
 // impliedActions returns the activity types that the webhook of c reports besides c.Action.
 func impliedActions(c fsm.Commit) (all []string) {
+	if c.Action == activity.Released && c.Forge == string(fsm.KindGitea) { // fsm has inferred it from an edit
+		return []string{activity.Edited}
+	}
+
 	var candidates []string
 	switch sent := recordOf(c).sent; {
 	case c.Event != activity.Release:
@@ -56,7 +58,7 @@ func impliedActions(c fsm.Commit) (all []string) {
 	case sent.Get("release", "prerelease").Truthy():
 		candidates = []string{created, prereleased}
 	default:
-		candidates = []string{created, released}
+		candidates = []string{created, activity.Released}
 	}
 
 	for _, action := range candidates {

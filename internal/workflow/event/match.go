@@ -35,8 +35,8 @@ type Result struct {
 	// Inputs is the inputs context, and EventInputs is jobspec.Spec.EventInputs.
 	Inputs      expr.Value
 	EventInputs map[string]string
-	// Action is jobspec.Spec.Action.
-	Action string
+	// Action and Label are those of jobspec.Spec.
+	Action, Label string
 	// Changes is why a path filter matched a push or a pull request.
 	Changes pipeline.Changes
 }
@@ -74,7 +74,7 @@ func Match(wf *workflow.Workflow, w *link.Work, changed ChangedPaths) (Result, e
 		return Result{Skip: skip + hint(wf, c)}, nil
 	}
 	if !filters.has("paths") || c.Tag() != "" {
-		return Result{Inputs: none, Action: implied}, nil
+		return Result{Inputs: none, Action: implied, Label: namedLabel(wf, c)}, nil
 	}
 
 	paths, known, err := changed()
@@ -84,6 +84,7 @@ func Match(wf *workflow.Workflow, w *link.Work, changed ChangedPaths) (Result, e
 	result := filters.matchPaths(paths, known)
 	result.Inputs = none
 	result.Action = implied
+	result.Label = namedLabel(wf, c)
 	if c.Event != fsm.EventPush && c.Event != fsm.EventPullRequest {
 		result.Changes = pipeline.Changes{}
 	}

@@ -43,6 +43,10 @@ func (s *Spec) Describe(contexts expr.Value) expr.Value {
 	if s.Action != "" {
 		github = github.With("event", github.Get("event").With("action", expr.Str(s.Action)))
 	}
+	if s.Label != "" {
+		label := github.Get("event", "label").With("name", expr.Str(s.Label))
+		github = github.With("event", github.Get("event").With("label", label))
+	}
 	for _, name := range []string{"github", "gitea", "forge", "forgejo"} {
 		contexts = contexts.With(name, github)
 	}

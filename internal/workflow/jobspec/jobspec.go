@@ -69,6 +69,8 @@ type Spec struct {
 	EventInputs map[string]string `json:"event_inputs,omitempty"`
 	// Action is github.event.action, if the workflow has asked for another activity type than that of the webhook.
 	Action string `json:"action,omitempty" since:"12" optional:"true"`
+	// Label is github.event.label.name, if the webhook has changed several labels and the workflow names this one.
+	Label string `json:"label,omitempty" since:"12" optional:"true"`
 
 	Actions   []Action   `json:"actions,omitempty"`
 	Checkouts []Checkout `json:"checkouts,omitempty"`

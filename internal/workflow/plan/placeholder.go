@@ -174,7 +174,7 @@ func FollowUp(in Input) (pipeline.Pipeline, error) {
 	p.setBase(jobspec.Spec{
 		File: a.Placeholder.File, Workflow: a.Placeholder.Workflow, EventInputs: a.Placeholder.EventInputs,
 		RunID: a.Placeholder.RunID, RunNumber: a.Placeholder.RunNumber, RunName: a.Placeholder.RunName,
-		Action: a.Placeholder.Action,
+		Action: a.Placeholder.Action, Label: a.Placeholder.Label,
 	})
 	w, err := p.load(source{state.Level.Repo, state.Level.Path})
 	if err != nil {

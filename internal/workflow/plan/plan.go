@@ -208,6 +208,7 @@ func baseOf(w *workflow.Workflow, eventInputs map[string]string) jobspec.Spec {
 func (p *planner) start(w *workflow.Workflow, match event.Result, limit int) (jobs []pipeline.Job, name string) {
 	base := baseOf(w, match.EventInputs)
 	base.Action = match.Action
+	base.Label = match.Label
 	p.setBase(p.identify(base))
 
 	if match.Failure != "" {

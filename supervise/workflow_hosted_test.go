@@ -40,6 +40,7 @@ steps:
 
 func TestStepsAroundAMissingAction(t *testing.T) {
 	const pages, scan = "uses: actions/deploy-pages@v4", "uses: github/codeql-action/analyze@v3"
+	const review = "uses: actions/dependency-review-action@v4"
 	for name, c := range map[string]struct {
 		test, step string
 		status     fsm.Status
@@ -50,6 +51,7 @@ func TestStepsAroundAMissingAction(t *testing.T) {
 		"scan to file": {"true", scan + ", with: {output: out}", fsm.Passed, fsm.CauseNotRunHere, []string{"cancelled"}},
 		"deployment":   {"true", pages, fsm.Passed, fsm.CauseNotRunHere, []string{"cancelled"}},
 		"not reached":  {"true", pages + ", if: steps.test.outputs.x", fsm.Passed, "", []string{"later", "success"}},
+		"review":       {"true", review, fsm.Errored, fsm.CauseConfig, []string{"failure"}},
 		"failed test":  {"exit 1", pages, fsm.Failed, fsm.CauseFailure, []string{"failure"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,12 +61,25 @@ steps:
 - {`+c.step+`}
 - run: echo = later
 - {if: always(), run: "echo = ${{ job.status }}"}`)
-			j.task.Workflow.MissingActions = []string{"actions/deploy-pages", "github/codeql-action"}
+			j.task.Workflow.MissingActions = []string{"actions/deploy-pages", "actions/dependency-review-action", "github/codeql-action"}
 
 			if o := j.run(t.Context()); o.Status != c.status || o.Cause != c.cause {
 				t.Errorf("got %s, %q: %s", o.Status, o.Cause, o.Message)
 			}
 			j.expectPrinted(c.printed...)
 		})
+	}
+}
+
+func TestJobPassesUpToALastReview(t *testing.T) {
+	j := newWorkflowJob(t, `
+steps:
+- run: "true"
+- uses: actions/dependency-review-action@v4
+- {if: failure(), run: echo = comment}`)
+	j.task.Workflow.MissingActions = []string{"actions/dependency-review-action"}
+
+	if o := j.run(t.Context()); o.Status != fsm.Passed || o.Cause != fsm.CauseNotRunHere {
+		t.Errorf("got %s, %q: %s", o.Status, o.Cause, o.Message)
 	}
 }

@@ -41,13 +41,16 @@ var attestation = HostedAction{
 // DeployPages is the name of the action that deploys to GitHub's Pages.
 const DeployPages = "actions/deploy-pages"
 
+// DependencyReview is the name of the action that checks the new dependencies of a pull request.
+const DependencyReview = "actions/dependency-review-action"
+
 // ConfigurePages is left out only together with DeployPages, because other jobs can deploy the site elsewhere.
 const ConfigurePages = "actions/configure-pages"
 
 var hostedActions = map[string]HostedAction{
 	"github/codeql-action":              {service: "code scanning", alternative: `run the scanner in a "run" step`, Role: Scans},
 	"github/codeql-action/upload-sarif": {service: "code scanning", alternative: "save the file", Role: Reports},
-	"actions/dependency-review-action":  {service: "dependency graph", alternative: `run a scanner in a "run" step`},
+	DependencyReview:                    {service: "dependency graph", alternative: `run a scanner in a "run" step`},
 	DeployPages:                         {service: "Pages", alternative: "push the site to a branch"},
 	"actions/attest":                    attestation,
 	"actions/attest-build-provenance":   attestation,

@@ -31,5 +31,7 @@ func (r *Runner) permittedStart(a *attempt) (startFunc, error) {
 		}
 		return r.awaitPermission(a)
 	}
-	return func(ctx context.Context, t executor.Task) (executor.Run, error) { return late.StartWhen(ctx, t, permit) }, nil
+	return func(ctx context.Context, t executor.Task) (executor.Run, error) {
+		return late.StartWhen(ctx, t, permit)
+	}, nil
 }

@@ -17,7 +17,7 @@ func TestJobsWaitOnlyForABucketThatIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer b.Close()
+	t.Cleanup(func() { _ = b.Close() })
 	if err := b.Claim(t.Context(), "cluster"); err != nil {
 		t.Fatal(err)
 	}

@@ -5,25 +5,14 @@ package apiproxy
 
 import (
 	"bufio"
-	"cmp"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
-	"github.com/codepr/narwhal/internal/workflow/results/channel"
-)
-
-const giteaAPIPath = "/api/v1"
-
-// GitHub's sizes of a page.
-const (
-	defaultPageSize = 30
-	maxPageSize     = 100
 )
 
 var (
@@ -35,100 +24,32 @@ var (
 // gitHubStatuses has the statuses that differ. A binary file is "unchanged", because none of its lines has changed.
 var gitHubStatuses = map[string]string{"changed": "modified", "unchanged": "modified", "deleted": "removed"}
 
-// changedFile is an entry of the list. It keeps the members that are unknown here.
-type changedFile map[string]json.RawMessage
-
-func (f changedFile) text(key string) (value string) {
-	_ = json.Unmarshal(f[key], &value) // a missing member is empty
-	return value
-}
-
-func (f changedFile) set(key, value string) {
-	f[key], _ = json.Marshal(value) // it cannot fail
-}
-
-// statusError is a status of the forge other than 200.
-type statusError int
-
-func (e statusError) Error() string { return fmt.Sprintf("the forge responded with %d", int(e)) }
-
-func (p *Proxy) isGitea() bool { return strings.HasSuffix(p.API.Path, giteaAPIPath) }
-
 // mayListPullFiles reports whether a process appears to need servePullFiles.
 func (p *Proxy) mayListPullFiles(command string, env variables) bool {
 	return p.isGitea() && (actionForChanges.MatchString(command) || strings.Contains(env["INPUT_SCRIPT"], ".listFiles"))
 }
 
-// asksForPullFiles reports whether a request is for servePullFiles. A client of the forge's own API does not ask for
-// GitHub's media type.
-func (p *Proxy) asksForPullFiles(r *http.Request) bool {
-	wantsGitHub := strings.Contains(r.Header.Get("Accept"), "application/vnd.github")
-	return p.isGitea() && wantsGitHub && r.Method == http.MethodGet && pullFilesPath.MatchString(r.URL.Path)
-}
-
 func (p *Proxy) servePullFiles(w http.ResponseWriter, r *http.Request, root string) {
-	query := r.URL.Query()
-	size := min(positive(query.Get("per_page"), defaultPageSize), maxPageSize)
-	page := positive(query.Get("page"), 1)
-
-	files, hasMore, err := p.readPullFiles(r, (page-1)*size, page*size)
+	page, err := p.readPage(r, url.Values{}, func(listEntry) bool { return false })
 	if err == nil {
-		err = p.addPreviousNames(r, files)
+		err = p.addPreviousNames(r, page.entries)
 	}
 	if err != nil {
-		status, _ := errors.AsType[statusError](err)
-		writeResponse(w, channel.APIError(cmp.Or(int(status), http.StatusBadGateway), "list the changed files: %v", err))
+		writeListError(w, "list the changed files", err)
 		return
 	}
 
-	for _, f := range files {
+	for _, f := range page.entries {
 		if status, differs := gitHubStatuses[f.text("status")]; differs {
 			f.set("status", status)
 		}
 	}
-
-	response := channel.APIResponse{Status: http.StatusOK}
-	response.Body, _ = json.Marshal(files) // the members are valid JSON
-	if hasMore {
-		query.Set("page", strconv.Itoa(page+1))
-		response.Link = fmt.Sprintf(`<%s%s?%s>; rel="next"`, root, r.URL.EscapedPath(), query.Encode())
-	}
-	writeResponse(w, response)
-}
-
-func positive(text string, byDefault int) int {
-	if n, err := strconv.ParseUint(text, 10, 16); err == nil && n > 0 {
-		return int(n)
-	}
-	return byDefault
-}
-
-// readPullFiles returns the files from one index up to another. It starts at the first page, because the forge's
-// settings limit the size of a page.
-func (p *Proxy) readPullFiles(r *http.Request, from, to int) (_ []changedFile, hasMore bool, _ error) {
-	all := []changedFile{}
-	hasMore = true
-
-	for page := 1; hasMore && len(all) < to; page++ {
-		var files []changedFile
-		path := fmt.Sprintf("%s?limit=%d&page=%d", r.URL.EscapedPath(), maxPageSize, page)
-		err := p.readForge(r, path, func(response *http.Response) error {
-			hasMore = strings.Contains(response.Header.Get("Link"), `rel="next"`)
-			return json.NewDecoder(response.Body).Decode(&files)
-		})
-		if err != nil {
-			return nil, false, err
-		}
-
-		all = append(all, files...)
-		hasMore = hasMore && len(files) > 0
-	}
-	return all[min(from, len(all)):min(to, len(all))], hasMore || len(all) > to, nil
+	writePage(w, r, root, page)
 }
 
 // addPreviousNames completes the renamed files from the diff. Only newer versions list their previous names.
-func (p *Proxy) addPreviousNames(r *http.Request, files []changedFile) error {
-	renamed := make(map[string]changedFile)
+func (p *Proxy) addPreviousNames(r *http.Request, files []listEntry) error {
+	renamed := make(map[string]listEntry)
 	for _, f := range files {
 		if f.text("status") == "renamed" && f.text("previous_filename") == "" {
 			renamed[f.text("filename")] = f
@@ -179,25 +100,4 @@ func unquotePath(name string) string {
 		return path
 	}
 	return name
-}
-
-// readForge gets a path of the API's host, with the credentials of the client's request.
-func (p *Proxy) readForge(r *http.Request, path string, read func(*http.Response) error) error {
-	request, err := http.NewRequestWithContext(r.Context(), http.MethodGet, p.apiRoot()+path, nil)
-	if err != nil {
-		return err
-	}
-	request.Header["Authorization"] = r.Header.Values("Authorization")
-
-	client := http.Client{Transport: p.transport(r.Context())}
-	response, err := client.Do(request)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = response.Body.Close() }()
-
-	if response.StatusCode != http.StatusOK {
-		return statusError(response.StatusCode)
-	}
-	return read(response)
 }

@@ -257,6 +257,40 @@ func TestOtherRepositoriesCannotReplaceAnAction(t *testing.T) {
 	n.wantFailure("tools/b@v1", "not found")
 }
 
+func TestOwnersRepositoriesAreOnTheBuildsForge(t *testing.T) {
+	w := newWorld(t)
+	shas := []string{w.commit("forge/acme/shared", "forge"), w.commit("acme/shared", "github")}
+
+	n := w.node()
+	n.work.Commit.CloneURL = w.url + "/forge/acme/api"
+	n.work.Includes = []link.IncludeRepo{
+		{Name: "acme/shared", CloneURL: w.url + "/forge/acme/shared"},
+		{Name: "acme/moved", CloneURL: w.url + "/other/acme/moved"},
+		{Name: "tools/a", CloneURL: w.url + "/forge/tools/a"},
+	}
+	for _, plan := range []string{"the first plan", "a later plan"} {
+		spec := n.pin("acme/shared@v1", "https://github.com/acme/shared@v1")
+		if len(spec.Actions) != 2 || spec.Actions[0].SHA != shas[0] || spec.Actions[1].SHA != shas[1] {
+			t.Fatalf("%s has %+v (%s)", plan, spec.Actions, spec.Failure)
+		}
+		n.work.Workflow.Actions.Pinned = spec.Actions
+	}
+
+	wantSource := func(repo, want string) {
+		t.Helper()
+		ref := reference{jobspec.Uses{Server: "https://github.com", Repo: repo}, repo + "@v1"}
+		if got := n.resolver().sources(ref)[0].url; got != w.url+want {
+			t.Errorf("%s comes from %s, want %s", repo, got, want)
+		}
+	}
+	wantSource("acme/api", "/forge/acme/api")
+	wantSource("acme/moved", "/acme/moved")
+	wantSource("tools/a", "/tools/a")
+
+	n.work.Workflow.Actions.Host = "github.com"
+	wantSource("acme/shared", "/acme/shared")
+}
+
 func TestCheckouts(t *testing.T) {
 	w := newWorld(t)
 	w.commit("actions/checkout", "1")

@@ -116,6 +116,10 @@ func (r *Resolver) resolve(ctx context.Context, ref reference, server string) (v
 		return version{}, errNoGit
 	}
 	key := ref.Server + "/" + strings.ToLower(ref.Repo) + "@" + ref.Ref
+	if repo, ok := r.sibling(ref); ok {
+		key = repo.CloneURL + "@" + ref.Ref
+	}
+
 	r.mu.Lock()
 	if len(r.versions) >= maxVersions && r.versions[key] == nil {
 		r.mu.Unlock()
@@ -191,9 +195,12 @@ func (r *Resolver) warn(message string) {
 
 // pinned returns the commit that an earlier plan of the build has chosen for a reference.
 func (r *Resolver) pinned(ref reference) (jobspec.Action, bool) {
+	_, isSibling := r.sibling(ref)
 	for _, a := range r.settings().Pinned {
 		uses, err := jobspec.ParseUses(a.Uses)
-		if err == nil && a.Name == ref.name() && uses.Ref == ref.Ref {
+		uses.Server = cmp.Or(uses.Server, ref.Server)
+		_, pinsSibling := r.sibling(reference{uses, a.Uses})
+		if err == nil && a.Name == ref.name() && uses.Ref == ref.Ref && pinsSibling == isSibling {
 			return a, true
 		}
 	}

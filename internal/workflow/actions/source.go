@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -23,6 +24,9 @@ type reference struct {
 
 // name returns the host and the repository in lower case.
 func (r reference) name() string { return allowlist.Name(r.Uses) }
+
+// namesHost reports whether the file has the reference as a URL.
+func (r reference) namesHost() bool { return strings.Contains(r.text, "://") }
 
 // mirrored returns the URL of a reference's repository, on the mirror with the longest matching prefix if there is one.
 func mirrored(s *jobspec.ActionSettings, r reference) string {
@@ -46,9 +50,13 @@ type source struct {
 	caBundle string
 }
 
-// sources returns the places to try for a reference, in order. The first needs no credentials, so the settings of
-// another repository cannot affect a public action.
+// sources returns the places to try for a reference, in order. Except for a sibling, the first needs no credentials, so
+// the settings of another repository cannot affect a public action.
 func (c *Client) sources(r reference) []source {
+	if repo, ok := c.sibling(r); ok {
+		return []source{privateSource(repo)}
+	}
+
 	public := mirrored(c.settings(), r)
 	all := []source{{url: public}}
 	for _, repo := range c.readableRepos() {
@@ -58,6 +66,36 @@ func (c *Client) sources(r reference) []source {
 		}
 	}
 	return all
+}
+
+// sibling returns the repository of the build's owner and forge that a reference without a host names, unless that forge is
+// the default host anyway. The same name on the default host is an old copy, or belongs to someone else.
+func (c *Client) sibling(r reference) (link.IncludeRepo, bool) {
+	own := &c.Work.Commit
+	isSameOwner := strings.EqualFold(path.Dir(r.Repo), path.Dir(own.Repo))
+	if r.namesHost() || c.settings().Host != "" || !isSameOwner || sameRepo(own.CloneURL, r.Server+"/"+own.Repo, own.Repo) {
+		return link.IncludeRepo{}, false
+	}
+
+	forge := forgeOf(own.CloneURL, own.Repo)
+	for _, repo := range c.readableRepos() {
+		if forge != "" && strings.EqualFold(repo.Name, r.Repo) && forgeOf(repo.CloneURL, repo.Name) == forge {
+			return repo, true
+		}
+	}
+	return link.IncludeRepo{}, false
+}
+
+// forgeOf returns the host and the path that precede a repository's name in its clone URL, or "".
+func forgeOf(cloneURL, name string) string {
+	u, err := parseURL(cloneURL)
+	if err != nil {
+		return ""
+	}
+	if forge, ok := strings.CutSuffix(u.Host+"/"+u.Path, "/"+strings.ToLower(name)); ok {
+		return forge
+	}
+	return ""
 }
 
 // readableRepos returns the build's own repository, and those whose setting allow-include admits the build.

@@ -14,6 +14,7 @@ func fromGitea(hook expr.Value, branch string) expr.Value {
 	if pull := hook.Get("pull_request"); pull.Kind() == expr.Object {
 		hook = hook.With("pull_request", fromGiteaPull(pull, branch))
 	}
+	hook = withAPILinks(hook)
 
 	if repo := hook.Get("repository"); !repo.Get("template").IsNull() {
 		repo = repo.With("is_template", repo.Get("template")).With("visibility", expr.Str(visibilityOf(repo)))
@@ -36,10 +37,30 @@ func fromGiteaPull(pull expr.Value, branch string) expr.Value {
 	for _, key := range []string{"head", "base"} {
 		side := pull.Get(key)
 		if login := side.Get("repo", "owner", "login").String(); login != "" {
-			pull = pull.With(key, side.With("label", expr.Str(login+":"+side.Get("ref").String())))
+			side = side.With("label", expr.Str(login+":"+side.Get("ref").String()))
+			pull = pull.With(key, side.With("user", side.Get("repo", "owner")))
 		}
 	}
 	return pull
+}
+
+// withAPILinks adds the URLs that scripts use to comment on a pull request or an issue, and to list its commits.
+func withAPILinks(hook expr.Value) expr.Value {
+	repo := hook.Get("repository", "url").String()
+	if repo == "" {
+		return hook
+	}
+
+	if pull := hook.Get("pull_request"); pull.Kind() == expr.Object {
+		number := pull.Get("number").String()
+		issue := repo + "/issues/" + number
+		links := texts("issue_url", issue, "comments_url", issue+"/comments", "commits_url", repo+"/pulls/"+number+"/commits")
+		hook = hook.With("pull_request", fill(pull, links))
+	}
+	if issue := hook.Get("issue"); issue.Kind() == expr.Object {
+		hook = hook.With("issue", fill(issue, texts("comments_url", repo+"/issues/"+issue.Get("number").String()+"/comments")))
+	}
+	return hook
 }
 
 // withOldestCommitFirst returns a push whose last commit is its head.

@@ -113,7 +113,7 @@ func TestAuthorAssociationFollowsWriteAccess(t *testing.T) {
 
 // The bodies are parts of Forgejo 7.0's.
 func TestMembersMeanWhatTheyDoAtGitHub(t *testing.T) {
-	const closed = `{"pull_request": {"merged": true, "merge_base": "old",
+	const closed = `{"repository": {"url": "API"}, "pull_request": {"number": 2, "merged": true, "merge_base": "old",
 		"base": {"label": "main", "ref": "main", "sha": "merged", "repo": {"owner": {"login": "acme"}}},
 		"head": {"label": "topic", "ref": "refs/pull/2/head", "repo": {"owner": {"login": "otter"}}}}}`
 
@@ -122,6 +122,12 @@ func TestMembersMeanWhatTheyDoAtGitHub(t *testing.T) {
 		{closed, "pull_request.head.label", "otter:topic"},
 		{closed, "pull_request.base.label", "acme:main"},
 		{closed, "pull_request.base.sha", "old"},
+		{closed, "pull_request.head.user.login", "otter"},
+		{closed, "pull_request.base.user.login", "acme"},
+		{closed, "pull_request.issue_url", "API/issues/2"},
+		{closed, "pull_request.comments_url", "API/issues/2/comments"},
+		{closed, "pull_request.commits_url", "API/pulls/2/commits"},
+		{`{"repository": {"url": "API"}, "issue": {"number": 3}}`, "issue.comments_url", "API/issues/3/comments"},
 		{`{"pull_request": {"merge_base": "old", "base": {"sha": "tip"}}}`, "pull_request.base.sha", "tip"},
 		{`{"head_commit": {"id": "b"}, "commits": [{"id": "b"}, {"id": "a"}]}`, "commits", `[{"id":"a"},{"id":"b"}]`},
 		{`{"head_commit": {"id": "b"}, "commits": [{"id": "a"}, {"id": "b"}]}`, "commits", `[{"id":"a"},{"id":"b"}]`},

@@ -1,5 +1,5 @@
 // Package apiproxy receives the requests of a job's steps to the forge's API. It passes those about narwhal's runs to the
-// node, and all others to the forge. It gives Gitea's lists of issues and changed files the form of GitHub's. gh reaches it
+// node, and all others to the forge. It gives Gitea's issues, releases and changed files the form of GitHub's. gh reaches it
 // through a socket, and other clients through GITHUB_API_URL.
 //
 // Invariant: the proxy adds no credential to a request, and sends none to the node. Its port needs a secret in the path,
@@ -137,7 +137,7 @@ func (p *Proxy) needsPort(command string, env variables) bool {
 		return false
 	}
 
-	if p.mayListPullFiles(command, env) || p.mayListIssues(command, env) || p.mayNameMerge(env) {
+	if p.mayListPullFiles(command, env) || p.mayListIssues(command, env) || p.mayUploadToRelease(command) || p.mayNameMerge(env) {
 		return true
 	}
 

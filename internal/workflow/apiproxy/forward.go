@@ -25,6 +25,11 @@ import (
 // forward sends a request to the host of target. In a redirect, root replaces the API's host, because a client would
 // not send its token to another one.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, target *url.URL, root string) {
+	hasReleases := p.expectsGitHub(r) && releasesPath.MatchString(r.URL.Path)
+	if hasReleases {
+		r.Header.Del("Accept-Encoding")
+	}
+
 	proxy := httputil.ReverseProxy{
 		Transport: p.transport(r.Context()), ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -37,6 +42,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, target *url.URL,
 			path, isOwn := strings.CutPrefix(response.Header.Get("Location"), p.apiRoot()+"/")
 			if isOwn && response.StatusCode >= http.StatusMultipleChoices {
 				response.Header.Set("Location", root+"/"+path)
+			}
+			if hasReleases {
+				return addUploadParameters(response)
 			}
 			return nil
 		},

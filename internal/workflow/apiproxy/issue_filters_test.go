@@ -2,15 +2,10 @@ package apiproxy
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/url"
 	"testing"
-
-	"github.com/codepr/narwhal/joblog/mask"
 )
 
 // serveForgejoIssues responds like Forgejo 7.0 with one entry on a page. Of the tested filters, it knows only created_by.
@@ -38,17 +33,10 @@ func serveForgejoIssues(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestListsApplyGitHubsFilters(t *testing.T) {
-	forge := httptest.NewServer(http.HandlerFunc(serveForgejoIssues))
-	t.Cleanup(forge.Close)
-
-	api, _ := url.Parse(forge.URL + "/api/v1")
-	j := job{t: t, env: []string{"GITHUB_API_URL=" + api.String(), "GH_CONFIG_DIR=/gh"}, Proxy: New(Config{
-		API: api, Repository: "acme/api", Mask: new(mask.Set), FallbackRoots: func(context.Context) []byte { return nil },
-	})}
-	t.Cleanup(j.Close)
+	j := newForgejoJob(t, serveForgejoIssues)
 
 	env := j.start("actions/github-script@v7", "INPUT_SCRIPT=github.rest.issues.listForRepo({})")
-	repo := cmp.Or(env["GITHUB_API_URL"], api.String()) + "/repos/acme/api/"
+	repo := cmp.Or(env["GITHUB_API_URL"], j.API.String()) + "/repos/acme/api/"
 
 	for path, want := range map[string]string{
 		"issues?creator=github-actions%5Bbot%5D": "[{1}]",

@@ -50,10 +50,10 @@ func (e statusError) Error() string { return fmt.Sprintf("the forge responded wi
 
 func (p *Proxy) isGitea() bool { return strings.HasSuffix(p.API.Path, giteaAPIPath) }
 
-// expectsGitHub reports whether a request reads from Gitea, and expects GitHub's response. A client of the forge's own API
+// expectsGitHub reports whether a request to Gitea expects GitHub's response. A client of the forge's own API
 // does not ask for GitHub's media type.
 func (p *Proxy) expectsGitHub(r *http.Request) bool {
-	return p.isGitea() && r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "application/vnd.github")
+	return p.isGitea() && strings.Contains(r.Header.Get("Accept"), "application/vnd.github")
 }
 
 // listPage is the part of a list that a client has asked for.

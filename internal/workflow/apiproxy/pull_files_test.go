@@ -2,19 +2,14 @@ package apiproxy
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/codepr/narwhal/joblog/mask"
 )
 
 // serveForgejoFiles responds like Forgejo 7.0 with two files on a page.
@@ -41,14 +36,7 @@ func serveForgejoFiles(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestChangedFilesHaveGitHubsForm(t *testing.T) {
-	forge := httptest.NewServer(http.HandlerFunc(serveForgejoFiles))
-	t.Cleanup(forge.Close)
-
-	api, _ := url.Parse(forge.URL + "/api/v1")
-	j := job{t: t, env: []string{"GITHUB_API_URL=" + api.String(), "GH_CONFIG_DIR=/gh"}, Proxy: New(Config{
-		API: api, Repository: "acme/api", Mask: new(mask.Set), FallbackRoots: func(context.Context) []byte { return nil },
-	})}
-	t.Cleanup(j.Close)
+	j := newForgejoJob(t, serveForgejoFiles)
 
 	get := func(url, accept, token string) (files []string, next string) {
 		request, _ := http.NewRequest(http.MethodGet, url, nil)
@@ -69,7 +57,7 @@ func TestChangedFilesHaveGitHubsForm(t *testing.T) {
 	}
 
 	const octokit = "application/vnd.github.v3+json"
-	files := cmp.Or(j.start("dorny/paths-filter@v3")["GITHUB_API_URL"], api.String()) + "/repos/acme/api/pulls/7/files"
+	files := cmp.Or(j.start("dorny/paths-filter@v3")["GITHUB_API_URL"], j.API.String()) + "/repos/acme/api/pulls/7/files"
 	first, next := get(files+"?per_page=3", octokit, "own")
 	if want := []string{"modified a", "removed b", "added c"}; !slices.Equal(first, want) {
 		t.Fatalf("the first page is %q", first)

@@ -45,11 +45,12 @@ func (p *Proxy) pathForNode(r *http.Request) string {
 
 // serveAPI serves a request for the API's host. root is the URL under which the client knows that host.
 func (p *Proxy) serveAPI(w http.ResponseWriter, r *http.Request, root string) {
-	if p.expectsGitHub(r) && pullFilesPath.MatchString(r.URL.Path) {
+	readsAsGitHub := r.Method == http.MethodGet && p.expectsGitHub(r)
+	if readsAsGitHub && pullFilesPath.MatchString(r.URL.Path) {
 		p.servePullFiles(w, r, root)
 		return
 	}
-	if p.expectsGitHub(r) && issuesPath.MatchString(r.URL.Path) {
+	if readsAsGitHub && issuesPath.MatchString(r.URL.Path) {
 		p.serveIssues(w, r, root)
 		return
 	}

@@ -46,8 +46,16 @@ func guardOpenAPI(t *testing.T, released *version) {
 	}
 	released.requireCount(t, "operations", operations)
 	released.requireCount(t, "schemas", len(old.Components.Schemas))
-	released.reportBreaks(t, compareDocuments(old, updated),
+
+	breaks := slices.DeleteFunc(compareDocuments(old, updated), func(b string) bool { return slices.Contains(correctedTypes, b) })
+	released.reportBreaks(t, breaks,
 		"Keep old routes, fields and values, and make new inputs optional. If a Go type is renamed, pin its schema name.")
+}
+
+// correctedTypes lists the fields that releases sent as strings, although their documents named another type.
+var correctedTypes = []string{
+	"AuditLog.next: type changed from [integer] to [string]",
+	"Repo.id: type changed from [integer] to [string]",
 }
 
 func parseDocument(t *testing.T, v *version) *document {

@@ -41,7 +41,8 @@ type Environment struct {
 
 	// Current is the deployment that passed last, or nil.
 	Current *Deployment `json:"current,omitempty"`
-	// Jobs holds the deployment that passed last for each job and trigger, newest first.
+	// Jobs holds the deployment that passed last for each job and trigger, newest first. A preview does not replace that
+	// of a merge.
 	Jobs []*Deployment `json:"jobs,omitempty"`
 	// Deployments holds the latest deployments, newest first.
 	Deployments []*Deployment `json:"deployments,omitempty"`
@@ -81,6 +82,8 @@ type Deployment struct {
 	Source *buildSource `json:"source,omitempty"` // of the build
 	// UsedBuild is true if the job, or an earlier link of its chain of runs, has checked out the commit of its own build.
 	UsedBuild bool `json:"used_build,omitempty"`
+	// Preview is true if the job is of a pull request that was not merged.
+	Preview bool `json:"preview,omitempty"`
 	// Began is when the job was requested, and RolledBack when the last rollback of its service was.
 	Began      moment `json:"began,omitzero"`
 	RolledBack moment `json:"rolled_back,omitzero"`

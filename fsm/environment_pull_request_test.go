@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -78,4 +79,30 @@ func TestMergeAfterAPlanInItsEnvironmentDoesNotReplaceALaterOne(t *testing.T) {
 			env.wantRefused(late, "abc")
 		})
 	}
+}
+
+// One job plans and applies, and only its script knows which.
+func TestMergeOfAnUnknownJobDoesNotReplaceALaterOne(t *testing.T) {
+	for _, plansSince := range []bool{false, true} {
+		env := newRollbackEnv(t, StateVersion)
+		env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+		env.run(env.preview(1, "ax"), Passed)
+		env.run(env.merge(2, "abc", deploys), Passed)
+		if plansSince {
+			env.run(env.preview(3, "az"), Passed)
+		}
+
+		// It may also remove a preview, so the build must not pass without it.
+		late := env.job(env.merge(1, "ab", deploys))
+		if late.Status != Errored || !strings.Contains(late.Message, "--rollback") {
+			t.Errorf("another plan %t: the job is %s %q", plansSince, late.Status, late.Message)
+		}
+	}
+}
+
+func TestPreviewDoesNotStopTheDeploymentOfAMerge(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+	env.run(env.preview(2, "abx"), Passed)
+	env.wantStatus(env.merge(1, "ab", deploys), Queued)
 }

@@ -171,6 +171,9 @@ func (tx *txn) refuseOlder(j *Job) bool {
 	} else if mayBeOtherPackage(c.build.Commit.Ref, c.newer.Ref) && tx.version >= stateversion.SafeDefaults {
 		o.Status, o.Cause = Errored, CauseDenied
 		o.Message += fmt.Sprintf(". That is safe if the tag %s is of another package", cutRef(c.newer.Ref, "refs/tags/"))
+	} else if tx.mayRemovePreview(j) {
+		o.Status, o.Cause = Errored, CauseDenied
+		o.Message += `. That is safe if the job only removes a preview; to avoid this, name it "cleanup"`
 	}
 	tx.endJob(j, o)
 	return true
@@ -279,6 +282,7 @@ func (tx *txn) describeRollback(env *Environment, j *Job, d, earlier *Deployment
 	d.Warning = cmp.Or(j.Overtaken, j.RollbackWarning)
 	if tx.version >= stateversion.SafeDefaults {
 		d.Of, d.Source, d.Began = j.Spec.Of, b.Source, tx.beginningOf(j)
+		d.Preview = b.Commit.isPreview()
 	}
 	if r := tx.rollbackOf(j); r != nil {
 		d.RolledBack = r.At

@@ -209,7 +209,8 @@ func (e *Environment) setDeployed(d *Deployment) {
 	others := slices.DeleteFunc(slices.Clone(e.Jobs), func(old *Deployment) bool {
 		// If several jobs were renamed, another service must keep the record that orders its deployments.
 		mayBeOther := len(matches) > 1 && old.JobName != d.JobName && old.Of == "" && old.History.hasAncestor(d.SHA)
-		isReplaced := slices.Contains(matches, old) && !mayBeOther
+		ordersMerges := d.Preview && old.followsMerge()
+		isReplaced := slices.Contains(matches, old) && !mayBeOther && !ordersMerges
 		if isReplaced {
 			last.RolledBack = cmp.Or(last.RolledBack, old.RolledBack)
 		}
@@ -271,41 +272,6 @@ func (tx *txn) mayBeMerged(j *Job, d *Deployment) bool {
 	b := tx.buildOf(j)
 	isGone := b.serviceOf(j.declared()).job.isGoneAt(d.History)
 	return isGone && b.olderThan(d, tx.pushesOf(&b.Commit)) && !tx.isOtherPreview(j, d)
-}
-
-// isPreviewRef reports whether a ref is neither a branch nor a tag, as that of a pull request is.
-func isPreviewRef(ref string) bool { return cutRef(ref, "refs/heads/")+cutRef(ref, "refs/tags/") == "" }
-
-// isOtherPreview reports whether j creates or removes the preview of a pull request, and d is of another one. After a
-// merge, a job removes a preview only if the pull request has one in its environment, and the job treats every closing
-// alike. Otherwise it deploys the base branch.
-func (tx *txn) isOtherPreview(j *Job, d *Deployment) bool {
-	c := &tx.buildOf(j).Commit
-	if tx.version < stateversion.SafeDefaults || c.Ref == d.Ref || !isPreviewRef(c.Ref) || !isPreviewRef(d.Ref) {
-		return false
-	}
-	if c.Activity == nil || !c.Activity.Merged {
-		return true
-	}
-
-	env, ok := tx.policy().environment(j.Repo, j.Environment())
-	isOwnPreview := func(own *Deployment) bool { return own.Ref == c.Ref && own.SHA != c.SHA }
-	return ok && slices.ContainsFunc(env.Deployments, isOwnPreview) && !tx.dependsOnMerge(j)
-}
-
-// dependsOnMerge reports whether j, a job that has added it, or one of their dependencies has ReadsMerged.
-func (tx *txn) dependsOnMerge(j *Job) bool {
-	reads := func(j *Job) bool {
-		spec := j.declared().Spec
-		return spec != nil && spec.ReadsMerged
-	}
-
-	for ok := true; ok && j.ID.Seq != 0; j, ok = tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()) {
-		if reads(j) || findDependency(tx.jobs.Get, j, reads) != nil {
-			return true
-		}
-	}
-	return false
 }
 
 // mayBeOtherService reports whether each deployment that j conflicts with could be of another service.

@@ -151,7 +151,7 @@ func (tx *txn) deploymentOf(j *Job) *Deployment {
 	b := tx.buildOf(j)
 	return &Deployment{
 		Job: j.ID, JobName: j.Name, Of: j.Spec.Of, SHA: b.Commit.SHA, Ref: b.Commit.Ref,
-		History: b.History, HeadAt: b.headAt(), Run: b.Commit.run(), Source: b.Source,
+		History: b.History, HeadAt: b.headAt(), Run: b.Commit.run(), Source: b.Source, Preview: b.Commit.isPreview(),
 	}
 }
 

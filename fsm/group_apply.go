@@ -57,7 +57,7 @@ func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {
 // approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
 // so it must not cancel jobs that do.
 func (p policy) competesForGroup(b *Build, j *Job) bool {
-	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || b.willHold(j) {
+	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || p.willHold(b, j) {
 		return false
 	}
 	// It gives no verdict that could replace the older job's.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -134,12 +135,40 @@ func (tx *txn) markInterrupted(id BuildID) {
 }
 
 // needsConfirmation reports whether a job of an interrupted build may start only after a new approval. That applies to
-// deployments, manual jobs, missed tags, and a retry from a step whose checkpoint is gone, which would repeat steps.
+// deployments, manual jobs, missed tags, jobs that may publish, and a retry from a step whose checkpoint is gone, which
+// would repeat steps.
 func (tx *txn) needsConfirmation(j *Job) bool {
 	if j.Kind != KindRun || j.Spec.Deferred != nil || !tx.buildOf(j).Interrupted {
 		return false
 	}
-	return j.deploysOrIsManual() || j.FromStep > 0 && len(j.Checkpoints) == 0 || tx.startsMissedTag(j)
+
+	repeatsSteps := j.FromStep > 0 && len(j.Checkpoints) == 0
+	return j.deploysOrIsManual() || repeatsSteps || tx.startsMissedTag(j) || tx.policy().mayPublish(tx.buildOf(j), j)
+}
+
+// mayPublish reports whether a job of b has a means to change another system: a credential, or a capability.
+func (p policy) mayPublish(b *Build, j *Job) bool {
+	if p.version < stateversion.SafeDefaults || p.trust(b) == TrustFork {
+		return false
+	}
+
+	asked := j.Spec.Credentials
+	usesIdentity := asked.WantsIDTokens() || asked != nil && len(asked.Vault) > 0
+	request, _ := p.tokenRequest(b, j)
+	writes := slices.ContainsFunc(credential.Scopes, func(scope string) bool { return request.Of(scope) == credential.Write })
+	if usesIdentity || writes || len(j.Spec.Capabilities()) > 0 {
+		return true
+	}
+
+	// A job whose permissions only read is not meant to write with the stored token.
+	isCredential := func(name string) bool { return !isForgeTokenName(name) || asked.ForgePermissions() == nil }
+	if j.workflow() != nil {
+		return slices.ContainsFunc(p.workflowSecrets(j, ""), func(s *Secret) bool { return isCredential(s.Name) })
+	}
+	return slices.ContainsFunc(j.Spec.SecretNames(), func(name string) bool {
+		_, exists := p.jobSecret(j, name)
+		return exists && isCredential(name)
+	})
 }
 
 // startsMissedTag reports whether j is one of the first jobs for a tag that was found on the remote. The build of a tag
@@ -152,8 +181,9 @@ func (tx *txn) startsMissedTag(j *Job) bool {
 func (j *Job) deploysOrIsManual() bool { return j.Environment() != "" || j.Spec.When.Manual }
 
 // willHold reports whether the interruption of b is going to hold j, or the jobs that j adds.
-func (b *Build) willHold(j *Job) bool {
-	return b.Interrupted && (j.Status == Blocked || j.IsFollowUp()) && j.declared().deploysOrIsManual()
+func (p policy) willHold(b *Build, j *Job) bool {
+	isUpcoming := b.Interrupted && (j.Status == Blocked || j.IsFollowUp())
+	return isUpcoming && (j.declared().deploysOrIsManual() || p.mayPublish(b, j.declared()))
 }
 
 // repeatsInterruptedAttempt reports whether queueing a job would repeat an attempt that needs confirmation.
@@ -175,6 +205,10 @@ func (tx *txn) holdInterrupted(j *Job) {
 	}
 	if j.ApprovedBy != "" {
 		j.Rollback = nil
+	}
+	if !j.deploysOrIsManual() && tx.policy().mayPublish(tx.buildOf(j), j) { // it may be a test, whose result is required
+		j.Spec = new(*j.Spec)
+		j.Spec.Blocking = true
 	}
 	j.Status, j.Interrupted, j.ApprovedBy = Held, true, ""
 	if len(j.Checkpoints) == 0 {

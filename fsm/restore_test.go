@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -163,6 +164,62 @@ func TestRestoreSendsNoSuccessWithoutAHeldJob(t *testing.T) {
 		}
 		if !sentSuccess() {
 			t.Errorf("%s: the forge got no result after the decision", name)
+		}
+	}
+}
+
+func TestRestoreHoldsAJobThatCanPublish(t *testing.T) {
+	reads := func(secret string, permissions credential.Permissions) pipeline.Job {
+		return workflowJob("ci/job", func(j *pipeline.Job) {
+			j.Workflow.Secrets = []string{secret}
+			j.Credentials = &credential.Spec{Permissions: permissions}
+		})
+	}
+	pushesImage := []pipeline.Step{{Build: &pipeline.ImageBuild{Tags: []string{"registry.example/api"}, Push: true}}}
+
+	for name, c := range map[string]struct {
+		job  pipeline.Job
+		want Status
+	}{
+		"no credentials":      {pipeline.Job{Name: "job"}, Queued},
+		"a secret":            {pipeline.Job{Name: "job", Secrets: []string{"NPM"}}, Held},
+		"an ID token":         {pipeline.Job{Name: "job", Credentials: &credential.Spec{AnyAudience: true}}, Held},
+		"an image":            {pipeline.Job{Name: "job", Steps: pushesImage}, Held},
+		"a workflow's secret": {reads("NPM", nil), Held},
+		"a missing secret":    {reads("OTHER", nil), Queued},
+		"the stored token":    {reads(credential.ForgeTokenName, nil), Held},
+		"a token that reads":  {reads(credential.ForgeTokenName, credential.Permissions{"contents": credential.Read}), Queued},
+		"a token that writes": {reads("OTHER", credential.Permissions{"contents": credential.Write}), Held},
+	} {
+		for _, missed := range []bool{false, true} {
+			env, _ := newStatusEnv(t)
+			env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
+			grant := []SettingValue{{Name: CapabilitiesSetting, Value: string(pipeline.CapImageBuild)}}
+			env.must(Command{ChangeSettings: &ChangeSettings{Repo: "acme/api", Set: grant}})
+			for _, secret := range []string{"NPM", credential.ForgeTokenName} {
+				env.must(Command{SetSecret: &SetSecret{Secret: Secret{Repo: "acme/api", Name: secret, Sealed: []byte("x")}}})
+			}
+
+			if missed {
+				env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+			}
+			push := request(EventPush, mainRef, func(a *AddBuild) { a.Missed = missed })
+			b, j := env.plan(push, atHead, c.job, pipeline.Job{Name: "lint"})
+			env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+
+			if j, _ = env.Job(j.ID); j.Status != c.want {
+				t.Errorf("%s, missed %t: the job is %s, want %s", name, missed, j.Status, c.want)
+			}
+			if j.Status != Held {
+				continue
+			}
+
+			// The job may be a test, so the commit cannot pass without it.
+			env.run(JobID{Build: b.ID, Seq: 2}, Passed)
+			env.must(Command{DecideJob: &DecideJob{Job: j.ID, By: "ann"}})
+			if b, _ = env.Build(b.ID); b.Result() != Canceled {
+				t.Errorf("%s, missed %t: after a rejection, the build is %s", name, missed, b.Result())
+			}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 )
 
 // restoreCluster restores the current state. The nodes keep their attempts if the action has the rarer form.
@@ -21,9 +22,17 @@ func (w *world) restoreCluster(a *action) {
 	w.restore(a.Other)
 }
 
-// checkConfirmed checks that a deployment or manual job of an interrupted build has an approval from after the restore.
+// checkConfirmed checks that a job of an interrupted build has an approval from after the restore, if it is a deployment,
+// is manual or gets a secret.
 func (w *world) checkConfirmed(j *fsm.Job) {
-	if !w.builds[j.ID.Build].interrupted || j.Environment() == "" && !j.Spec.When.Manual {
+	if !w.builds[j.ID.Build].interrupted || j.Kind != fsm.KindRun {
+		return
+	}
+
+	b, _ := w.state.Build(j.ID.Build)
+	secrets := w.state.JobGrant(b, j).Secrets
+	delete(secrets, credential.ForgeTokenName) // its job may only read
+	if j.Environment() == "" && !j.Spec.When.Manual && len(secrets) == 0 {
 		return
 	}
 	if !w.approved[j.ID] {

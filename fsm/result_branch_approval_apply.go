@@ -4,6 +4,7 @@ package fsm
 // push starts no workflow for them. After it was rejected or canceled, the next push asks again.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/codepr/narwhal/pipeline"
@@ -65,6 +66,30 @@ func (tx *txn) withoutHeldChanges(r *branchRecord, own position) *branchRecord {
 	return r
 }
 
+// followsDeployment reports whether j, a job of narwhal.yml at or after an approval, shares a filtered dependency with a
+// deployment that has passed. Asking for the approval in each push would repeat that, so the request stays with this
+// build. The exceptions would lose it: the next push can cancel a group, and an allowed failure causes no rerun.
+func (u branchUpdate) followsDeployment(j *Job) bool {
+	cancels := func(j *Job) bool {
+		group := j.declared().Spec.Concurrency
+		return group != nil && group.CancelInProgress
+	}
+	if j.workflow() != nil || j.Spec.AllowFailure || !u.isOrNeeds(j, (*Job).declaresApproval) || u.isOrNeeds(j, cancels) {
+		return false
+	}
+
+	filtered := make([]bool, len(u.jobs))
+	u.isOrNeeds(j, func(need *Job) bool {
+		filtered[need.ID.Seq] = need.hasChanges()
+		return false // visit all
+	})
+
+	isShared := func(need *Job) bool { return filtered[need.ID.Seq] }
+	return slices.ContainsFunc(u.jobs, func(other *Job) bool {
+		return other.Status == Passed && (other.Environment() != "" || other.IsTrigger()) && u.isOrNeeds(other, isShared)
+	})
+}
+
 // postponeDeclined makes the next push run a declined job of narwhal.yml again, with the dependencies whose path filters
 // have selected it. Those have passed, so nothing else would.
 func (u branchUpdate) postponeDeclined() {
@@ -72,53 +97,54 @@ func (u branchUpdate) postponeDeclined() {
 		if !u.isPush() || !u.isDeclined(j) {
 			continue
 		}
-
-		planned := u.plannedAs(j)
-		if planned == nil || u.job(planned.recordName()) == nil || u.isSelectedSince(j, planned) {
+		if entry := u.job(j.recordName()); entry != nil && !entry.Ran.precedes(u.at) {
 			continue
 		}
 
-		entry := u.modify(planned.recordName())
-		entry.Changes.Postponed = true
-		entry.SettledBy = 0
+		// A follow-up plan does not look for the dependencies of a postponed job.
+		first := u.firstPlanned(j)
+		due := slices.DeleteFunc(u.generatedNeeds(j), func(need *Job) bool { return u.isSelectedSince(need, first) })
+		if len(due) > 0 || !u.isSelectedSince(first, first) {
+			due = append(due, first)
+		}
+
+		for _, job := range due {
+			if u.job(job.recordName()) != nil {
+				entry := u.modify(job.recordName())
+				entry.Changes.Postponed = true
+				entry.SettledBy = 0
+			}
+		}
 	}
 }
 
-// isDeclined reports whether j was canceled at or after an approval, and has a matching path filter only in a dependency.
+// isDeclined reports whether j was canceled at or after an approval, and a path filter that has selected it may be settled.
 func (u branchUpdate) isDeclined(j *Job) bool {
-	if j.Status != Canceled || j.workflow() != nil || j.hasChanges() {
+	if j.Status != Canceled || j.workflow() != nil || j.hasChanges() && !u.followsDeployment(j) {
 		return false
 	}
 	return u.isOrNeeds(j, (*Job).declaresApproval) && u.isOrNeeds(j, (*Job).hasChanges)
 }
 
-// plannedAs returns j or the placeholder that it has replaced. It returns nil for a generated job, and if planning the
-// placeholder again would repeat a job that has passed.
-func (u branchUpdate) plannedAs(j *Job) *Job {
-	if j.Parent == 0 {
-		return j
-	}
+// generatedNeeds returns the generated jobs that have a matching path filter, and without which j cannot run.
+func (u branchUpdate) generatedNeeds(j *Job) []*Job {
+	required := make([]bool, len(u.jobs))
+	markRequired(u.jobs, j.ID.Seq, required)
 
-	parent := u.jobs[j.Parent]
-	hasPassed := func(j *Job) bool { return j.Status == Passed }
-	if parent.Parent != 0 || !parent.IsFollowUp() || slices.ContainsFunc(addedBy(parent, u.jobs), hasPassed) {
-		return nil
-	}
-	return parent
+	return slices.DeleteFunc(slices.Clone(u.jobs), func(need *Job) bool {
+		return !required[need.ID.Seq] || !need.hasChanges() || need.declared().Spec.GeneratedBy == ""
+	})
 }
 
-// isSelectedSince reports whether j has a result for the build's commit or a later one, or a later push has not skipped it.
-func (u branchUpdate) isSelectedSince(j, planned *Job) bool {
-	if entry := u.job(j.recordName()); entry != nil && !entry.Ran.precedes(u.at) {
-		return true
-	}
-
+// isSelectedSince reports whether a later push has not skipped j. If one lacks j, its firstPlanned job decides.
+func (u branchUpdate) isSelectedSince(j, first *Job) bool {
 	return slices.ContainsFunc(u.tx.pushesOf(&u.build.Commit), func(push *Build) bool {
 		if push.ID <= u.at.Build {
 			return false
 		}
 
-		later := jobNamed(collect(&u.tx.jobs, push.ID.key()), planned.recordName())
+		jobs := collect(&u.tx.jobs, push.ID.key())
+		later := cmp.Or(jobNamed(jobs, j.recordName()), jobNamed(jobs, first.recordName()))
 		return later != nil && later.Status != Skipped
 	})
 }

@@ -9,13 +9,24 @@ import (
 
 func TestUnrelatedPushLeavesChangesToTheRunThatAwaitsApproval(t *testing.T) {
 	matched := func(j *pipeline.Job) { j.Changes.Paths = []string{"src/main.go"} }
-	for approve, want := range map[bool]bool{true: false, false: true} {
+	for _, c := range []struct{ approve, readsOutputs bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
 		env := newRollbackEnv(t, StateVersion)
 		env.must(setProduction(nil, "ann"))
-		env.planPush("", "a", workflowJob("ci/staging", matched),
-			workflowJob("ci/production", matched, afterJobs("ci/staging"), func(j *pipeline.Job) { j.Environment = "production" }),
+		deploy := workflowJob("ci/production", func(j *pipeline.Job) { j.Environment = "production" })
+		planned := changed(changed(deploy, matched), afterJobs("ci/staging"))
+		if c.readsOutputs {
+			planned.Deferred = &pipeline.Deferred{Job: planned.Name}
+		}
+
+		env.planPush("", "a", workflowJob("ci/staging", matched), planned,
 			workflowJob("ci/undo", matched, afterJobs("ci/production"), func(j *pipeline.Job) { j.Workflow.RunsIf = jobspec.Canceled }))
 		env.run(JobID{Build: 1, Seq: 1}, Passed)
+
+		production := JobID{Build: 1, Seq: 2}
+		if c.readsOutputs {
+			env.followUp(production, deploy)
+			production.Seq = 4
+		}
 
 		startsWorkflow := func(previous, sha string) (starts bool) {
 			b, _ := env.Build(env.must(pushOfCommit(previous, sha)).Build)
@@ -31,13 +42,30 @@ func TestUnrelatedPushLeavesChangesToTheRunThatAwaitsApproval(t *testing.T) {
 			t.Fatal("a push starts the workflow while it awaits approval")
 		}
 
-		production := JobID{Build: 1, Seq: 2}
-		env.must(Command{DecideJob: &DecideJob{Job: production, Approve: approve, By: "ann"}})
-		if approve {
+		env.must(Command{DecideJob: &DecideJob{Job: production, Approve: c.approve, By: "ann"}})
+		if c.approve {
 			env.run(production, Passed)
 		}
-		if got := startsWorkflow("c", "d"); got != want {
-			t.Errorf("approved %t: the next push starts the workflow: %t", approve, got)
+		if got := startsWorkflow("c", "d"); got == c.approve {
+			t.Errorf("%+v: the next push starts the workflow: %t", c, got)
 		}
 	}
+}
+
+func TestJobsOfAManualPlaceholderAreHeld(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.planPush("", "a", workflowJob("ci/deploy", func(j *pipeline.Job) {
+		j.Deferred = &pipeline.Deferred{Job: j.Name}
+		j.When.Manual = true
+	}))
+
+	env.followUp(JobID{Build: 1, Seq: 1}, workflowJob("ci/deploy", func(j *pipeline.Job) { j.Environment = "production" }))
+	env.wantStatus(JobID{Build: 1, Seq: 2}, Held)
+}
+
+// followUp lets a placeholder add jobs.
+func (env rollbackEnv) followUp(id JobID, jobs ...pipeline.Job) {
+	env.t.Helper()
+	plan := &pipeline.Pipeline{Jobs: jobs, FollowUp: true}
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(id), Outcome: Outcome{Status: Passed, Plan: plan}}})
 }

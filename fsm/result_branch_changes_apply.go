@@ -65,7 +65,8 @@ func (j *Job) isSkippedByWorkflow(jobs []*Job) bool {
 }
 
 // unsettledJobs reports for each job whether it must run in the next build: it has not passed yet, or a job that cannot
-// run without it has not. A job that may never be approved counts only if its own filters matched.
+// run without it has not. A job that may never be approved counts only if its own filters matched, and not if it
+// followsDeployment.
 func (u branchUpdate) unsettledJobs() []bool {
 	unsettled, isOptional := make([]bool, len(u.jobs)), u.optionalJobs()
 	for _, j := range u.jobs[1:] {
@@ -75,11 +76,24 @@ func (u branchUpdate) unsettledJobs() []bool {
 			if j.hasChanges() && parent.IsFollowUp() && !plansGeneratedFile(parent.Placeholder) {
 				unsettled[j.Parent] = true // only its placeholder can add it again
 			}
-		case j.hasChanges() || !j.Allowed() && !isOptional(j):
+		case u.isSelectedByFilter(j) && !u.followsDeployment(j), !j.Allowed() && !isOptional(j):
 			markRequired(u.jobs, j.ID.Seq, unsettled)
 		}
 	}
 	return unsettled
+}
+
+// isSelectedByFilter is hasChanges, also for a workflow's job whose placeholder has the changes.
+func (u branchUpdate) isSelectedByFilter(j *Job) bool {
+	return j.hasChanges() || j.workflow() != nil && u.firstPlanned(j).hasChanges()
+}
+
+// firstPlanned returns the job of the first plan that is j or has led to it.
+func (u branchUpdate) firstPlanned(j *Job) *Job {
+	for j.Parent != 0 {
+		j = u.jobs[j.Parent]
+	}
+	return j
 }
 
 // optionalJobs returns a function that reports whether a job lacks only an approval that its file or environment asks

@@ -16,6 +16,8 @@ type filteredBranch struct {
 	branchFixture
 	file    *pipeline.File
 	changed []string // the file that each commit changes
+
+	generated string // the jobs that a generator writes
 }
 
 func newFilteredBranch(t *testing.T, jobs string) *filteredBranch {
@@ -27,9 +29,11 @@ func newFilteredBranch(t *testing.T, jobs string) *filteredBranch {
 	return f
 }
 
+const jobsHeader = "jobs:\n  .x: {steps: [{command: x}]}\n"
+
 func (f *filteredBranch) setJobs(jobs string) {
 	var err error
-	if f.file, err = pipeline.Read("", []byte("jobs:\n  .x: {steps: [{command: x}]}\n"+jobs), pipeline.Options{}); err != nil {
+	if f.file, err = pipeline.Read("", []byte(jobsHeader+jobs), pipeline.Options{}); err != nil {
 		f.t.Fatal(err)
 	}
 }
@@ -39,22 +43,34 @@ func (f *filteredBranch) commit(path string) fsm.BuildID {
 	return f.push(fmt.Sprint(len(f.changed)-2), fmt.Sprint(len(f.changed)-1))
 }
 
-func (f *filteredBranch) planFile(b fsm.BuildID) {
-	w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: b}})
+func (f *filteredBranch) planFile(b fsm.BuildID) { f.runPlan(fsm.JobID{Build: b}) }
+
+func (f *filteredBranch) runPlan(id fsm.JobID) {
+	w := Work(f.s, fsm.AttemptRef{Job: id})
 	var from, to int
 	if _, err := fmt.Sscan(w.Commit.Before+" "+w.Commit.SHA, &from, &to); err != nil {
 		f.t.Fatal(err)
 	}
-	p, err := f.file.Plan(pipeline.Facts{
+
+	file := f.file
+	if w.FollowUp != nil && w.FollowUp.Generator != nil {
+		var err error
+		if file, err = pipeline.ReadGenerated(w.FollowUp.Generator, pipeline.Options{}, nil); err != nil {
+			f.t.Fatal(err)
+		}
+	}
+
+	p, err := file.Plan(pipeline.Facts{
 		Event: "push", Branch: "main", Pending: w.Pending, Changed: f.changed[from+1 : to+1], ChangedKnown: true,
+		FollowUp: w.FollowUp,
 	})
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	f.plan(b, p.Jobs...)
+	f.end(id.Build, id.Seq, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: p.Jobs, FollowUp: p.FollowUp}})
 }
 
-// run runs the queued jobs of a build, and returns their names and those of the held jobs.
+// run runs the queued jobs of a build, and returns their names and those of the held jobs, without passed plans.
 func (f *filteredBranch) run(b fsm.BuildID, failing string) string {
 	var names []string
 	for {
@@ -63,7 +79,18 @@ func (f *filteredBranch) run(b fsm.BuildID, failing string) string {
 		if i < 0 {
 			break
 		}
-		o := fsm.Outcome{Status: fsm.Passed}
+		if jobs[i].IsFollowUp() && jobs[i].Name != failing {
+			f.runPlan(jobs[i].ID)
+			continue
+		}
+
+		o := fsm.Outcome{Status: fsm.Passed, Outputs: map[string]string{"targets": `["staging","production"]`}}
+		if jobs[i].Spec.Generate != nil {
+			var err error
+			if o.Generated, err = pipeline.PackGenerated([]byte(jobsHeader + f.generated)); err != nil {
+				f.t.Fatal(err)
+			}
+		}
 		if jobs[i].Name == failing {
 			o = fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure}
 		}
@@ -406,6 +433,92 @@ func TestDeclinedDeploymentIsOfferedAgain(t *testing.T) {
 		f.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 2}, Approve: true, By: "ann"}})
 		if got := f.run(b, ""); got != "gate production" {
 			t.Errorf("%s: the approval ran %q", name, got)
+		}
+	}
+}
+
+// build builds a commit that may deploy, and returns the result of run.
+func (f *filteredBranch) build(path string) (fsm.BuildID, string) {
+	b := f.commit(path)
+	for _, env := range []string{"staging", "production"} {
+		f.apply(fsm.Command{SetEnvironment: &fsm.SetEnvironment{Repo: "acme/api", Name: env}})
+	}
+
+	f.planFile(b)
+	return b, f.run(b, "")
+}
+
+// decide approves or rejects the first held job of a build.
+func (f *filteredBranch) decide(b fsm.BuildID, approve bool) {
+	jobs := slices.Collect(f.s.Jobs(b))
+	held := jobs[slices.IndexFunc(jobs, func(j *fsm.Job) bool { return j.Status == fsm.Held })]
+	f.apply(fsm.Command{DecideJob: &fsm.DecideJob{Job: held.ID, Approve: approve, By: "ann"}})
+}
+
+func TestWaitingDeploymentRepeatsNoOther(t *testing.T) {
+	const jobs = `  staging: {extends: .x, when: {path: api}, environment: staging}
+  production: {extends: .x, needs: [staging], when: {path: api, manual: true}, environment: production}`
+
+	for decision, want := range map[string]string{"pass": "", "fail": "staging production?", "reject": "staging production?"} {
+		f := newFilteredBranch(t, jobs)
+		first, _ := f.build("api")
+		if _, got := f.build("docs"); got != "" {
+			t.Fatalf("an unrelated push ran %q", got)
+		}
+
+		f.decide(first, decision != "reject")
+		f.run(first, map[string]string{"fail": "production"}[decision])
+		if _, got := f.build("docs"); got != want {
+			t.Errorf("%s: the next push ran %q, want %q", decision, got, want)
+		}
+		if _, got := f.build("docs"); got != "" && decision != "fail" {
+			t.Errorf("%s: a later push ran %q", decision, got)
+		}
+	}
+}
+
+func TestDeclinedJobOfAFollowUpPlanIsOfferedAgain(t *testing.T) {
+	const generator = "  gen: {extends: .x, generate: {file: jobs.yml}%s}"
+	const filter = ", when: {path: api}"
+
+	for name, tt := range map[string]struct {
+		jobs, generated string
+		approveFirst    bool
+		idle, want      string
+	}{
+		"a generator with a filter": {
+			jobs: fmt.Sprintf(generator, filter), generated: "  ship: {extends: .x, when: manual}",
+			want: "gen gen/ship?",
+		},
+		"a generated dependency with a filter": {
+			jobs:      fmt.Sprintf(generator, ""),
+			generated: "  build: {extends: .x" + filter + "}\n  ship: {extends: .x, needs: [build], when: manual}",
+			idle:      "gen", want: "gen gen/build gen/ship?",
+		},
+		"a matrix that has partly passed": {
+			jobs: "  build: {extends: .x" + filter + "}\n" +
+				`  ship: {extends: .x, needs: [build], when: manual, matrix: {to: "${needs.build.outputs.targets}"}}`,
+			approveFirst: true, want: "build ship (staging)? ship (production)?",
+		},
+	} {
+		for _, pushesBetween := range []int{0, 1} {
+			f := newFilteredBranch(t, tt.jobs)
+			f.generated = tt.generated
+			first, _ := f.build("api")
+			if tt.approveFirst {
+				f.decide(first, true)
+				f.run(first, "")
+			}
+
+			for range pushesBetween {
+				f.build("docs")
+			}
+			f.decide(first, false)
+
+			_, got := f.build("docs")
+			if _, later := f.build("docs"); got != tt.want || later != tt.idle {
+				t.Errorf("%s, %d pushes between: the next ones ran %q and %q, want %q", name, pushesBetween, got, later, tt.want)
+			}
 		}
 	}
 }

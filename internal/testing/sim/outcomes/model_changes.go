@@ -143,7 +143,8 @@ func (j *job) neededBy(match func(*job) bool) bool {
 
 func (j *job) incomplete() bool {
 	isOptional := func(j *job) bool { return j.needsApproval() && j.cause != byNeeds && !j.blocks() }
-	return j.status != passed && j.status != skipped && (j.changes != 0 || !j.succeeded() && !j.isBehind(isOptional))
+	keepsChanges := j.changes != 0 && !j.followsDeployment()
+	return j.status != passed && j.status != skipped && (keepsChanges || !j.succeeded() && !j.isBehind(isOptional))
 }
 
 // isBehind reports whether j has not run for the lack of a rollback, or of the approval of a job that isGate selects.

@@ -1,39 +1,83 @@
 package outcomes
 
-// This file runs a declined job again in the next push, if only its dependencies have matching path filters.
+// This file runs a declined job again in the next push, if the path filters that have selected it are settled.
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
+
+func (j *job) isOrNeeds(match func(*job) bool) bool { return match(j) || j.dependsOn(match) }
+
+func (j *job) isGate() bool { return !j.isPlan() && j.needsApproval() }
+
+func (j *job) isGenerated() bool {
+	return j.parent != nil && (j.parent.kind == plansFile || j.parent.isGenerated())
+}
+
+// followsDeployment reports whether the request for the approval of j stays with its build, because a new one would
+// repeat a deployment.
+func (j *job) followsDeployment() bool {
+	cancels := func(j *job) bool { return j.group != nil && j.group.Cancel }
+	if j.def.AllowFailure || !j.isOrNeeds((*job).isGate) || j.isOrNeeds(cancels) {
+		return false
+	}
+
+	isShared := func(need *job) bool {
+		return need.changes != 0 && j.isOrNeeds(func(own *job) bool { return own == need })
+	}
+	return j.has(func(other *job) bool {
+		deploys := !other.isPlan() && (other.def.Environment != "" || other.def.Trigger)
+		return other.status == passed && deploys && other.isOrNeeds(isShared)
+	})
+}
 
 // postponeDeclined marks the jobs of b that were canceled at or after an approval, and that no later push has selected.
 func (m *model) postponeDeclined(b *build) {
 	s := m.branch(b.ref)
-	isGate := func(j *job) bool { return !j.isPlan() && j.needsApproval() }
 	for _, j := range b.jobs {
-		isFiltered := j.changes == 0 && j.dependsOn(func(need *job) bool { return need.changes != 0 })
-		if b.event != doPush || !b.isOfBranch() || j.status != canceled || !isFiltered || !isGate(j) && !j.dependsOn(isGate) {
+		isFiltered := j.isOrNeeds(func(j *job) bool { return j.changes != 0 }) && (j.changes == 0 || j.followsDeployment())
+		if b.event != doPush || !b.isOfBranch() || j.status != canceled || !isFiltered || !j.isOrNeeds((*job).isGate) {
+			continue
+		}
+		if own := s.jobs[j.name]; own != nil && own.ran != nil && !own.ran.precedes(b) {
 			continue
 		}
 
-		planned := j
-		if j.parent != nil {
-			planned = j.parent
-		}
-		wouldRepeat := b.has(func(other *job) bool { return other.parent == planned && other.status == passed })
-		if planned.parent != nil || j.parent != nil && (planned.kind != placeholder || wouldRepeat) {
-			continue
-		}
-
-		own := s.jobs[j.name]
-		hasRun := own != nil && own.ran != nil && !own.ran.precedes(b)
-		isSelected := slices.ContainsFunc(m.pushes[b.ref], func(push *build) bool {
-			later := push.job(planned.name)
-			return push.id > b.push.id && later != nil && later.status != skipped
-		})
-		if e := s.jobs[planned.name]; e != nil && !hasRun && !isSelected {
-			e.postponed = true
-			e.settledBy = nil
+		for _, due := range m.jobsToPostpone(j) {
+			if e := s.jobs[due.name]; e != nil {
+				e.postponed = true
+				e.settledBy = nil
+			}
 		}
 	}
+}
+
+// jobsToPostpone returns the job of the first plan that leads to a declined job, and its generated dependencies with filters.
+func (m *model) jobsToPostpone(j *job) (due []*job) {
+	first := j
+	for first.parent != nil {
+		first = first.parent
+	}
+
+	isSelected := func(own *job) bool {
+		return slices.ContainsFunc(m.pushes[j.ref], func(push *build) bool {
+			later := cmp.Or(push.job(own.name), push.job(first.name))
+			return push.id > j.push.id && later != nil && later.status != skipped
+		})
+	}
+
+	for _, need := range j.jobs {
+		isRequired := need == j || need.neededBy(func(other *job) bool { return other == j })
+		if isRequired && need.isGenerated() && need.changes != 0 && !isSelected(need) {
+			due = append(due, need)
+		}
+	}
+
+	if len(due) > 0 || !isSelected(first) {
+		due = append(due, first)
+	}
+	return due
 }
 
 // withPostponed returns the jobs of b with the dependencies of the postponed ones. first has the jobs without them.

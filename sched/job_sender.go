@@ -8,6 +8,8 @@ package sched
 //  2. The sender is the token's account, which is named like a bot and acts only while jobs run, and a job with the
 //     permission is running.
 //  3. Such a job is running, but the sender may be a person. A plan that could repeat a deployment is refused.
+//  4. The running job has no permissions, but passes the token to a step. A person is the likelier sender, so the
+//     build runs, and its deployments await approval.
 //
 // Every chain of events that jobs may have caused is limited, also if they used another token.
 
@@ -39,18 +41,31 @@ const (
 // botLogin matches the logins that are not a person's. The forges do not mark such accounts.
 var botLogin = lazyregexp.New(`(?i)(^|[^a-z])(bot|robot|ci|actions|narwhal)([^a-z]|$)`)
 
+// numbered matches the words of a message that have a digit, such as versions, times and hashes.
+var numbered = lazyregexp.New(`\S*\d\S*`)
+
 // eventSender is what is known about the cause of a build's event.
 type eventSender struct {
 	isJob   bool       // the GITHUB_TOKEN of a job
 	creator *fsm.Build // whose job has reported the commit, or nil
 
-	doubt          string // see jobspec.Run
-	doubtIfDeploys bool
+	doubt   string // see jobspec.Run
+	effect  doubtEffect
+	repeats bool
 
 	// chain counts the events in a row, up to this one, that jobs may have caused with any token. commits counts the last
 	// ones whose commits jobs have created.
 	chain, commits int
 }
+
+// doubtEffect is what a doubt about the sender does to a build, in order of strength.
+type doubtEffect int
+
+const (
+	holdsDeployments doubtEffect = iota + 1
+	refusesDeployments
+	refusesWorkflows
+)
 
 func (e eventSender) loops() bool {
 	return e.commits > jobspec.MaxPushChain || e.chain > maxUnsureChain
@@ -139,10 +154,12 @@ func (t repoTokens) describeSender(run *jobspec.Run, b *fsm.Build) {
 	found := senders[b.ID]
 	run.SentByApp = found.isJob
 	run.Doubt = found.doubt
-	run.DoubtIfDeploys = found.doubtIfDeploys
+	run.HoldsDeployments = found.effect == holdsDeployments
+	run.DoubtIfDeploys = found.effect == refusesDeployments || run.HoldsDeployments
+	run.Repeats = found.repeats
 	run.Loops = found.loops()
 
-	if forge, _, _ := t.state.ConnectedForge(b.Commit.CloneURL); t.isApp && forge != nil && found.doubtIfDeploys && b.Commit.Tag() == "" {
+	if forge, _, _ := t.state.ConnectedForge(b.Commit.CloneURL); t.isApp && forge != nil && run.DoubtIfDeploys && b.Commit.Tag() == "" {
 		run.DoubtedAuthor = forge.Connection.Account + "[bot]"
 	}
 	if found.isJob && found.creator != nil && b.Missed && b.Commit.Tag() == "" {
@@ -212,6 +229,7 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 
 	if sender.isJob {
 		sender.doubt = ""
+		sender.effect = 0
 	}
 	return sender
 }
@@ -248,20 +266,46 @@ func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 
 	// A job reports the commits that git has created, so only the API can have created this one.
 	mayBeOwn := use == declaresWrite && (hasTokenAccount(b) || steps.mayCallAPI)
-	// Most jobs without permissions only read, so they count only once their own event was in doubt.
-	mayRepeat := j.sender.chain > 0 && c.Pusher == j.build.Commit.Pusher && (tagsOwnCommit || steps.namesToken)
+	// Most jobs without permissions only read. Unless they pass the token on, they count only once their own event was in
+	// doubt.
+	isOfRef := c.Activity == nil || c.Tag() != ""
+	mayRepeat := j.sender.chain > 0 && c.Pusher == j.build.Commit.Pusher && (tagsOwnCommit || steps.namesToken && !isOfRef)
 
+	var effect doubtEffect
 	switch {
 	case use == cannotWrite:
+		return
 	case use == declaresWrite && isDedicated:
 		sender.isJob = true
+		return
 	case tagsOwnCommit && (use == declaresWrite || isDedicated):
-		sender.doubt = q.describeDoubt(b, j.ID, use)
-		sender.doubtIfDeploys = false
-	case sender.doubt == "" && (mayBeOwn || mayRepeat || isDedicated):
-		sender.doubt = q.describeDoubt(b, j.ID, use)
-		sender.doubtIfDeploys = true
+		effect = refusesWorkflows
+	case mayBeOwn || mayRepeat || isDedicated:
+		effect = refusesDeployments
+	case use == mayWrite && steps.namesToken && isOfRef:
+		effect = holdsDeployments
+	default:
+		return
 	}
+
+	sender.repeats = sender.repeats || isOfRef && j.isRepeatedBy(c)
+	if effect > sender.effect {
+		sender.effect = effect
+		sender.doubt = q.describeDoubt(b, j.ID, use)
+	}
+}
+
+// isRepeatedBy reports whether the event of j was in doubt, and that of c differs from it only in numbers. Before its
+// plan, a commit that a poll has found has no message.
+func (j earlierJob) isRepeatedBy(c *fsm.Commit) bool {
+	own := &j.build.Commit
+	if j.sender.effect == 0 || c.Event != own.Event || c.Pusher != own.Pusher {
+		return false
+	}
+	if c.Message == "" {
+		return j.sender.repeats
+	}
+	return numbered.ReplaceAllString(c.Message, "") == numbered.ReplaceAllString(own.Message, "")
 }
 
 func (q *senderSearch) describeDoubt(b *fsm.Build, job fsm.JobID, use tokenUse) string {
@@ -276,8 +320,9 @@ func (q *senderSearch) describeDoubt(b *fsm.Build, job fsm.JobID, use tokenUse) 
 	default:
 		fix = "store a token of an account that only jobs use, with a name such as ci-bot"
 	}
-	return fmt.Sprintf("job %s may have caused this event with %s, so its workflows could repeat a deployment; "+
-		"retry the build if a person has caused it; to avoid this, %s", job, credential.ForgeTokenName, fix)
+
+	return fmt.Sprintf("job %s may have caused this event with %s, so its workflows could repeat a deployment; to avoid this, %s",
+		job, credential.ForgeTokenName, fix)
 }
 
 // senderWait returns why the plan of a push waits for a running job that may have created its commit, or "".

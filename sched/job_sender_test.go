@@ -98,6 +98,7 @@ func TestSenderOfAnEvent(t *testing.T) {
 		withPAT     = `{"uses":"actions/checkout@v6","with":{"token":"${{ secrets.PAT }}"}}`
 		withCodecov = `{"uses":"codecov/codecov-action@v5","with":{"token":"${{ secrets.CODECOV }}"},` +
 			`"env":{"GH_TOKEN":"${{ secrets.GITHUB_TOKEN }}"}}`
+		runsScript   = `{"run":"./release.sh","env":{"GH_TOKEN":"${{ github.token }}"}}`
 		commitsByAPI = `{"uses":"acme/signed-commit@v1"}`
 		pushesTag    = `{"run":"git tag v1; git push --tags"}`
 		pushesImage  = `{"uses":"docker/build-push-action@v6"},{"uses":"wagoid/commitlint-github-action@v6"}`
@@ -138,6 +139,11 @@ func TestSenderOfAnEvent(t *testing.T) {
 		"the owner's tag during an image":   {"ann", "", pushesImage, "tag", "ann", "run"},
 		"the owner's tag for a release":     {"ann", "", releasesTags, "tag", "ann", "run"},
 		"a caller that renames the token":   {"bot", "write", withRenamed, "git", "bot", "wait skip"},
+
+		"a script's or the owner's commit": {"ann", "", runsScript, "commit", "ann", "hold-deployment"},
+		"a script's or the owner's tag":    {"ann", "", runsScript, "tag", "ann", "hold-deployment"},
+		"another's commit during a script": {"ann", "", runsScript, "commit", "bob", "run"},
+		"a script that only reads":         {"ann", "read", runsScript, "commit", "ann", "run"},
 	} {
 		r := newSenderRepo(t, c.account)
 		first := c.commit(1)
@@ -168,6 +174,8 @@ func TestSenderOfAnEvent(t *testing.T) {
 			got = append(got, "skip")
 		case run.DoubtedAuthor != "":
 			got = append(got, "refuse-deployment-of-"+run.DoubtedAuthor)
+		case run.HoldsDeployments:
+			got = append(got, "hold-deployment")
 		case run.DoubtIfDeploys:
 			got = append(got, "refuse-deployment")
 		case run.Doubt != "" || run.Loops:
@@ -201,13 +209,15 @@ func TestOverlappingPushesOfOneSender(t *testing.T) {
 	}{
 		"jobs that only read":           {senderCase{account: "ann", login: "ann", permissions: "read", step: withToken}, 2 * maxUnsureChain},
 		"an App's jobs that read, poll": {senderCase{account: "app"}, 2 * maxUnsureChain},
-		"a script that has the token":   {senderCase{account: "ann", login: "ann", step: withToken}, 2},
+		"a script that has the token":   {senderCase{account: "ann", login: "ann", step: withToken}, maxUnsureChain + 1},
 	} {
 		r := newSenderRepo(t, tt.account)
 		for n := range 2 * maxUnsureChain {
-			plan := r.assign(r.addPush(tt.commit(n), tt.login == ""))
+			c := tt.commit(n)
+			c.Message = "fix " + strings.Repeat("x", n)
+			plan := r.assign(r.addPush(c, tt.login == ""))
 			run := Work(r.state, plan).Workflow.Run
-			isRefused := run.Loops || run.Doubt != ""
+			isRefused := run.Loops || run.Repeats || run.Doubt != "" && !run.HoldsDeployments
 			if isRefused != (n == tt.allowed) {
 				t.Errorf("%s: push %d: refused = %t", name, n, isRefused)
 			}
@@ -215,6 +225,25 @@ func TestOverlappingPushesOfOneSender(t *testing.T) {
 				break
 			}
 			r.finish(r.finishPlan(tt.senderCase, plan))
+		}
+	}
+}
+
+func TestLoopThroughTheAPIEnds(t *testing.T) {
+	const script = `{"run":"./release.sh","env":{"GH_TOKEN":"${{ github.token }}"}}`
+	for _, c := range []senderCase{
+		{account: "ann", login: "ann", step: script},
+		{account: "ann", login: "ann", step: script, permissions: "write"},
+	} {
+		r := newSenderRepo(t, c.account)
+		for n, message := range []string{"Add a page", "Release v1.9 (3fa2)", "Release v1.10 (c07e)"} {
+			commit := c.commit(n)
+			commit.Message = message
+			plan := r.assign(r.addPush(commit, false))
+			if got := Work(r.state, plan).Workflow.Run.Repeats; got != (n == 2) {
+				t.Errorf("permissions %q, %s: repeats = %t", c.permissions, message, got)
+			}
+			r.finish(r.finishPlan(c, plan))
 		}
 	}
 }

@@ -35,6 +35,11 @@ type Run struct {
 	// with DoubtIfDeploys, one with an environment.
 	Doubt          string `json:"doubt,omitempty"`
 	DoubtIfDeploys bool   `json:"doubt_if_deploys,omitempty"`
+	// HoldsDeployments makes those with an environment await approval instead, because a person is the likelier sender.
+	HoldsDeployments bool `json:"holds_deployments,omitempty"`
+	// Repeats means that the event is like the previous one, which was also in doubt. The plan then fails if it starts any
+	// workflow, unless the commit amends that one.
+	Repeats bool `json:"repeats,omitempty"`
 	// DoubtedAuthor, if set, limits Doubt to a commit with that author or committer.
 	DoubtedAuthor string `json:"doubted_author,omitempty"`
 	// JobCommits is set if SentByApp is, and the push had no webhook. It has the commits that jobs have created, and JobBase

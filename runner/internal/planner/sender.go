@@ -35,7 +35,7 @@ func (p *Planner) checkPushedCommits(ctx context.Context) error {
 	run := &p.work.Workflow.Run
 	run.SentByApp = false
 	if err != nil {
-		run.Doubt = fmt.Sprintf("a job has pushed this commit, and its parents are unknown (%v); retry the build to deploy it", err)
+		run.Doubt = fmt.Sprintf("a job has pushed this commit, and its parents are unknown (%v), so it could repeat a deployment", err)
 		run.DoubtIfDeploys = true
 		return nil
 	}
@@ -70,20 +70,45 @@ func (p *Planner) findOtherCommit(ctx context.Context) (string, error) {
 }
 
 // checkSender returns an error if the jobs of workflows must not start, because another job may have caused the event.
-func (p *Planner) checkSender(ctx context.Context, jobs []pipeline.Job) error {
+// If a person is the likelier sender, it makes their deployments manual instead.
+func (p *Planner) checkSender(ctx context.Context, plan *pipeline.Pipeline) error {
 	if p.work.Workflow == nil || p.work.Workflow.Run.Doubt == "" {
 		return nil
 	}
 
 	run := &p.work.Workflow.Run
+	affectsAll := !run.DoubtIfDeploys || run.Repeats && !p.replacesPrevious(ctx)
 	isAffected := func(j pipeline.Job) bool {
 		deploys := j.Environment != "" || j.Workflow != nil && len(j.Workflow.Environments) > 0
-		return j.Skip == "" && (deploys || !run.DoubtIfDeploys)
+		return j.Skip == "" && (deploys || affectsAll)
 	}
-	if !slices.ContainsFunc(jobs, isAffected) || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
+	if !slices.ContainsFunc(plan.Jobs, isAffected) || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
 		return nil
 	}
-	return errors.New(run.Doubt)
+	if affectsAll || !run.HoldsDeployments {
+		return errors.New(run.Doubt + "; to run it anyway, retry the build")
+	}
+
+	for i := range plan.Jobs {
+		if isAffected(plan.Jobs[i]) {
+			plan.Jobs[i].When.Manual = true
+		}
+	}
+
+	warning := pipeline.Error{Message: run.Doubt + "; if a person has pushed, approve the deployments"}
+	plan.Warnings = slices.Insert(plan.Warnings, 0, warning)
+	return nil
+}
+
+// replacesPrevious reports whether it is certain that the previous commit of the ref is no parent of the build's commit.
+func (p *Planner) replacesPrevious(ctx context.Context) bool {
+	c := &p.work.Commit
+	if strings.Trim(c.Previous, "0") == "" || c.Tag() != "" || p.requireGit() != nil {
+		return false
+	}
+
+	parents, err := p.commitHeaders(ctx, c.SHA, "parent")
+	return err == nil && !slices.Contains(parents, c.Previous)
 }
 
 // hasOtherAuthor reports whether it is certain that neither the author nor the committer of the build's commit has a name.

@@ -30,7 +30,7 @@ func TestDoubtAboutTheSender(t *testing.T) {
 		{jobspec.Run{Doubt: "unknown", DoubtedAuthor: "author"}, deploys, true},
 	} {
 		p := New(Config{Checkout: &fakeCheckout{}}, Job{Work: &link.Work{Workflow: &jobspec.Assignment{Run: c.run}}})
-		if err := p.checkSender(t.Context(), []pipeline.Job{c.job}); (err != nil) != c.refused {
+		if err := p.checkSender(t.Context(), &pipeline.Pipeline{Jobs: []pipeline.Job{c.job}}); (err != nil) != c.refused {
 			t.Errorf("case %d: got %v", i, err)
 		}
 	}
@@ -77,6 +77,39 @@ func TestPolledCommitOfAJobHidesNoOtherCommit(t *testing.T) {
 		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
 		if o.Plan == nil || (len(o.Plan.Jobs) > 0) != tt.starts || o.SentByJob == tt.starts {
 			t.Errorf("%s: got %s %q, sent by a job: %t", name, o.Status, o.Message, o.SentByJob)
+		}
+	}
+}
+
+func TestPushThatAScriptMayHaveCaused(t *testing.T) {
+	const workflow = `on: push
+jobs:
+  test: {runs-on: ubuntu-latest, steps: [{run: make}]}
+  deploy: {runs-on: ubuntu-latest, environment: production, steps: [{run: make}]}`
+
+	c := commit()
+	c.Previous = "previous"
+
+	for name, tt := range map[string]struct {
+		repeats bool
+		parent  string
+		refused bool
+	}{
+		"the first":         {parent: "previous"},
+		"a repetition":      {repeats: true, parent: "previous", refused: true},
+		"an amended commit": {repeats: true, parent: "older"},
+	} {
+		git := &graphCheckout{parents: map[string][]string{c.SHA: {tt.parent}}}
+		git.content = map[string]string{ciPath: workflow}
+		run := jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true, HoldsDeployments: true, Repeats: tt.repeats}
+		work := &link.Work{Commit: c, StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{Run: run}}
+
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+		switch p := o.Plan; {
+		case (p == nil) != tt.refused:
+			t.Errorf("%s: got %s %q", name, o.Status, o.Message)
+		case p != nil && (p.Jobs[0].When.Manual || !p.Jobs[1].When.Manual || len(p.Warnings) == 0):
+			t.Errorf("%s: got %+v", name, p)
 		}
 	}
 }

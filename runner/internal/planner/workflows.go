@@ -40,7 +40,7 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 	if len(own.Jobs)+len(found.Jobs) == 0 {
 		return p.nothingToRun(ctx, own, found)
 	}
-	if err := p.checkSender(ctx, found.Jobs); err != nil {
+	if err := p.checkSender(ctx, &found.Pipeline); err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
 

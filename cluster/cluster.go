@@ -131,7 +131,7 @@ func (c *Cluster) initIdentity() error {
 		if err := c.checkToken(id); err != nil {
 			return err
 		}
-		id.Incarnation++
+		id.Incarnation = nextIncarnation(id.Incarnation, time.Now())
 		return c.setIdentity(id)
 	case len(c.cfg.Join) > 0:
 		return validateToken(c.cfg.Token)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/internal/lib/gatewayseed"
@@ -27,7 +28,7 @@ type Identity struct {
 	NodeID      string `json:"node_id"`
 	ClusterID   string `json:"cluster_id"`
 	Generation  uint64 `json:"generation"`  // starts at 1; increased by Recover and Restore
-	Incarnation uint64 `json:"incarnation"` // number of starts of this node
+	Incarnation uint64 `json:"incarnation"` // 1 at the first start; see nextIncarnation
 
 	CACert []byte `json:"ca_cert"` // DER, like the next three fields
 	CAKey  []byte `json:"ca_key"`
@@ -69,6 +70,12 @@ func (id *Identity) Series() string {
 		return id.ClusterID
 	}
 	return fmt.Sprintf("%s-%d", id.ClusterID, id.Generation)
+}
+
+// nextIncarnation returns the incarnation for a restart. It follows the clock, so that a node that starts from an old
+// copy of its data directory still gets a higher one than all its earlier starts.
+func nextIncarnation(last uint64, now time.Time) uint64 {
+	return max(last+1, uint64(max(0, now.UnixMilli())))
 }
 
 func (id *Identity) token() token {

@@ -26,7 +26,7 @@ func TestOpenCreatesAndReusesIdentity(t *testing.T) {
 	}
 	a.Close()
 	again := open(t, cfg)
-	if got := again.Identity(); got.NodeID != id.NodeID || got.ClusterID != id.ClusterID || got.Incarnation != 2 {
+	if got := again.Identity(); got.NodeID != id.NodeID || got.ClusterID != id.ClusterID || got.Incarnation < 2 {
 		t.Errorf("restart: node %s of %s, incarnation %d", got.NodeID, got.ClusterID, got.Incarnation)
 	}
 	again.Close()
@@ -130,6 +130,31 @@ func TestDuplicateNodeIsDetected(t *testing.T) {
 		t.Errorf("Run with a duplicate node = %v, want ErrDuplicateNode", err)
 	}
 	b.done <- nil
+}
+
+// With the incarnation of an earlier start, a node would get that start's deployments again. With a lower one, the other
+// nodes would ignore it.
+func TestOldCopyOfTheDataDirectoryGetsANewIncarnation(t *testing.T) {
+	cfg := loopbackConfig(t, "a")
+	open(t, cfg).Close()
+	copied := filepath.Join(t.TempDir(), "copy")
+	if err := os.CopyFS(copied, os.DirFS(cfg.DataDir)); err != nil {
+		t.Fatal(err)
+	}
+
+	var last uint64
+	for i, dir := range []string{cfg.DataDir, cfg.DataDir, copied} {
+		time.Sleep(2 * time.Millisecond)
+		cfg.DataDir = dir
+		c := open(t, cfg)
+		got := c.Identity().Incarnation
+		c.Close()
+
+		if got <= last {
+			t.Errorf("start %d has incarnation %d, after %d", i+2, got, last)
+		}
+		last = got
+	}
 }
 
 func TestMetaFits(t *testing.T) {

@@ -29,7 +29,7 @@ type Member struct {
 	Offer       NodeInfo // what the member gossips about itself
 	LabelsHash  uint64   // set if Offer.Labels did not fit
 	Addr        string   // ip:port of its cluster port
-	Incarnation uint64   // number of starts
+	Incarnation uint64   // increases with each start
 	Generation  uint64
 	Role        Role
 	Leaving     bool

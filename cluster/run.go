@@ -183,8 +183,8 @@ func (c *Cluster) checkMember(m Member) {
 	if m.ID == id.NodeID && m.State == Alive &&
 		(m.Incarnation > id.Incarnation || m.Incarnation == id.Incarnation && m.Addr != c.addr) {
 		select {
-		case c.fatal <- fmt.Errorf("%w: node %s is at %s with start number %d, and this process has start number %d at %s; "+
-			"delete one of the two data directories and join that node again", ErrDuplicateNode, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
+		case c.fatal <- fmt.Errorf("%w: node %s is at %s, and this process is at %s; "+
+			"delete one of the two data directories and join that node again", ErrDuplicateNode, m.ID, m.Addr, c.addr):
 		default:
 		}
 	}

@@ -193,7 +193,7 @@ func TestLeaderStops(t *testing.T) {
 		func(Snapshot) bool { return slices.Equal(restarted.journal.all(), []string{"before", "after"}) })
 	next.waitFor("the new address", waitTimeout, func(s Snapshot) bool {
 		m, _ := next.members.member(restarted.nodeID)
-		return m.State == Alive && m.Addr == restarted.Addr().String() && m.Incarnation == old.Identity().Incarnation+1
+		return m.State == Alive && m.Addr == restarted.Addr().String() && m.Incarnation > old.Identity().Incarnation
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 type Node struct {
 	ID          NodeID             `json:"id"`
 	Name        string             `json:"name"`
-	Incarnation uint64             `json:"incarnation"` // incremented each time the node starts
+	Incarnation uint64             `json:"incarnation"` // increases each time the node starts
 	Capacity    pipeline.Resources `json:"capacity"`
 	Labels      map[string]string  `json:"labels,omitempty"` // includes os, arch and node
 	Executor    string             `json:"executor"`         // "docker" or "process"

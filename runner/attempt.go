@@ -330,6 +330,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
 	r.awaitShutdownAfter(a, &o)
+	r.checkLimitsAfter(&o)
 	r.checkDiskAfter(a, &o)
 	r.addEngineHint(&o, &a.work)
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome

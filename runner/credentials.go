@@ -46,7 +46,7 @@ func (r *Runner) relayCredentials(ctx context.Context, t executor.Task, logf log
 
 	for n := len(credentialResponses(t)) + 1; n <= channel.MaxCredentials; {
 		request, err := readOutputJSON[channel.CredentialRequest](t, channel.CredentialFile(n), channel.MaxRequestSize)
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) || lacksDescriptors(err) {
 			if !wakeup.Wait(ctx, requestPollInterval) {
 				return
 			}

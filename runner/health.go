@@ -99,6 +99,9 @@ func (h *healthMonitor) record(err error) {
 }
 
 func (r *Runner) probeHost(ctx context.Context) error {
+	if err := probeLimits(); err != nil {
+		return err
+	}
 	if err := r.probeDirectory(); err != nil {
 		return err
 	}

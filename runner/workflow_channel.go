@@ -74,7 +74,7 @@ func (s *channelServer) run(ctx, running context.Context) {
 		}
 		ended := running.Err() != nil // before the read, so that the last request is not missed
 		request, err := readOutputJSON[channel.Request](s.task, channel.RequestFile(n), channel.MaxRequestSize)
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) || lacksDescriptors(err) {
 			if ended {
 				return
 			}
@@ -88,7 +88,7 @@ func (s *channelServer) run(ctx, running context.Context) {
 		if ctx.Err() != nil {
 			return // if narwhal is restarting, the next process handles the request
 		}
-		s.respond(n, response, err)
+		s.respond(running, n, response, err)
 		n++
 	}
 }
@@ -104,11 +104,16 @@ func readOutputJSON[T any](t executor.Task, name string, limit int64) (value T, 
 	return value, err
 }
 
-func (s *channelServer) respond(n int, response channel.Response, err error) {
+func (s *channelServer) respond(running context.Context, n int, response channel.Response, err error) {
 	if err != nil {
 		response = channel.Response{Error: err.Error()}
 	}
-	if err := channel.WriteJSON(s.inDir(), channel.ResponseFile(n), response); err != nil {
+
+	err = channel.WriteJSON(s.inDir(), channel.ResponseFile(n), response)
+	for lacksDescriptors(err) && backoff.Sleep(running, requestPollInterval) { // the job would wait forever
+		err = channel.WriteJSON(s.inDir(), channel.ResponseFile(n), response)
+	}
+	if err != nil {
 		s.logf("cannot respond to a request for a cache or an artifact: %v", err)
 	}
 	removeOutput(s.task, channel.UploadFile(n))

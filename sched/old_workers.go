@@ -1,7 +1,7 @@
 package sched
 
 // This file keeps a job from the workers of earlier releases that would check out the wrong commit for it, or none, or
-// that cannot leave out its hosted actions.
+// that cannot leave out its hosted actions or run its steps as the user runner.
 
 import (
 	"slices"
@@ -20,7 +20,7 @@ func requiredVersion(s *fsm.State, j *fsm.Job) uint {
 
 	var namesOwnRef bool
 	if spec := j.Spec.StepRuntime(); spec != nil {
-		if len(spec.MissingActions) > 0 {
+		if len(spec.MissingActions)+len(spec.SkippedActions) > 0 || spec.AsRunner {
 			return stateversion.SafeDefaults
 		}
 		namesOwnRef = slices.ContainsFunc(spec.Checkouts, func(c jobspec.Checkout) bool { return c.OwnRef })

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-func TestOldWorkerGetsNoJobThatItCannotCheckOut(t *testing.T) {
+func TestOldWorkerGetsNoJobThatItWouldRunWrongly(t *testing.T) {
 	withCheckout := func(c jobspec.Checkout) pipeline.Job {
 		return pipeline.Job{Runtime: &jobspec.Spec{Checkouts: []jobspec.Checkout{c}}}
 	}
@@ -25,6 +25,8 @@ func TestOldWorkerGetsNoJobThatItCannotCheckOut(t *testing.T) {
 		"merge of the forge": {pipeline.Job{Clone: pipeline.Clone{Merge: true}}, fsm.Merge{SHA: "m", Published: true}, true},
 		"own branch by name": {withCheckout(jobspec.Checkout{Ref: "main", OwnRef: true}), fsm.Merge{}, true},
 		"another branch":     {withCheckout(jobspec.Checkout{Ref: "pages"}), fsm.Merge{}, false}, // it runs the action
+		"skipped action":     {pipeline.Job{Runtime: &jobspec.Spec{SkippedActions: []string{"a/b"}}}, fsm.Merge{}, true},
+		"user runner":        {pipeline.Job{Runtime: &jobspec.Spec{AsRunner: true}}, fsm.Merge{}, true},
 		"head beside it":     {pipeline.Job{}, fsm.Merge{SHA: "m", Published: true}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -160,7 +160,7 @@ func nodeReason(class *jobClass, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason
 			n.Version, s.Version(), kindOf(n))}
 	case lacksVersion(p.StateVersion, class.version):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
-			"runs narwhal %s, which cannot check out the job's commit: upgrade this %s", n.Version, kindOf(n))}
+			"runs narwhal %s, which is too old for this job: upgrade this %s", n.Version, kindOf(n))}
 	case p.awaitsReservation(n):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: "has --reserve-for, so it runs no jobs until all nodes are upgraded"}
 	case p.pauseReason(n) != "":

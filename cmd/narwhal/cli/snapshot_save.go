@@ -97,7 +97,7 @@ func describeFiles(files *storage.BackupSummary) string {
 	}
 	text := fmt.Sprintf("%d logs, artifact archives and uploads (%s)", files.Files, display.Bytes(files.Bytes))
 	if files.Evicted > 0 {
-		text += fmt.Sprintf("; %d more were already deleted", files.Evicted)
+		text += fmt.Sprintf("; %d more were already deleted, or have no intact copy", files.Evicted)
 	}
 	if files.Unsealed > 0 {
 		text += fmt.Sprintf("; %d more logs were not stored yet, so only a later snapshot can have them", files.Unsealed)

@@ -36,6 +36,12 @@ type LoginSource interface {
 	Login(ctx context.Context) (string, error)
 }
 
+// loginRenewer is a LoginSource that can replace its credentials before they expire.
+type loginRenewer interface {
+	// Renew reports whether Login now returns new credentials. Its error is like that of Login.
+	Renew(ctx context.Context) (bool, error)
+}
+
 type accessKey struct{}
 
 // WithAccess returns a context with which the methods of Mirrors use a repository's credentials.
@@ -62,6 +68,37 @@ func accessFor(ctx context.Context, r *remote) Access {
 	return access
 }
 
+// usesForge reports whether the credentials for r come from a.Forge. a is a result of accessFor.
+func (a Access) usesForge(r *remote) bool {
+	return a.Credentials == "" && a.Forge != nil && r.isHTTP() && r.superproject == ""
+}
+
+// runRenewing is like runOnce, but runs git again if the server has refused a token that the forge can replace. GitHub
+// revokes the tokens of an App that is installed again, and can refuse a new token for some seconds.
+func (g git) runRenewing(ctx context.Context, inv invocation, args []string) error {
+	err := g.runOnce(ctx, inv, args)
+
+	gitErr, failed := errors.AsType[*gitError](err)
+	access := accessFor(ctx, inv.remote)
+	source, canRenew := access.Forge.(loginRenewer)
+	if !failed || !canRenew || !access.usesForge(inv.remote) || !gitErr.isRefusal() {
+		return err
+	}
+
+	switch renewed, renewErr := source.Renew(ctx); {
+	case renewErr != nil:
+		return renewErr
+	case !renewed:
+		return err
+	}
+	return g.runOnce(ctx, inv, args)
+}
+
+// isRefusal reports whether the server has refused access. GitHub responds as if the repository did not exist.
+func (e *gitError) isRefusal() bool {
+	return errors.Is(e.kind, ErrAuth) || errors.Is(e.kind, ErrNotFound) && containsAny(e.stderr, "fatal: repository '")
+}
+
 const (
 	// sshCommand is the GIT_SSH_COMMAND of a repository without its own keys.
 	sshCommand = "ssh -o BatchMode=yes -o ConnectTimeout=20 -o ServerAliveInterval=15 -o ForwardAgent=no"
@@ -82,7 +119,7 @@ func (g git) withAccess(ctx context.Context, inv invocation) (_ invocation, clea
 		return inv, nil, fmt.Errorf("%w: %w", ErrAuth, access.Err)
 	}
 	inv.login = access.Credentials
-	if inv.login == "" && access.Forge != nil && inv.remote.isHTTP() && inv.remote.superproject == "" {
+	if access.usesForge(inv.remote) {
 		if inv.login, err = access.Forge.Login(ctx); err != nil {
 			return inv, nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -45,6 +46,52 @@ func TestAccessReachesOnlyItsServer(t *testing.T) {
 	_, err := s.Heads(ctx, serve(t, root, other.filter).URL+"/api.git")
 	if !errors.Is(err, ErrAuth) || slices.Contains(other.seen, "Basic "+basic) {
 		t.Errorf("another server got the headers %q, and the error is %v", other.seen, err)
+	}
+}
+
+// renewingLogin is wrong until it has been renewed.
+type renewingLogin struct {
+	renewals int
+	next     string
+}
+
+func (l *renewingLogin) Login(context.Context) (string, error) {
+	if l.renewals == 0 {
+		return user + ":revoked", nil
+	}
+	return l.next, nil
+}
+
+func (l *renewingLogin) Renew(context.Context) (bool, error) {
+	l.renewals++
+	return true, nil
+}
+
+func TestRefusedLoginIsRenewedOnce(t *testing.T) {
+	root := t.TempDir()
+	o := originAt(t, root, "api.git", "sha1")
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+
+	for code, refusal := range map[int]error{http.StatusUnauthorized: ErrAuth, http.StatusNotFound: ErrNotFound} {
+		c.CloneURL = serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+			if r.Header.Get("Authorization") != "Basic "+basic {
+				w.WriteHeader(code)
+				return
+			}
+			next.ServeHTTP(w, r)
+		}).URL + "/api.git"
+
+		login := &renewingLogin{next: user + ":" + secret}
+		err := open(t).Ensure(WithAccess(t.Context(), Access{URL: c.CloneURL, Forge: login}), c)
+		if err != nil || login.renewals != 1 {
+			t.Errorf("status %d: %d renewals, %v", code, login.renewals, err)
+		}
+
+		login = &renewingLogin{next: user + ":wrong"}
+		_, err = open(t).Heads(WithAccess(t.Context(), Access{URL: c.CloneURL, Forge: login}), c.CloneURL)
+		if !errors.Is(err, refusal) || login.renewals != 1 {
+			t.Errorf("status %d for the new login too: %d renewals, %v", code, login.renewals, err)
+		}
 	}
 }
 

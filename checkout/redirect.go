@@ -30,7 +30,7 @@ func (g git) run(ctx context.Context, inv invocation, args ...string) error {
 	}
 	defer cleanup()
 	for redirects := 0; ; redirects++ {
-		err := g.runOnce(ctx, inv, args)
+		err := g.runRenewing(ctx, inv, args)
 		gitErr, failed := errors.AsType[*gitError](err)
 		if !failed || inv.remote == nil || !redirectStatus.MatchString(gitErr.stderr) {
 			return err

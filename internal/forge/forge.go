@@ -100,6 +100,8 @@ type App interface {
 	// CreateToken returns a new token for one repository. It has only the requested permissions that the App has, and
 	// can always read the repository's metadata.
 	CreateToken(ctx context.Context, r TokenRequest) (Token, error)
+	// RenewCloneLogin replaces the token that CloneLogin returns, and waits briefly until GitHub accepts the new one.
+	RenewCloneLogin(ctx context.Context, repo string) error
 	// RevokeToken revokes a token from CreateToken. It is not an error if the token is no longer valid.
 	RevokeToken(ctx context.Context, token string) error
 }

@@ -211,3 +211,20 @@ func (g *gitHubApp) CloneLogin(ctx context.Context, repo string) (user, password
 	g.mu.Unlock()
 	return gitHubGitUser, token.GetToken(), nil
 }
+
+func (g *gitHubApp) RenewCloneLogin(ctx context.Context, repo string) error {
+	owner, name, err := splitRepo(repo)
+	if err != nil {
+		return err
+	}
+
+	g.mu.Lock()
+	delete(g.clones, repo)
+	g.mu.Unlock()
+
+	_, token, err := g.CloneLogin(ctx, repo)
+	if err == nil {
+		g.awaitToken(ctx, token, owner, name)
+	}
+	return err
+}

@@ -40,6 +40,21 @@ func TestAppInstalledAgain(t *testing.T) {
 	}
 }
 
+func TestAppRenewsCloneLogin(t *testing.T) {
+	fake, c := startApp(t, time.Hour)
+	fake.Commit(t, "acme/api", "main", map[string]string{"README": "hello"})
+	_, _, err := c.CloneLogin(t.Context(), "acme/api")
+	must(t, err)
+
+	fake.App.TokenLag = 1
+	fake.ReinstallApp()
+	must(t, c.(App).RenewCloneLogin(t.Context(), "acme/api"))
+
+	if !canFetch(t, fake, c, "acme/api", "acme/api") {
+		t.Error("the forge refuses the new token")
+	}
+}
+
 func TestAppCloneTokenReadsOneRepository(t *testing.T) {
 	fake, c := startApp(t, time.Hour)
 	for project, want := range map[string]bool{"acme/api": true, "acme/web": false} {

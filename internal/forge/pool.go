@@ -71,9 +71,27 @@ func (p *Pool) CloneLogin(ctx context.Context, c *fsm.ForgeCredentials, path str
 	}
 	user, password, err := client.CloneLogin(ctx, path)
 	if err != nil {
-		return "", fmt.Errorf("get a token for %s from the forge: %w", path, cmp.Or(Outage(err), err))
+		return "", cloneLoginError(path, err)
 	}
 	return user + ":" + password, nil
+}
+
+// RenewCloneLogin replaces the result of CloneLogin. It returns false if the forge's token is fixed.
+func (p *Pool) RenewCloneLogin(ctx context.Context, c *fsm.ForgeCredentials, path string) (bool, error) {
+	client, err := p.Client(c)
+	app, ok := client.(App)
+	if !ok {
+		return false, err
+	}
+
+	if err := app.RenewCloneLogin(ctx, path); err != nil {
+		return false, cloneLoginError(path, err)
+	}
+	return true, nil
+}
+
+func cloneLoginError(path string, err error) error {
+	return fmt.Errorf("get a token for %s from the forge: %w", path, cmp.Or(Outage(err), err))
 }
 
 // CloseIdleConnections closes the connections that are not in use. The pool remains usable.

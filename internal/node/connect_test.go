@@ -48,6 +48,7 @@ func TestConnectedForges(t *testing.T) {
 		run("webhook-"+kind, &forgetest.Forge{Kind: kind}, (*connectFixture).testWebhookLifecycle)
 	}
 	run("app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testAppTokensExpire)
+	run("reinstalled-app", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testAppInstalledAgain)
 	run("checks", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testCheckRuns)
 	run("quota", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testQuota)
 	run("bots", &forgetest.Forge{Kind: "github", App: forgetest.NewApp()}, (*connectFixture).testBots)
@@ -161,6 +162,10 @@ func (fx *connectFixture) testWebhookLifecycle(t *testing.T) {
 
 func (fx *connectFixture) testAppTokensExpire(t *testing.T) {
 	fx.App.TokenLifetime = 50 * time.Second // so close to its end that no token may be used again
+	fx.testAppInstalledAgain(t)
+}
+
+func (fx *connectFixture) testAppInstalledAgain(t *testing.T) {
 	fx.connect(t, api.NewConnection{AppID: fx.App.ID, Token: fx.App.Key()})
 	fx.add(t)
 	for number := range 2 {

@@ -55,13 +55,24 @@ type forgeLogin struct {
 // Login implements checkout.LoginSource.
 func (l forgeLogin) Login(ctx context.Context) (string, error) {
 	login, err := l.forges.CloneLogin(ctx, l.access.Forge, l.access.ForgePath)
+	return login, loginError(err)
+}
+
+// Renew replaces a token that the server has refused. Package checkout finds it by type assertion.
+func (l forgeLogin) Renew(ctx context.Context) (bool, error) {
+	renewed, err := l.forges.RenewCloneLogin(ctx, l.access.Forge, l.access.ForgePath)
+	return renewed, loginError(err)
+}
+
+// loginError adds the kind of error that checkout.LoginSource requires.
+func loginError(err error) error {
 	switch code := forge.StatusCode(err); {
 	case err == nil:
-		return login, nil
+		return nil
 	case code/100 == 4 && forge.Outage(err) == nil:
-		return "", fmt.Errorf("%w: %w", checkout.ErrAuth, err)
+		return fmt.Errorf("%w: %w", checkout.ErrAuth, err)
 	}
-	return "", fmt.Errorf("%w: %w", checkout.ErrTransport, err)
+	return fmt.Errorf("%w: %w", checkout.ErrTransport, err)
 }
 
 // forgeCheckout adds the forge's API to the mirrors. The planner finds the methods by type assertion.

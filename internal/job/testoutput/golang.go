@@ -193,9 +193,40 @@ func (p *goParser) results(pkg string, passed bool) (r Results) {
 }
 
 // goJSONParser reads the output of go test -json, in which packages are interleaved.
-type goJSONParser struct{ packages map[string]*goParser }
+type goJSONParser struct {
+	packages map[string]*goParser
+	builds   map[string]*message // the compiler's output, by import path
+}
+
+// addBuildEvent lists a package that does not compile as a failure. In JSON, its errors are not found in the log.
+func (p *goJSONParser) addBuildEvent(line string, to *Results) {
+	var event struct{ ImportPath, Output, Package, FailedBuild string }
+	if json.Unmarshal([]byte(line), &event) != nil {
+		return
+	}
+
+	if event.FailedBuild != "" {
+		failed := fsm.TestCase{Suite: event.Package, Name: wholeSuite, Text: p.builds[event.FailedBuild].String()}
+		to.add(Results{Failed: []fsm.TestCase{failed}})
+		return
+	}
+
+	if p.builds == nil {
+		p.builds = make(map[string]*message)
+	}
+	if p.builds[event.ImportPath] == nil && len(p.builds) < maxTests {
+		p.builds[event.ImportPath] = new(message)
+	}
+	p.builds[event.ImportPath].add(strings.TrimSuffix(event.Output, "\n"))
+}
 
 func (p *goJSONParser) add(line string, to *Results) {
+	isBuildFailure := strings.HasPrefix(line, `{"Time":`) && strings.Contains(line, `"FailedBuild":`)
+	if isBuildFailure || strings.HasPrefix(line, `{"ImportPath":`) {
+		p.addBuildEvent(line, to)
+		return
+	}
+
 	if !strings.HasPrefix(line, `{"Time":`) || !strings.Contains(line, `"Action":"output"`) {
 		return
 	}

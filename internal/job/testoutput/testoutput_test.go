@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,7 @@ var (
 		{"example.com/shop/cart", "TestTotal", "total is 3,\n    want 4"},
 		{"example.com/shop/crash", "TestNil", "panic: no cart"},
 	}
+	goBuildFailure = [3]string{"example.com/shop/broken", "(suite)", "b_test.go:3:31: undefined: missing"}
 	pytestFailures = [][3]string{
 		{"tests/test_cart.py", "TestRound::test_half[a - b::c]", "tests/test_cart.py:10"},
 		{"tests/test_cart.py", "test_save", "OSError: no database"},
@@ -63,7 +65,7 @@ var samples = map[string]struct {
 }{
 	"go":         {goFailures, [3]int{}, goPackages},
 	"go-verbose": {goFailures, [3]int{3, 3, 1}, goPackages},
-	"go-json":    {goFailures, [3]int{3, 3, 1}, goPackages},
+	"go-json":    {append([][3]string{goBuildFailure}, goFailures...), [3]int{3, 3, 1}, goPackages},
 	"go-timeout": {[][3]string{{"example.com/shop", "TestHang", "timed out after 200ms"}}, [3]int{}, ""},
 
 	"go-open-line": {[][3]string{{"example.com/shop/cart", "TestTotal", "total is 3"}}, [3]int{}, "example.com/shop/cart"},
@@ -104,6 +106,9 @@ var samples = map[string]struct {
 	"tap-perl": {[][3]string{{"", "test 3", "line 1"}, {"cart", "adds prices", "got: '3'"}}, [3]int{1, 1, 0}, ""},
 }
 
+// passedOutput matches the output of the samples' passed tests.
+var passedOutput = regexp.MustCompile(`\bfine`)
+
 func TestOutputOfRealTools(t *testing.T) {
 	for name, want := range samples {
 		t.Run(name, func(t *testing.T) {
@@ -113,7 +118,7 @@ func TestOutputOfRealTools(t *testing.T) {
 				return slices.Compare([]string{a.Suite, a.Name}, []string{b.Suite, b.Name})
 			})
 			if !slices.EqualFunc(got.Failed, want.failed, func(c fsm.TestCase, w [3]string) bool {
-				return c.Suite == w[0] && c.Name == w[1] && strings.Contains(c.Text, w[2]) && !strings.Contains(c.Text, "fine")
+				return c.Suite == w[0] && c.Name == w[1] && strings.Contains(c.Text, w[2]) && !passedOutput.MatchString(c.Text)
 			}) {
 				t.Errorf("failed: %q\nwant %q", got.Failed, want.failed)
 			}

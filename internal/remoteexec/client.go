@@ -2,6 +2,7 @@ package remoteexec
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +18,8 @@ type Terminal struct {
 	Sizes    <-chan Size // receives each change of the terminal's size; may be nil
 }
 
-// ErrConnectionLost is returned by Run if the connection ends before the command does.
+// ErrConnectionLost is returned by Run if the connection ends before the command does. If the context has ended it,
+// the error also wraps that of the context.
 var ErrConnectionLost = errors.New("lost the connection to the job")
 
 // Run runs req in the job at the other end of conn, and returns the command's exit status. A goroutine may still be
@@ -51,7 +53,7 @@ func Run(ctx context.Context, conn io.ReadWriteCloser, req Request, term Termina
 	for {
 		kind, payload, err := dec.Next()
 		if err != nil {
-			return 0, fmt.Errorf("%w: %w", ErrConnectionLost, err)
+			return 0, fmt.Errorf("%w: %w", ErrConnectionLost, cmp.Or(ctx.Err(), err))
 		}
 		switch kind {
 		case FrameStdout:

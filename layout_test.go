@@ -189,7 +189,7 @@ var mayImport = map[string]string{
 		internal/workflow/dockerinputs internal/workflow/expr internal/workflow/obstacles
 		fsm internal/settings internal/workflow/actions/allowlist internal/workflow/runson`,
 
-	"internal/workflow/results": `archive internal/job/loopback internal/workflow/results/channel
+	"internal/workflow/results": `archive internal/job/jobpath internal/job/loopback internal/workflow/results/channel
 		internal/workflow/results/resultspb
 		internal/workflow/jobspec`,
 	"internal/workflow/actionsapi": `fsm internal/history internal/job/grant internal/origin internal/settings
@@ -243,6 +243,7 @@ var mayImport = map[string]string{
 		internal/job/portrelay internal/job/pullcache internal/lib/backoff internal/lib/diskusage internal/lib/tlstrust`,
 	"internal/job/engine/enginesocket": "internal/job/jobsocket internal/job/portrelay internal/lib/backoff",
 	"internal/job/portrelay":           "internal/lib/backoff",
+	"internal/job/jobpath":             "archive",
 	"internal/job/jobsocket":           "",
 	"internal/job/reportfinder":        "archive internal/job/reportformat",
 	"internal/job/testoutput":          "fsm joblog joblog/ansi",
@@ -270,7 +271,7 @@ var mayImport = map[string]string{
 		internal/workflow/jobspec internal/workflow/steps internal/workflow/toolcache
 		joblog joblog/mask link pipeline supervise internal/job/addmask internal/job/buildcache
 		internal/job/engine internal/job/engine/enginesocket executor/internal/emptyimage internal/lib/engineclient`,
-	"supervise": `internal/job/views
+	"supervise": `internal/job/views internal/job/jobpath
 		archive fsm internal/job/coverage internal/job/imagebuild internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/cgroupmem internal/lib/diskusage internal/lib/textfile internal/remoteexec
 		internal/job/reportfinder internal/job/addmask internal/job/outline internal/workflow/commands internal/workflow/jobspec

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/coverage"
+	"github.com/codepr/narwhal/internal/job/jobpath"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -240,9 +241,36 @@ func (r *run) pack(
 	if sum.Files == 0 {
 		return sum, nil
 	}
+	if err := r.checkPortable(name, path, opts); err != nil {
+		return sum, errors.Join(err, os.Remove(path))
+	}
+
 	r.log.Printf("saved %s: %s in %s", name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
 	saved := &Saved{File: file, Key: key, Files: sum.Files, Bytes: sum.Bytes}
 	return sum, r.journal.Append(Record{Kind: RecordSaved, Saved: saved})
+}
+
+// checkPortable rejects a cache that would break other jobs. It only warns about artifacts, which may be for a download.
+func (r *run) checkPortable(name, file string, opts archive.PackOptions) error {
+	isReport := !opts.Cache && len(opts.Subsets) == 0
+	if isReport || r.host.inContainer() {
+		return nil
+	}
+
+	dir, err := filepath.Abs(r.dir)
+	if err != nil {
+		return err
+	}
+	if opts.Cache {
+		return jobpath.CheckCache(file, dir)
+	}
+
+	entry, err := jobpath.Find(file, dir)
+	if entry != "" {
+		r.warnf("%s: %s contains this job's path, so it does not work in other jobs of the process executor; "+
+			"create it in the job that uses it, or run both on a node with Docker", name, entry)
+	}
+	return err
 }
 
 // maxSkipped is the maximum number of skipped files that are listed in the job log.

@@ -139,6 +139,36 @@ func TestCacheRoundTrip(t *testing.T) {
 	expect(t, next.run(t.Context()), fsm.Errored, "", 0, "artifacts of build could not be restored: ")
 }
 
+// Each job of the process executor has another directory.
+func TestArchivesWithPathOfJob(t *testing.T) {
+	for name, c := range map[string]struct {
+		fill     string
+		portable bool
+	}{
+		"script":       {`echo "#!$PWD/python" >d/pip`, false},
+		"link":         {`ln -s "$PWD/d/python" d/python3`, false},
+		"activate":     {`mkdir d/bin; echo "VIRTUAL_ENV=$PWD/d" >d/bin/activate`, false},
+		"CMake":        {`echo "# For build in directory: $PWD/d" >d/CMakeCache.txt`, false},
+		"log":          {`echo "compiled $PWD/a.c" >d/log`, true},
+		"shim of pnpm": {`mkdir -p d/node_modules/.bin; printf '#!/bin/sh\nNODE_PATH=%s\n' "$PWD" >d/node_modules/.bin/tsc`, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j, _ := newArchiveJob(t, "mkdir d; "+c.fill)
+			j.task.Caches = []supervise.Cache{{Name: "cache d", Key: "d", Paths: []string{"d"}, File: "cache"}}
+			j.task.Artifacts = &supervise.Artifacts{Paths: []string{"d"}, File: "artifacts"}
+			expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
+
+			want, messages := []string{"artifacts"}, 2
+			if c.portable {
+				want, messages = []string{"artifacts", "cache"}, 0
+			}
+			if !slices.Equal(j.outFiles(), want) || strings.Count(j.systemLog(), "this job's path") != messages {
+				t.Errorf("saved %q, want %q; system log = %q", j.outFiles(), want, j.systemLog())
+			}
+		})
+	}
+}
+
 func TestArchivesAfterTimeoutOrPackError(t *testing.T) {
 	j, _ := newArchiveJob(t, "echo a > a; sleep 600")
 	j.task.Timeout = 5 * time.Second // long enough to write the file on a busy host

@@ -61,7 +61,8 @@ jobs:
           for f in $files; do echo $WHO >>$f; done
           touch SHARED/$WHO; until [ -e SHARED/a -a -e SHARED/b ]; do sleep 0.05; done
           for f in $files; do test "$(echo $(cat $f))" = "first $WHO"; done
-          test "$(cat $HOME/script/f)" = "#!$HOME/python" -a "$(readlink $HOME/link/f)" = "$HOME/python"`
+          test "$(cat $HOME/script/f)" = "#!$HOME/python" -a "$(readlink $HOME/link/f)" = "$HOME/python"
+          test "$(cat venv/f)" = "#!$HOME/python"`
 
 const pathCacheSteps = `
       - uses: actions/checkout@v4
@@ -72,6 +73,7 @@ const pathCacheSteps = `
       - {uses: ./cache, with: {path: "${{ runner.tool_cache }}/tool"}}
       - {uses: ./cache, with: {path: "${{ runner.temp }}/temp"}}
       - {uses: ./cache, with: {path: "${{ env.OWN_HOME }}/script", fill: 'echo "#!$HOME/python" >f'}}
+      - {uses: ./cache, with: {path: venv, fill: 'echo "#!$HOME/python" >f'}}
       - {uses: ./cache, with: {path: "${{ env.OWN_HOME }}/link", fill: 'ln -s $HOME/python f'}}`
 
 func TestProcessJobsShareCachesWithAbsolutePaths(t *testing.T) {
@@ -103,7 +105,7 @@ func TestProcessJobsShareCachesWithAbsolutePaths(t *testing.T) {
 
 	var log bytes.Buffer
 	must(t, admin.ReadLog(ctx, fsm.JobID{Build: build.ID, Seq: 1}, 0, &log))
-	if build.Status != fsm.Passed || strings.Count(log.String(), "contains this job's path") != 2 {
+	if build.Status != fsm.Passed || strings.Count(log.String(), "contains this job's path") != 3 {
 		t.Fatalf("%s; the first job's log:\n%s", describe(build), &log)
 	}
 }

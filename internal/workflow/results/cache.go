@@ -134,7 +134,7 @@ func (c *cacheService) save(name cacheName, size int64) error {
 	if name.isSccache() {
 		return c.savePacked(name, path, size)
 	}
-	if err := c.Paths.checkPortable(name.Version, path); err != nil {
+	if err := c.Paths.checkPortable(path); err != nil {
 		return c.reject(name, path, err)
 	}
 

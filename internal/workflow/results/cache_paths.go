@@ -7,23 +7,17 @@ package results
 // the server replaces the version with that of the relative paths.
 
 import (
-	"archive/tar"
-	"bufio"
 	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/klauspost/compress/zstd"
-
-	"github.com/codepr/narwhal/archive"
+	"github.com/codepr/narwhal/internal/job/jobpath"
 )
 
 //go:embed cache_paths.js
@@ -103,63 +97,10 @@ func hexDigest(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// checkPortable returns an error if the assembled cache in file would break another job, which only storedVersion lets
-// restore it. The scripts of a Python environment, for example, name their interpreter by its absolute path.
-func (p *JobPaths) checkPortable(version, file string) error {
-	if paths := p.recorded(version); paths == nil || !strings.Contains(strings.Join(paths, "|"), p.Dir) {
+// checkPortable returns an error if the assembled cache in file would break another job. p may be nil.
+func (p *JobPaths) checkPortable(file string) error {
+	if p == nil {
 		return nil
 	}
-
-	f, err := os.Open(file)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-
-	if _, err := f.Seek(int64(len(archive.CacheMarker)), io.SeekStart); err != nil {
-		return err
-	}
-	if name := findReference(bufio.NewReader(f), p.Dir+"/"); name != "" {
-		return fmt.Errorf("%s contains this job's path, which other jobs of the process executor do not have; "+
-			"cache the downloads instead of the installed files, or run the job on a node with Docker", name)
-	}
-	return nil
-}
-
-// findReference returns the first link or script in a compressed tar archive that refers to dir, or "". Data in another
-// format has none.
-func findReference(compressed *bufio.Reader, dir string) string {
-	content, err := decompress(compressed)
-	if err != nil {
-		return ""
-	}
-	defer content.Close()
-
-	files, start := tar.NewReader(content), make([]byte, 4<<10)
-	for {
-		header, err := files.Next()
-		if err != nil {
-			return ""
-		}
-
-		n, _ := io.ReadFull(files, start) // most files are shorter
-		isScript := bytes.HasPrefix(start[:n], []byte("#!"))
-		if strings.HasPrefix(header.Linkname, dir) || isScript && bytes.Contains(start[:n], []byte(dir)) {
-			return header.Name
-		}
-	}
-}
-
-// decompress reads gzip or zstd.
-func decompress(r *bufio.Reader) (io.ReadCloser, error) {
-	if magic, _ := r.Peek(2); string(magic) == "\x1f\x8b" {
-		return gzip.NewReader(r)
-	}
-
-	const maxWindow = 1 << 30 // older clients pass --long=30
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-	if err != nil {
-		return nil, err
-	}
-	return z.IOReadCloser(), nil
+	return jobpath.CheckCache(file, p.Dir)
 }

@@ -47,6 +47,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	}
 	switch {
 	case skip:
+		tx.recordSkippedPush(tx.buildOf(j))
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: "skipped: the commit message contains " + o.SkipMarker})
 	case o.Plan != nil:
 		planned := *tx.buildOf(j)

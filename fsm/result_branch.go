@@ -27,6 +27,8 @@ type branchRecord struct {
 	// Unplanned is set until a push has a plan. It has the first push, and the commit before that one.
 	Unplanned position `json:"unplanned,omitzero"`
 
+	JobPushes jobPushes `json:"job_pushes,omitzero"`
+
 	Plans []branchPlan `json:"plans,omitempty"`
 	Jobs  []*branchJob `json:"jobs,omitempty"` // ordered by name
 
@@ -181,6 +183,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 	if first := r.Unplanned; first.Build != 0 && first.Build < own.Build && bases[0] != "" { // it may be archived
 		bases[0], isNew = first.SHA, first.SHA == ""
 	}
+	bases[0] = r.JobPushes.advance(bases[0], own)
 
 	switch {
 	case planned && !b.retriesOlderCommit():

@@ -38,6 +38,7 @@ func (tx *txn) updateBranch(id BuildID) {
 	}
 	for _, seq := range ended {
 		u.recordResult(u.jobs[seq])
+		u.recordCommits(u.jobs[seq])
 	}
 	u.finish()
 }

@@ -1,0 +1,73 @@
+package sched
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// A job raises a version in a file that its own filter matches, and pushes that with [skip ci].
+func TestJobsSkippedCommitStartsNoFilter(t *testing.T) {
+	// r means that the job ends and reports its commit, and . that it ends without one. s is a push of the file with the
+	// marker, and u one without a plan. The last push changes another file.
+	for history, want := range map[string]string{
+		"rs":  "",
+		"sr":  "",
+		".s":  "chart", // a person's commit
+		"rss": "chart",
+		"rsu": "chart",
+		"usr": "chart",
+	} {
+		f := newFilteredBranch(t, "  chart: {extends: .x, when: {path: chart}}\n")
+		first := f.commit("chart")
+		f.planFile(first)
+
+		for _, event := range history {
+			switch event {
+			case 'r':
+				f.end(first, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{fmt.Sprint(2 + strings.Count(history, "us"))}})
+			case '.':
+				f.end(first, 1, fsm.Outcome{Status: fsm.Passed})
+			case 's':
+				f.skip(f.commit("chart"))
+			case 'u':
+				f.end(f.commit("chart"), 0, fsm.Outcome{Status: fsm.Failed})
+			}
+		}
+
+		last := f.commit("docs")
+		f.planFile(last)
+		if got := f.run(last, ""); got != want {
+			t.Errorf("after %s, the jobs are %q, want %q", history, got, want)
+		}
+	}
+}
+
+func TestManySkippedCommitsOfJobs(t *testing.T) {
+	f := newFilteredBranch(t, "  chart: {extends: .x, when: {path: chart}}\n")
+	f.planFile(f.commit("chart"))
+
+	const count = 20
+	var jobs []pipeline.Job
+	for n := range count {
+		jobs = append(jobs, pipeline.Job{Name: fmt.Sprint("bump", n)})
+	}
+	b := f.commit("docs")
+	f.plan(b, jobs...)
+
+	for n := range uint32(count) {
+		f.end(b, n+1, fsm.Outcome{Status: fsm.Passed, Commits: []string{fmt.Sprint(len(f.changed))}})
+		f.skip(f.commit("chart"))
+	}
+
+	if w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.commit("docs")}}); w.Commit.Before != fmt.Sprint(2+count) {
+		t.Errorf("the changes begin at commit %s", w.Commit.Before)
+	}
+}
+
+func (f *filteredBranch) skip(b fsm.BuildID) {
+	f.end(b, 0, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "chart"}}}, SkipMarker: "[skip ci]"})
+}

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 	"github.com/codepr/narwhal/internal/lib/skipmarker"
@@ -91,6 +92,9 @@ func loginOf(b *fsm.Build) string {
 func hasTokenAccount(b *fsm.Build) bool {
 	return b.Commit.TokenAccount != "" && strings.EqualFold(loginOf(b), b.Commit.TokenAccount)
 }
+
+// hasBotAccount reports whether the sender of b's event is the token's account, and is named like a bot.
+func hasBotAccount(b *fsm.Build) bool { return hasTokenAccount(b) && botLogin.MatchString(loginOf(b)) }
 
 // mayHaveSent reports whether b is for an event at the forge whose sender could be the token of a job.
 func (t repoTokens) mayHaveSent(b *fsm.Build) bool {
@@ -200,7 +204,8 @@ func (q *senderSearch) add(b *fsm.Build, sender eventSender) {
 }
 
 // classify returns the cause of the event of b, for which mayHaveSent is true. Only protected builds count for a
-// protected ref, so that another branch cannot stop its builds.
+// protected ref, so that another branch cannot stop its builds. The exception is a job's commit that the token's bot has
+// pushed there, such as the changelog of a release.
 func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 	c := &b.Commit
 	protected := q.state.OnProtectedRef(*c)
@@ -210,12 +215,15 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 
 	// A user may tag a job's commit later, start a branch at it, or open a pull request for it.
 	isFirstPush := b.IsPush() && c.Event == fsm.EventPush && !q.pushed[c.SHA]
+	isBotsPush := isFirstPush && hasBotAccount(b)
+	bringsCommit := isFirstPush || c.Action == activity.Synchronize
 
 	for _, j := range slices.Backward(q.jobs) {
 		isRecent := ranAround(j.Job, at, delay)
+		hasCreated := slices.Contains(j.Commits, c.SHA)
 		switch {
-		case protected && !j.protected:
-		case c.Activity == nil && slices.Contains(j.Commits, c.SHA) && (isFirstPush || isRecent):
+		case protected && !j.protected && !(hasCreated && isBotsPush):
+		case c.Activity == nil && hasCreated && (bringsCommit || isRecent):
 			return eventSender{
 				isJob: q.useOf(j.Job, c) != cannotWrite, creator: j.build, chain: j.sender.chain + 1, commits: j.sender.commits + 1,
 			}
@@ -260,7 +268,7 @@ func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 	use := q.useOf(j.Job, c)
 	steps := q.programOf(j.Job)
 
-	isBot := hasTokenAccount(b) && botLogin.MatchString(login) && !q.people[strings.ToLower(login)]
+	isBot := hasBotAccount(b) && !q.people[strings.ToLower(login)]
 	isDedicated := q.isApp && login != "" || isBot
 	tagsOwnCommit := c.Tag() != "" && (c.SHA == j.build.Commit.SHA || slices.Contains(j.Commits, c.SHA))
 
@@ -354,7 +362,8 @@ func (t repoTokens) mayHaveCreated(j *fsm.Job, b *fsm.Build) bool {
 	c := &b.Commit
 	own, _ := t.state.Build(j.ID.Build)
 	trust := t.state.Trust(own)
-	isLower := trust == fsm.TrustFork || trust != fsm.TrustProtected && t.state.OnProtectedRef(*c)
+	isBotsPush := c.Event == fsm.EventPush && hasBotAccount(b)
+	isLower := trust == fsm.TrustFork || trust != fsm.TrustProtected && t.state.OnProtectedRef(*c) && !isBotsPush
 	if isLower || c.SHA == own.Commit.SHA || !ranAround(j, eventTime(b), 0) {
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
@@ -185,6 +186,65 @@ func TestSenderOfAnEvent(t *testing.T) {
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %q, want %s", name, got, c.want)
+		}
+	}
+}
+
+// The job of a release pushes a changelog to the default branch, which is more trusted than the tag.
+func TestPushOfALessTrustedJob(t *testing.T) {
+	for name, c := range map[string]senderCase{
+		"the job's commit":      {"ci-bot", "write", "", "git", "ci-bot", "wait skip"},
+		"another of the bot":    {"ci-bot", "write", "", "commit", "ci-bot", "wait run"},
+		"a person's push of it": {"ci-bot", "write", "", "git", "ann", "run"},
+		"the token's owner":     {"ann", "write", "", "commit", "ann", "run"},
+	} {
+		r := newSenderRepo(t, c.account)
+		tag := c.commit(1)
+		tag.Ref = "refs/tags/v1"
+		tag.Event = fsm.EventTag
+		tag.Pusher = "bob"
+		job := r.startWorkflow(c, r.addPush(tag, false))
+
+		var created []string
+		if c.event == "git" {
+			created = []string{c.commit(2).SHA}
+		}
+		id := r.addPush(c.commit(2), false)
+
+		var got string
+		if plan, _ := r.state.Job(id); orderWait(r.state, plan) != "" {
+			got = "wait "
+		}
+		r.finish(job, created...)
+
+		switch run := Work(r.state, r.assign(id)).Workflow.Run; {
+		case run.SentByApp:
+			got += "skip"
+		case run.Doubt == "":
+			got += "run"
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Forgejo sends the webhook of a pull request from a queue, which can be long after the push.
+func TestLateWebhookOfAPullRequest(t *testing.T) {
+	for action, want := range map[string]bool{activity.Synchronize: true, activity.Opened: false} {
+		c := senderCase{account: "ci-bot", permissions: "write", login: "ci-bot"}
+		r := newSenderRepo(t, c.account)
+		first, pull := c.commit(1), c.commit(2)
+		first.Pusher = "ann"
+		r.finish(r.startWorkflow(c, r.addPush(first, false)), pull.SHA)
+
+		r.elapsed += 2 * slowWebhookDelay
+		pull.Event = fsm.EventPullRequest
+		pull.Action = action
+		pull.Ref = "refs/pull/1/head"
+		pull.PullRequest = 1
+		if got := Work(r.state, r.assign(r.addPush(pull, false))).Workflow.Run.SentByApp; got != want {
+			t.Errorf("%s: sent by a job = %t", action, got)
 		}
 	}
 }

@@ -95,13 +95,16 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 	return p
 }
 
-// skipRepeatedDeployments skips the deployments that only the reruns would start, unless a postponed deployment
-// requires them. first is the plan without reruns.
+// skipRepeatedDeployments skips the deployments that only the reruns would start, unless a postponed deployment or
+// manual job requires them. first is the plan without reruns.
 func (p filteredPlan) skipRepeatedDeployments(first filteredPlan, pending map[string]Changes) {
 	var repeated, required []int
 	for i := range p.Jobs {
 		switch j := &p.Jobs[i]; {
-		case j.Environment == "" && j.Trigger == nil, first.canRun(i), !p.canRun(i):
+		case first.canRun(i), !p.canRun(i):
+		case j.When.Manual && pending[j.Name].Postponed:
+			required = append(required, p.required(i)...)
+		case j.Environment == "" && j.Trigger == nil:
 		case pending[j.Name].Postponed, pending[j.Name].Rerun, first.Jobs[i].Changes.hasMatch():
 			required = append(required, p.required(i)...)
 		default:

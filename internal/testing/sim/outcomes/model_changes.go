@@ -55,7 +55,7 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 	if runsUnknown && !isKnown && (planner == nil || planner.kind != placeholder) {
 		changed = allDirs
 	}
-	return own.with(pending{job: changed})
+	return own.with(pending{job: changed, rerun: m.isPostponed(j)})
 }
 
 // seenEarlier returns what the filters of a placeholder and of the retried build have matched.

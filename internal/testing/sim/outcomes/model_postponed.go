@@ -80,17 +80,17 @@ func (m *model) jobsToPostpone(j *job) (due []*job) {
 	return due
 }
 
+// isPostponed reports whether the build of j must offer it again.
+func (m *model) isPostponed(j *job) bool {
+	e := m.branch(j.ref).jobs[j.name]
+	return j.event == doPush && !j.old && e != nil && e.postponed
+}
+
 // withPostponed returns the jobs of b with the dependencies of the postponed ones. first has the jobs without them.
 func (m *model) withPostponed(b *build, first []*job) []*job {
-	s := m.branch(b.ref)
-	if b.event != doPush || b.old {
-		return first
-	}
-
-	isPostponed := func(j *job) bool { return s.jobs[j.name] != nil && s.jobs[j.name].postponed }
 	for _, j := range first {
 		for _, need := range j.required() {
-			if isPostponed(j) && !j.excluded && need.excluded {
+			if m.isPostponed(j) && !j.excluded && need.excluded {
 				b.reruns = append(b.reruns, need.name)
 			}
 		}
@@ -106,8 +106,11 @@ func (m *model) withPostponed(b *build, first []*job) []*job {
 	var required []*job
 	for i, j := range jobs {
 		switch {
-		case j.def.Environment == "" && !j.def.Trigger, first[i].canRun(), !j.canRun():
-		case isPostponed(j), m.changesFor(first[i], nil, first).rerun, first[i].changes != 0:
+		case first[i].canRun(), !j.canRun():
+		case j.manual && m.isPostponed(j):
+			required = append(required, j.required()...)
+		case j.def.Environment == "" && !j.def.Trigger:
+		case m.isPostponed(j), m.changesFor(first[i], nil, first).rerun, first[i].changes != 0:
 			required = append(required, j.required()...)
 		default:
 			repeated = append(repeated, i)

@@ -98,6 +98,7 @@ func (v *refVerdict) isPending() bool { return v.running != nil || len(v.open) >
 // decide returns the verdict of the selected sources and jobs of a commit of repo.
 func (tx *txn) decide(r *commitRecord, repo string, sources func(*sourceID) bool, jobs jobSelector) (v decidingResults) {
 	var refs []*refVerdict
+	hasOpenPull := false // even its skip replaces the result for an earlier base, or of a closed pull request
 	for _, s := range r.Sources {
 		if !sources(&s.ID) {
 			continue
@@ -114,6 +115,9 @@ func (tx *txn) decide(r *commitRecord, repo string, sources func(*sourceID) bool
 		if jobs != nil && len(refs[i].last) > 0 && rank > v.topRank {
 			v.topRank, v.top = rank, sortedRecords(refs[i].last)[0]
 		}
+		if jobs != nil && len(refs[i].last) > 0 && rank > 0 && s.ID.Event == EventPullRequest && !s.ID.Activity {
+			hasOpenPull = true
+		}
 		if refs[i].decides || refs[i].isPending() {
 			v.rank = max(v.rank, rank)
 		}
@@ -122,7 +126,7 @@ func (tx *txn) decide(r *commitRecord, repo string, sources func(*sourceID) bool
 	worst := make(map[string]*jobRecord)
 	for _, ref := range refs {
 		switch {
-		case ref.rank < v.rank:
+		case ref.rank < v.rank, hasOpenPull && ref.rank == 0 && isPreviewRef(ref.ref):
 		case ref.isPending():
 			v.running = cmp.Or(ref.running, v.running)
 			v.open = append(v.open, ref.open...)

@@ -19,3 +19,24 @@ func TestJobThatIsSkippedAfterACancellationSendsNoSuccess(t *testing.T) {
 		t.Errorf("the status is %s", got)
 	}
 }
+
+func TestSkipForAnotherBaseEndsTheFailureOfAWorkflowJob(t *testing.T) {
+	for base, want := range map[string]Status{"main": Failed, "train": Skipped} {
+		env, _ := newStatusEnv(t)
+		pull := func(key, base string) Command {
+			return request(EventPullRequest, "refs/pull/1/head", func(a *AddBuild) {
+				a.Key = key
+				a.Commit.PullRequest = 1
+				a.Commit.Base = base
+			})
+		}
+
+		_, j := env.plan(pull("first", "main"), atHead, workflowJob("ci/squash"))
+		env.run(j.ID, Failed)
+		env.plan(pull("second", base), atHead, workflowJob("ci/squash", func(j *pipeline.Job) { j.Skip = "its condition is false" }))
+
+		if got := env.workflowStatuses()["squash"]; got != want {
+			t.Errorf("with the base %s, the status is %s, want %s", base, got, want)
+		}
+	}
+}

@@ -214,6 +214,20 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 	return h.proposeBuild(ctx, c)
 }
 
+// unfinishedAdvice returns what to do instead of a retry that an unfinished build has refused.
+func unfinishedAdvice(s *fsm.State, c *fsm.AddBuild) string {
+	j, ok := s.Job(fsm.JobID{Build: c.RetryOf, Seq: c.RetryJob})
+	if !ok || c.RetryJob == 0 || j.Status != fsm.Held {
+		return "wait and try again, or retry the whole build"
+	}
+
+	command := fsm.ApproveCommand(j.ID.String(), "")
+	if c.Rollback {
+		command += " --rollback"
+	}
+	return "to start it, run `" + command + "`"
+}
+
 // proposeBuild proposes a build in the caller's name, and returns the build that was created or already existed.
 func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
 	if err := checkDoctorRepo(ctx, h.state.State(), c.Commit.Repo); err != nil {
@@ -235,7 +249,7 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 			"cannot load the jobs of build %d from the history: try again, or retry the whole build", c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
 		return nil, problem(http.StatusConflict, CodeConflict,
-			"cannot retry jobs of build %d now: %s; wait and try again, or retry the whole build", c.RetryOf, err)
+			"cannot retry jobs of build %d now: %s; %s", c.RetryOf, err, unfinishedAdvice(h.state.State(), &c))
 	case errors.Is(err, fsm.ErrNoneFailed) && c.RetryRun != "":
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"%s has no failed jobs in build %d: retry all its jobs instead", c.RetryRun, c.RetryOf)

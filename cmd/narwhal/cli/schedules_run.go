@@ -60,6 +60,9 @@ func selectSchedule(all []api.Schedule, args []string) (api.Schedule, error) {
 	var choices strings.Builder
 	for _, s := range found {
 		fmt.Fprintf(&choices, "\n  %s  %q on branch %q", s.ID, s.Cron, s.Branch)
+		if s.Workflow != "" {
+			fmt.Fprintf(&choices, " of %q", s.Workflow)
+		}
 		if len(s.Inputs) > 0 {
 			fmt.Fprintf(&choices, " with inputs %q", s.Inputs)
 		}

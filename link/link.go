@@ -160,6 +160,9 @@ type Work struct {
 	BaseBranch string `json:"base_branch,omitempty"`
 	// BaseRepair is the last commit that has ended a failure on BaseBranch. A branch without it is also compared with it.
 	BaseRepair string `json:"base_repair,omitempty"`
+	// BaseDeployed has the entries of Deployed for the jobs that the default branch has deployed last. It is set only for
+	// the push of another branch.
+	BaseDeployed map[string]string `json:"base_deployed,omitempty"`
 	// Pending is the pipeline.Facts.Pending of a plan job.
 	Pending map[string]pipeline.Changes `json:"pending,omitempty"`
 	// MayWait is true if the job waits when this attempt reports an outage.

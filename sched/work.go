@@ -58,6 +58,7 @@ func addPlanInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	w.VerifyRef = s.NeedsVerification(b)
 	w.FindDefaultBranch = w.VerifyRef && b.Commit.Branch() != "" && len(s.ProtectedRefs(b.Commit.Repo)) == 0
 	w.Deployed = deployedCommits(s, b.Commit.Repo)
+	w.BaseDeployed = baseDeployments(s, &b.Commit)
 }
 
 func addRunInputs(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {

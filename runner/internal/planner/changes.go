@@ -13,12 +13,20 @@ func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, e
 		return nil, false, err
 	}
 
-	c := p.work.Commit
-	bases := append([]string{c.Before}, p.work.OtherBases...)
-	if p.lacksRepair(ctx) {
-		bases = append(bases, p.work.BaseRepair)
+	if p.onlyChanged != nil {
+		return *p.onlyChanged, true, nil
 	}
 
+	bases := append([]string{p.work.Commit.Before}, p.work.OtherBases...)
+	if p.lacks(ctx, p.work.BaseRepair) { // a new branch may have a fault that its base has fixed since they diverged
+		bases = append(bases, p.work.BaseRepair)
+	}
+	return p.pathsSince(ctx, bases)
+}
+
+// pathsSince is changedPaths for the given bases.
+func (p *Planner) pathsSince(ctx context.Context, bases []string) (all []string, known bool, err error) {
+	c := p.work.Commit
 	for _, c.Before = range bases {
 		paths, known, err := p.cfg.Checkout.Changed(ctx, withBaseBranch(c, p.work.BaseBranch))
 		if err != nil || !known {
@@ -39,15 +47,13 @@ func withBaseBranch(c fsm.Commit, branch string) fsm.Commit {
 	return c
 }
 
-// lacksRepair reports whether a new branch may have a fault that its base has fixed since they diverged.
-func (p *Planner) lacksRepair(ctx context.Context) bool {
+// lacks reports whether sha, which may be empty, names a commit that is not the job's or one of its ancestors.
+func (p *Planner) lacks(ctx context.Context, sha string) bool {
 	git, ok := p.cfg.Checkout.(historyReader)
-	if !ok || p.work.BaseRepair == "" {
+	if !ok || sha == "" {
 		return false
 	}
 
-	repair := p.work.Commit
-	repair.SHA = p.work.BaseRepair
-	isAncestor, err := git.IsAncestor(ctx, repair, p.work.Commit.SHA)
+	isAncestor, err := git.IsAncestor(ctx, withSHA(p.work.Commit, sha), p.work.Commit.SHA)
 	return !isAncestor || err != nil // the mirror may lack a commit that is no ancestor
 }

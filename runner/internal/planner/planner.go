@@ -72,7 +72,8 @@ type Planner struct {
 	logf    Logf
 	attempt int
 
-	previews bool // see Preview
+	previews    bool      // see Preview
+	onlyChanged *[]string // see planOnly
 
 	actions    *actions.Resolver // nil until resolver is called
 	idle       []string          // workflows.Result.Idle
@@ -220,6 +221,10 @@ func (p *Planner) planPipeline(ctx context.Context) fsm.Outcome {
 
 // firstPlanOutcome returns the outcome of a build's first plan job for a finished plan.
 func (p *Planner) firstPlanOutcome(ctx context.Context, name string, plan pipeline.Pipeline, merge fsm.Merge) fsm.Outcome {
+	if err := p.skipInherited(ctx, &plan); err != nil {
+		return failure.Outcome(err, fsm.CauseConfig)
+	}
+
 	o, err := planOutcome(name, plan)
 	if err != nil {
 		return failure.Outcome(err, fsm.CauseConfig)

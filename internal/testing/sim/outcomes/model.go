@@ -78,6 +78,8 @@ type build struct {
 	needed   []string    // see neededJobs
 	reruns   []string    // see withPostponed
 
+	branchChanges *dirSet // see skipInherited
+
 	push     *build // the build of the push that this is or retries
 	previous *build // of the push before that
 	before   *commit

@@ -54,6 +54,7 @@ func (m *model) plan(b *build) {
 	}
 
 	jobs := m.withPostponed(b, m.jobsOf(b))
+	m.skipInherited(b, jobs)
 	m.recordPlan(b, nil, jobs)
 	m.add(b, jobs)
 }
@@ -153,6 +154,10 @@ func (j *job) qualify(name string) string {
 // decideOn applies all conditions of a job. planner, which is nil in the first plan, adds j as one of jobs.
 func (m *model) decideOn(j, planner *job, jobs []*job) {
 	own := m.changesFor(j, planner, jobs)
+	if j.branchChanges != nil {
+		own = pending{job: *j.branchChanges}
+	}
+
 	own.rerun = own.rerun || slices.Contains(j.reruns, j.name)
 	j.hasNewWork = own.rerun
 	for _, changes := range []pending{own, {job: allDirs}} {

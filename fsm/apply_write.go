@@ -16,6 +16,7 @@ func (tx *txn) queue(j *Job) {
 	}
 	if tx.repeatsInterruptedAttempt(j) {
 		tx.holdInterrupted(j)
+		tx.cancelIfNoLongerSpared(j.ID.Build)
 		return
 	}
 	if j.Environment() != "" && tx.version >= stateversion.SafeDefaults && !slices.Contains(tx.dirtyRepos, j.Repo) {

@@ -30,6 +30,19 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	}
 }
 
+// cancelIfNoLongerSpared applies cancel_in_progress to a build again, after a restore may have withdrawn its rollback.
+func (tx *txn) cancelIfNoLongerSpared(id BuildID) {
+	if tx.version < stateversion.SafeDefaults {
+		return
+	}
+
+	for _, old := range collect(&tx.jobs, id.key()) {
+		if j, ok := tx.jobs.Get(old.ID.key()); ok { // an earlier call may have canceled it
+			tx.cancelInProgress(tx.buildOf(j), j)
+		}
+	}
+}
+
 // newerPushInGroup returns the build of a newer push to a job's ref that has already finished a job with
 // cancel_in_progress in the group. That job would have canceled this one if it had been planned earlier.
 func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {

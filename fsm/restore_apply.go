@@ -124,6 +124,10 @@ func (tx *txn) interruptBuilds() {
 			}
 		}
 	}
+
+	for _, b := range live {
+		tx.cancelIfNoLongerSpared(b.ID)
+	}
 }
 
 func (tx *txn) markInterrupted(id BuildID) {

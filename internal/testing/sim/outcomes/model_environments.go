@@ -45,7 +45,7 @@ func (m *model) needsRollback(j *job) bool {
 // missesPromotion reports whether j deploys after a job that was refused because another ref is ahead of it.
 func (m *model) missesPromotion(j *job) bool {
 	own, deploys := j.environment()
-	plansDeployment := j.kind == placeholder && own.name != ""
+	plansDeployment := j.kind == placeholder && j.works && own.name != ""
 	if !deploys && !plansDeployment || j.isPreview() || m.needsRollback(j) || j.dependsOn((*job).hasFailed) {
 		return false
 	}

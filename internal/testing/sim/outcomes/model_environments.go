@@ -46,7 +46,8 @@ func (m *model) needsRollback(j *job) bool {
 func (m *model) missesPromotion(j *job) bool {
 	own, deploys := j.environment()
 	plansDeployment := j.kind == placeholder && j.works && own.name != ""
-	if !deploys && !plansDeployment || j.isPreview() || m.needsRollback(j) || j.dependsOn((*job).hasFailed) {
+	isOlder := slices.ContainsFunc(m.deployments(own), func(d *job) bool { return m.lacksRollback(j, d) })
+	if !deploys && !plansDeployment || j.isPreview() || isOlder || j.dependsOn((*job).hasFailed) {
 		return false
 	}
 
@@ -290,8 +291,13 @@ func (m *model) reverts(j, d *job) bool {
 	return (j.mayBecome(d) && !m.deployedTogether(j, d) || mayUndo) && !isOtherPreview && isOlder
 }
 
-// conflicts reports whether j would revert d, and has no rollback for that.
+// conflicts reports whether j lacks a rollback over d that its environment requires.
 func (m *model) conflicts(j, d *job) bool {
+	return j.def.Environment != legacy && m.lacksRollback(j, d)
+}
+
+// lacksRollback reports whether j would revert d, and has no rollback for that.
+func (m *model) lacksRollback(j, d *job) bool {
 	rollback := j.rollback
 	for p := j; p != nil; p = p.parent {
 		rollback = max(rollback, p.rollbackOver)
@@ -299,7 +305,7 @@ func (m *model) conflicts(j, d *job) bool {
 	if j.source != nil && (j.followsRollback() || !m.hasOlderCommit(j, d)) {
 		rollback = max(rollback, j.source.rollback)
 	}
-	return j.def.Environment != legacy && d.times().began >= rollback && m.reverts(j, d)
+	return d.times().began >= rollback && m.reverts(j, d)
 }
 
 // undoesRollback reports whether j began before a rollback that it would replace.

@@ -72,7 +72,8 @@ func (m *model) replaceOlder() {
 func (m *model) replaceLate(b *build) {
 	for _, j := range b.jobs {
 		ran := func(n *job) bool {
-			return n.began && !n.status.open() && !n.def.Trigger && j.groupName() != "" && n.groupName() == j.groupName() && n.group.Cancel
+			cancels := j.groupName() != "" && n.groupName() == j.groupName() && n.group.Cancel && !n.sparesRollbackOf(j)
+			return n.began && !n.status.open() && !n.def.Trigger && cancels
 		}
 		if b.push == b && j.status.open() && slices.ContainsFunc(m.pushes[b.ref], func(p *build) bool { return p.id > b.id && p.has(ran) }) {
 			m.replace(j)

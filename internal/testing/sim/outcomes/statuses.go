@@ -81,6 +81,11 @@ func hasJobResult(s *fsm.State, b *fsm.Build, result fsm.Status) bool {
 		if slices.Contains(statuses, result) || isAllowed || wasKeptFromRunning && result == fsm.Canceled {
 			return true
 		}
+
+		// If a later event passes an auxiliary job, and no other job has run, the commit counts as skipped.
+		if result == fsm.Skipped && j.Spec != nil && j.Spec.Auxiliary && hasOtherResult(s, b, j) {
+			return true
+		}
 	}
 	return false
 }

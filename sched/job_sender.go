@@ -204,8 +204,8 @@ func (q *senderSearch) add(b *fsm.Build, sender eventSender) {
 }
 
 // classify returns the cause of the event of b, for which mayHaveSent is true. Only protected builds count for a
-// protected ref, so that another branch cannot stop its builds. The exception is a job's commit that the token's bot has
-// pushed there, such as the changelog of a release.
+// protected ref, so that another branch cannot stop its builds. The exception is a job that mayPushAsBot, such as one
+// that adds the changelog of a release.
 func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 	c := &b.Commit
 	protected := q.state.OnProtectedRef(*c)
@@ -215,14 +215,13 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 
 	// A user may tag a job's commit later, start a branch at it, or open a pull request for it.
 	isFirstPush := b.IsPush() && c.Event == fsm.EventPush && !q.pushed[c.SHA]
-	isBotsPush := isFirstPush && hasBotAccount(b)
 	bringsCommit := isFirstPush || c.Action == activity.Synchronize
 
 	for _, j := range slices.Backward(q.jobs) {
 		isRecent := ranAround(j.Job, at, delay)
 		hasCreated := slices.Contains(j.Commits, c.SHA)
 		switch {
-		case protected && !j.protected && !(hasCreated && isBotsPush):
+		case protected && !j.protected && !(hasCreated && isFirstPush && q.mayPushAsBot(j.Job, b)):
 		case c.Activity == nil && hasCreated && (bringsCommit || isRecent):
 			return eventSender{
 				isJob: q.useOf(j.Job, c) != cannotWrite, creator: j.build, chain: j.sender.chain + 1, commits: j.sender.commits + 1,
@@ -362,8 +361,7 @@ func (t repoTokens) mayHaveCreated(j *fsm.Job, b *fsm.Build) bool {
 	c := &b.Commit
 	own, _ := t.state.Build(j.ID.Build)
 	trust := t.state.Trust(own)
-	isBotsPush := c.Event == fsm.EventPush && hasBotAccount(b)
-	isLower := trust == fsm.TrustFork || trust != fsm.TrustProtected && t.state.OnProtectedRef(*c) && !isBotsPush
+	isLower := trust == fsm.TrustFork || trust != fsm.TrustProtected && t.state.OnProtectedRef(*c) && !t.mayPushAsBot(j, b)
 	if isLower || c.SHA == own.Commit.SHA || !ranAround(j, eventTime(b), 0) {
 		return false
 	}
@@ -371,6 +369,18 @@ func (t repoTokens) mayHaveCreated(j *fsm.Job, b *fsm.Build) bool {
 	isPersonsCommit := c.Author != "" && (c.Author == c.Pusher || c.Author == own.Commit.Author)
 	use := t.useOf(j, c)
 	return use == declaresWrite || use == mayWrite && !isPersonsCommit
+}
+
+// mayPushAsBot reports whether the token's bot has made the push of b, and j has that token and may write with it. A job
+// can report any commit as its own, but such a job could also change the ref itself.
+func (t repoTokens) mayPushAsBot(j *fsm.Job, b *fsm.Build) bool {
+	if b.Commit.Event != fsm.EventPush || !hasBotAccount(b) || t.useOf(j, &b.Commit) == cannotWrite {
+		return false
+	}
+
+	own, _ := t.state.Build(j.ID.Build)
+	_, hasToken := t.state.JobGrant(own, j).Secrets[credential.ForgeTokenName]
+	return hasToken
 }
 
 // orderWait returns why a queued job must wait for earlier work, or "".

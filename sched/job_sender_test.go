@@ -229,6 +229,46 @@ func TestPushOfALessTrustedJob(t *testing.T) {
 	}
 }
 
+// A job can report any commit as its own.
+func TestBranchWithoutTheTokenCannotStopABotsPush(t *testing.T) {
+	c := senderCase{account: "ci-bot", permissions: "write", login: "ci-bot"}
+	r := newSenderRepo(t, c.account)
+	r.apply(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{
+		Repo: "acme/api", Name: credential.ForgeTokenName, Sealed: []byte("token"), By: "admin",
+		Restriction: &fsm.Restriction{Refs: []string{"refs/heads/main"}},
+	}}})
+	job := r.startWorkflow(c, r.addPush(c.branchCommit(1), false))
+
+	id := r.addPush(c.commit(2), false)
+	if plan, _ := r.state.Job(id); orderWait(r.state, plan) != "" {
+		t.Error("the push waits for the branch's job")
+	}
+
+	r.finish(job, c.commit(2).SHA)
+	if Work(r.state, r.assign(id)).Workflow.Run.SentByApp {
+		t.Error("the push starts no workflow")
+	}
+}
+
+func TestBranchCannotRepeatTheWorkflowsOfAProtectedJob(t *testing.T) {
+	c := senderCase{account: "ci-bot", permissions: "write", login: "ci-bot"}
+	r := newSenderRepo(t, c.account)
+	created := c.commit(3)
+	r.finish(r.startWorkflow(c, r.addPush(c.commit(1), false)), created.SHA)
+	r.finish(r.startWorkflow(senderCase{permissions: "read"}, r.addPush(c.branchCommit(2), false)), created.SHA)
+
+	if !Work(r.state, r.assign(r.addPush(created, false))).Workflow.Run.SentByApp {
+		t.Error("the job's commit starts workflows")
+	}
+}
+
+func (c senderCase) branchCommit(n int) fsm.Commit {
+	commit := c.commit(n)
+	commit.Ref = "refs/heads/topic"
+	commit.Pusher = "bob"
+	return commit
+}
+
 // Forgejo sends the webhook of a pull request from a queue, which can be long after the push.
 func TestLateWebhookOfAPullRequest(t *testing.T) {
 	for action, want := range map[string]bool{activity.Synchronize: true, activity.Opened: false} {
@@ -383,7 +423,7 @@ func (r *appRepo) finishPlan(c senderCase, ref fsm.AttemptRef) fsm.AttemptRef {
 	r.t.Helper()
 	job := pipeline.Job{Name: "release", Workflow: &jobspec.Spec{
 		File: ".github/workflows/release.yml", Key: "release", RunsIf: jobspec.Succeeded,
-		Program: `{"steps":[` + c.step + `]}`,
+		Program: `{"steps":[` + c.step + `]}`, Secrets: []string{credential.ForgeTokenName},
 	}}
 	if c.permissions != "" {
 		job.Credentials = &credential.Spec{Permissions: credential.Permissions{"contents": credential.ParseLevel(c.permissions)}}

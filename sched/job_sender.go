@@ -303,10 +303,10 @@ func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 }
 
 // isRepeatedBy reports whether the event of j was in doubt, and that of c differs from it only in numbers. Before its
-// plan, a commit that a poll has found has no message.
+// plan, a commit that a poll has found has no message. That of a pull request is its title, which every push repeats.
 func (j earlierJob) isRepeatedBy(c *fsm.Commit) bool {
 	own := &j.build.Commit
-	if j.sender.effect == 0 || c.Event != own.Event || c.Pusher != own.Pusher {
+	if j.sender.effect == 0 || c.Event == fsm.EventPullRequest || c.Event != own.Event || c.Pusher != own.Pusher {
 		return false
 	}
 	if c.Message == "" {

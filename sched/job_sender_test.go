@@ -348,6 +348,26 @@ func TestLoopThroughTheAPIEnds(t *testing.T) {
 	}
 }
 
+// The message of a pull request's build is its title.
+func TestPushesToAPullRequestAreNoRepetitions(t *testing.T) {
+	c := senderCase{account: "ann", login: "ann", step: `{"run":"make","env":{"GH_TOKEN":"${{ github.token }}"}}`}
+	r := newSenderRepo(t, c.account)
+	for n := range 3 {
+		pull := c.commit(n)
+		pull.Event = fsm.EventPullRequest
+		pull.Action = activity.Synchronize
+		pull.Ref = "refs/pull/1/head"
+		pull.PullRequest = 1
+		pull.Message = "Add a page"
+
+		plan := r.assign(r.addPush(pull, false))
+		if Work(r.state, plan).Workflow.Run.Repeats {
+			t.Fatalf("push %d is refused", n+1)
+		}
+		r.finish(r.finishPlan(c, plan))
+	}
+}
+
 // A late webhook makes the leader build the head of its ref, with that webhook's Pusher.
 func TestHeadAfterALateWebhookOfAJob(t *testing.T) {
 	c := senderCase{account: "app", permissions: "write", login: "ann"}

@@ -229,7 +229,7 @@ type Build struct {
 	// Subscriptions lists the activities of its pull request or tag that the build's files ask for.
 	Subscriptions activity.Subscriptions `json:"subscriptions,omitempty"`
 
-	// History is set if the build may deploy.
+	// History is set if the build may deploy, or is for a push that has a skip marker and had no webhook.
 	History *CommitHistory `json:"history,omitempty"`
 	// HeadAt orders the commits of a ref: it is the build that made or found Commit the head. It is 0 if there is no such
 	// build, or if this one cannot deploy.

@@ -84,7 +84,7 @@ type Outcome struct {
 	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`
 	// Verification is set by a plan job that had to verify the build's commit.
 	Verification *RefVerification `json:"verification,omitempty" since:"8" optional:"true"`
-	// History is set by a plan job whose plan has a job with an environment.
+	// History is set by a plan job; see Build.History.
 	History *CommitHistory `json:"history,omitempty" since:"11" optional:"true"`
 	// Merge is the merge commit that a plan job created, if the pipeline has clone.merge.
 	Merge Merge `json:"merge,omitzero" since:"8"`

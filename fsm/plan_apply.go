@@ -47,7 +47,9 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	}
 	switch {
 	case skip:
-		tx.recordSkippedPush(tx.buildOf(j))
+		if skipped := tx.buildOf(j); !tx.mayHidePushes(skipped) {
+			tx.recordSkippedPush(skipped)
+		}
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: "skipped: the commit message contains " + o.SkipMarker})
 	case o.Plan != nil:
 		planned := *tx.buildOf(j)
@@ -62,6 +64,22 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	if o.Plan != nil { // schedules build the head of the branch, even if its push was skipped
 		tx.updateSchedules(tx.buildOf(j), o.Plan)
 	}
+}
+
+// mayHidePushes reports whether b was found on the remote, and may follow commits that have no build and that no job has
+// created. Path filters must then see its changes, even if a job has pushed the last commit.
+func (tx *txn) mayHidePushes(b *Build) bool {
+	if !b.Missed || b.History == nil {
+		return b.Missed
+	}
+
+	created := tx.branchOf(&b.Commit).JobPushes.Created
+	for _, c := range b.History.Log {
+		if c.SHA != b.Commit.SHA && !slices.Contains(created, c.SHA) {
+			return c.SHA != b.Commit.Before
+		}
+	}
+	return true
 }
 
 // skipIfNoPipeline returns o, or a plan without jobs if the push of a branch or tag such as gh-pages has no files to run.

@@ -68,6 +68,38 @@ func TestManySkippedCommitsOfJobs(t *testing.T) {
 	}
 }
 
+// A poll finds only the last of several pushes. The job has created the commits 3 and 4.
+func TestPolledCommitOfAJobHidesNoOtherChange(t *testing.T) {
+	for log, want := range map[string]string{
+		"4 1":     "4",
+		"4 3 1":   "4",
+		"4 3 2 1": "1",
+		"":        "1",
+	} {
+		f := newFilteredBranch(t, "  chart: {extends: .x, when: {path: chart}}\n")
+		first := f.commit("chart")
+		f.planFile(first)
+		f.end(first, 1, fsm.Outcome{Status: fsm.Passed, Commits: []string{"3", "4"}})
+
+		b, _ := f.s.Build(first)
+		polled := b.Commit
+		polled.Before = "1"
+		polled.SHA = "4"
+		f.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: polled.Key(), Commit: polled, Missed: true}})
+
+		history := new(fsm.CommitHistory)
+		for sha := range strings.FieldsSeq(log) {
+			history.Log = append(history.Log, fsm.LoggedCommit{SHA: sha})
+		}
+		plan := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "chart"}}}
+		f.end(first+1, 0, fsm.Outcome{Status: fsm.Passed, Plan: plan, SkipMarker: "[skip ci]", History: history})
+
+		if w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.push("4", "5")}}); w.Commit.Before != want {
+			t.Errorf("with the commits %q, the changes begin at %s, want %s", log, w.Commit.Before, want)
+		}
+	}
+}
+
 func (f *filteredBranch) skip(b fsm.BuildID) {
 	f.end(b, 0, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "chart"}}}, SkipMarker: "[skip ci]"})
 }

@@ -40,7 +40,7 @@ func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*
 	c := p.work.Commit
 	git, ok := p.cfg.Checkout.(historyReader)
 	deploys := len(deployed) > 0 && p.work.Deployed != nil
-	if !ok || !deploys && !triggers && !p.followsEarlierCommit() || p.plansFork() {
+	if !ok || !deploys && !triggers && !p.followsEarlierCommit() && !p.isPolledSkip(ctx) || p.plansFork() {
 		return nil, nil //nolint:nilnil // the plan cannot deploy
 	}
 	if err := p.requireGit(); err != nil {
@@ -69,6 +69,13 @@ func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*
 		}
 	}
 	return history, ctx.Err()
+}
+
+// isPolledSkip reports whether the push has a skip marker, and had no webhook. The leader then looks in its history for
+// the commits of other pushes. The caller has called commitText, which fetches such a commit.
+func (p *Planner) isPolledSkip(ctx context.Context) bool {
+	c := &p.work.Commit
+	return c.Message+c.Author == "" && p.skipMarker(ctx) != ""
 }
 
 // followsEarlierCommit reports whether the build follows a passed run of another commit, and may pass that run's files to a

@@ -45,3 +45,23 @@ func TestPlanComparesOnlyWithItsOwnEnvironments(t *testing.T) {
 		t.Errorf("descendants %v, after comparing with %v", h.Descendants, git.compared)
 	}
 }
+
+func TestSkippedPushWithoutAWebhookHasAHistory(t *testing.T) {
+	for _, tt := range []struct {
+		message, sent string
+		want          bool
+	}{
+		{message: "Raise the version [skip ci]", want: true},
+		{message: "Raise the version [skip ci]", sent: "Raise the version [skip ci]"},
+		{message: "Add a page"},
+	} {
+		c := commit()
+		c.Message = tt.sent
+		git := &mergedRemote{fakeRemote: fakeRemote{message: tt.message}}
+
+		h, err := New(Config{Checkout: git}, Job{Work: &link.Work{Commit: c}}).commitHistory(t.Context(), new(pipeline.Pipeline))
+		if err != nil || (h != nil) != tt.want {
+			t.Errorf("%+v: got %v, %v", tt, h, err)
+		}
+	}
+}

@@ -287,7 +287,23 @@ func TestOwnersRepositoriesAreOnTheBuildsForge(t *testing.T) {
 	wantSource("acme/moved", "/acme/moved")
 	wantSource("tools/a", "/tools/a")
 
-	n.work.Workflow.Actions.Host = "github.com"
+	// The admin of a repository cannot replace the source that the cluster's admin has named.
+	settings := &n.work.Workflow.Actions
+	settings.Allow = []string{"acme/*"}
+	spec := n.pin("acme/shared@v1")
+	n.wantVersion(spec, "forge")
+
+	settings.Allow = []string{"github.com/acme/*"}
+	n.wantFailure("acme/shared@v1", "allow-actions")
+	if err := n.resolver().Stage(t.Context(), spec, t.TempDir()); err == nil {
+		t.Error("a job has got an action that is no longer allowed")
+	}
+
+	settings.Mirrors = append(settings.Mirrors, "github.com/acme="+w.url+"/reviewed")
+	wantSource("acme/shared", "/reviewed/shared")
+
+	settings.Mirrors = settings.Mirrors[:1]
+	settings.Host = "github.com"
 	wantSource("acme/shared", "/acme/shared")
 }
 

@@ -80,7 +80,7 @@ func (c *Client) Stage(ctx context.Context, spec *jobspec.Spec, dir string) erro
 		if uses, _ := jobspec.ParseUses(a.Uses); uses.Repo != "" {
 			host, _, _ := strings.Cut(a.Name, "/")
 			uses.Server = "https://" + host
-			if err := allowlist.Check(c.settings(), uses, server); err != nil {
+			if err := c.checkAllowed(reference{uses, a.Uses}, server); err != nil {
 				return fmt.Errorf("action %s: %w", a.Uses, rejectedError{err})
 			}
 		}

@@ -109,7 +109,7 @@ func once[K comparable, V any](m *map[K]func() (V, error), key K, compute func()
 
 // resolve returns the commit of a reference, if the settings allow it. server is the default one.
 func (r *Resolver) resolve(ctx context.Context, ref reference, server string) (version, error) {
-	if err := allowlist.Check(r.settings(), ref.Uses, server); err != nil {
+	if err := r.checkAllowed(ref, server); err != nil {
 		return version{}, err
 	}
 	if r.Git == nil {

@@ -41,6 +41,15 @@ func mirrored(s *jobspec.ActionSettings, r reference) string {
 	return best
 }
 
+// hasOwnMirror reports whether a mirror is for the owner or the repository of a reference, and not for its whole host.
+func hasOwnMirror(s *jobspec.ActionSettings, r reference) bool {
+	named := slices.DeleteFunc(slices.Clone(s.Mirrors), func(entry string) bool {
+		prefix, _, _ := strings.Cut(entry, "=")
+		return !strings.Contains(prefix, "/")
+	})
+	return mirrored(&jobspec.ActionSettings{Mirrors: named}, r) != r.Server+"/"+r.Repo
+}
+
 // source is a place from which a repository is fetched.
 type source struct {
 	url string
@@ -69,11 +78,13 @@ func (c *Client) sources(r reference) []source {
 }
 
 // sibling returns the repository of the build's owner and forge that a reference without a host names, unless that forge is
-// the default host anyway. The same name on the default host is an old copy, or belongs to someone else.
+// the default host anyway, or a setting names another source. The same name on the default host is an old copy, or belongs
+// to someone else.
 func (c *Client) sibling(r reference) (link.IncludeRepo, bool) {
 	own := &c.Work.Commit
 	isSameOwner := strings.EqualFold(path.Dir(r.Repo), path.Dir(own.Repo))
-	if r.namesHost() || c.settings().Host != "" || !isSameOwner || sameRepo(own.CloneURL, r.Server+"/"+own.Repo, own.Repo) {
+	hasSource := r.namesHost() || c.settings().Host != "" || hasOwnMirror(c.settings(), r)
+	if hasSource || !isSameOwner || sameRepo(own.CloneURL, r.Server+"/"+own.Repo, own.Repo) {
 		return link.IncludeRepo{}, false
 	}
 
@@ -84,6 +95,20 @@ func (c *Client) sibling(r reference) (link.IncludeRepo, bool) {
 		}
 	}
 	return link.IncludeRepo{}, false
+}
+
+// checkAllowed is allowlist.Check for a reference. An entry that names the default host does not allow a sibling, which
+// has other files.
+func (c *Client) checkAllowed(r reference, server string) error {
+	err := allowlist.Check(c.settings(), r.Uses, server)
+	repo, isSibling := c.sibling(r)
+	if err != nil || !isSibling {
+		return err
+	}
+
+	host, _, _ := strings.Cut(forgeOf(repo.CloneURL, repo.Name), "/")
+	r.Server = "https://" + host
+	return allowlist.Check(c.settings(), r.Uses, r.Server)
 }
 
 // forgeOf returns the host and the path that precede a repository's name in its clone URL, or "".

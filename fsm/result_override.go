@@ -200,14 +200,14 @@ func isWaived(j *Job, jobs []*Job) bool {
 	return false
 }
 
-// resendStatuses sends the statuses of a build again, including the failures that an unfinished one has already sent.
+// resendStatuses sends the statuses of a build again, including the results that an unfinished one has already sent.
 func (tx *txn) resendStatuses(id BuildID) {
 	old, ok := tx.builds.Get(id.key())
 	if !ok {
 		return
 	}
 
-	reopen := strings.NewReplacer(string(statusFailure), string(statusOutweighed))
+	reopen := strings.NewReplacer(string(statusFailure), string(statusOutweighed), string(statusFinal), string(statusPending))
 	b := *old
 	b.JobStatuses = reopen.Replace(b.JobStatuses)
 	b.WorkflowStatuses = reopen.Replace(b.WorkflowStatuses)

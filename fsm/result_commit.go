@@ -52,6 +52,7 @@ type resultSource struct {
 	RetriedOrigin BuildID   `json:"retried_origin,omitempty"`
 	RetriedAt     time.Time `json:"retried_at,omitzero"`
 	RetriedIndex  uint64    `json:"retried_index,omitempty"`
+	RetryLacks    []string  `json:"retry_lacks,omitempty"` // its jobs that are held or canceled
 
 	running *Build       // its newest build without a result so far
 	isBusy  bool         // one of those builds is not merely awaiting approval
@@ -201,9 +202,10 @@ func (s *resultSource) add(r *jobRecord) {
 	retried := instant{s.RetriedIndex, s.RetriedAt}
 	wasRetried := r.isRetriedBy(s.RetriedOrigin, retried) && r.end().compare(retried) < 0
 	isInherited := r.EndedAt.IsZero() // s has the original, unless the retry has dropped it
+	isUndecided := slices.ContainsFunc(s.RetryLacks, func(name string) bool { return nameStandsFor(name, r.Name) })
 
 	switch {
-	case wasRetried && (!found || s.Jobs[i].weight() == 0 || isInherited):
+	case wasRetried && (isInherited || !isUndecided && (!found || !isRealResult(s.Jobs[i].Status))):
 	case !found:
 		s.Jobs = slices.Insert(s.Jobs, i, r)
 	case r.replaces(s.Jobs[i]):
@@ -223,6 +225,12 @@ func (s *resultSource) dropObsolete(b *Build, origin BuildID, at instant, jobs [
 		s.RetriedOrigin = origin
 		s.RetriedAt = at.at
 		s.RetriedIndex = at.index
+		s.RetryLacks = nil
+		for _, j := range jobs {
+			if j.unreleased() || j.Status == Canceled || j.Cause == CauseNeeds {
+				s.RetryLacks = append(s.RetryLacks, j.recordName())
+			}
+		}
 	}
 
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(r *jobRecord) bool {

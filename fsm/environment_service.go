@@ -157,7 +157,7 @@ func (j jobIdentity) isVariantOf(newer jobIdentity) bool {
 // isGoneAt reports whether a commit lacks the job, and all others of its matrix.
 func (j jobIdentity) isGoneAt(commit *CommitHistory) bool {
 	declared, _, _ := strings.Cut(cmp.Or(j.of, j.name), " (") // the matrix may be that of its generator
-	isSibling := func(name string) bool { return strings.HasPrefix(name, declared+" (") }
+	isSibling := func(name string) bool { return nameStandsFor(declared, name) }
 	return commit.listsJobs() && !commit.hasJob(j) && !slices.ContainsFunc(commit.Jobs, isSibling)
 }
 
@@ -290,7 +290,7 @@ func (d *Deployment) mayBeOtherThan(newer *Deployment) bool {
 }
 
 func (j jobIdentity) isOneOfRenamed(newer jobIdentity) bool {
-	if j.name == newer.name || !j.commit.listsJobs() || !newer.commit.listsJobs() {
+	if j.name == newer.name || !j.commit.listsJobs() || !newer.commit.listsJobs() || newer.commit.namesJob(j) {
 		return false
 	}
 

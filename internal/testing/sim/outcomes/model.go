@@ -57,8 +57,9 @@ type model struct {
 	branches  map[ref]*branchState
 	clock     int // the number of events
 
-	hasReadMain bool     // a valid file of appRepo's main branch was planned
-	ended       []*job   // since the last startWorkflowRuns
+	hasReadMain bool   // a valid file of appRepo's main branch was planned
+	ended       []*job // since the last startWorkflowRuns
+	endCount    int
 	unplanned   []*build // of activities
 	enqueued    []*job   // since the last refuseOlder
 }
@@ -80,16 +81,17 @@ type build struct {
 
 	branchChanges *dirSet // see skipInherited
 
-	push     *build // the build of the push that this is or retries
-	previous *build // of the push before that
-	before   *commit
-	retryOf  *build
-	partial  bool // it retries only some jobs of that build
-	old      bool // its commit was not the head when it was created
-	offRef   bool // its commit was no longer on its ref when it was planned
-	headAt   int  // the build that made or found its commit the head
-	rollback int  // the time of its rollback
-	source   *sourceCommit
+	push           *build // the build of the push that this is or retries
+	previous       *build // of the push before that
+	before         *commit
+	retryOf        *build
+	partial        bool // it retries only some jobs of that build
+	old            bool // its commit was not the head when it was created
+	foundOtherHead bool // its plan job has started again, because a push was missed
+	offRef         bool // its commit was no longer on its ref when it was planned
+	headAt         int  // the build that made or found its commit the head
+	rollback       int  // the time of its rollback
+	source         *sourceCommit
 
 	createdAt, plannedAt, activeAt int
 	changed                        bool // since the last updateBranch
@@ -146,6 +148,7 @@ type run struct {
 	rollbackOver   int  // the time of its rollback
 	requestedAt    int  // of its approval or reopening
 	endedAt        int
+	endOrder       int  // one event can end several jobs
 	refused        bool // for the lack of a rollback
 	wasHeld        bool
 	downstream     *build
@@ -241,6 +244,8 @@ func (m *model) receive(w *webhook) {
 		b.unplanned = canceled
 		return
 	}
+
+	m.refuseOlder() // a forced push can make a queued job older
 	m.plan(b)
 }
 

@@ -146,6 +146,7 @@ func (m *model) addActivity(b *build) bool {
 	}
 	head := m.heads[b.ref]
 	m.unplanned, m.heads[b.ref] = append(m.unplanned, m.addBuild(b)), head
+	b.foundOtherHead = b.commit != head
 	return true
 }
 

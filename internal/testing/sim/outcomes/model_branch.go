@@ -289,7 +289,7 @@ func (b *build) passesWithout(name string) bool {
 		return false
 	}
 	if j := b.job(name); j != nil {
-		return !j.taken && (j.status == skipped || j.status == passed && !j.hasResult())
+		return !j.taken && j.ranNoStep()
 	}
 	return !b.has(func(j *job) bool { return (j.unreleased() || j.status == canceled) && j.mayAdd(name) })
 }
@@ -310,7 +310,8 @@ func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
 	isGone := (r.filtered || r.changes != pending{}) && r.at.event == doPush && r.status != "" && b.job(name) == nil
 	return isGone && b.has(func(j *job) bool {
 		e := s.jobs[j.name]
-		return j.unreleased() && e != nil && e.ran == nil && e.added > r.at.origin().id && s.followsFilter(j) && !hasSuccessor(e.added)
+		waits := j.unreleased() && s.followsFilter(j) || j.parent == nil && j.changes != 0 && j.excluded
+		return waits && e != nil && e.ran == nil && e.added > r.at.origin().id && !hasSuccessor(e.added)
 	})
 }
 

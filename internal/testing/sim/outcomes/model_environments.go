@@ -54,7 +54,8 @@ func (m *model) missesPromotion(j *job) bool {
 	return j.dependsOn(func(need *job) bool {
 		env, _ := need.environment()
 		isOwn := func(d *job) bool { return m.reverts(need, d) && (d.ref == j.ref || d.ref.isTag() && j.ref.isTag()) }
-		return need.refused && env != own && m.needsRollback(need) && !slices.ContainsFunc(m.deployments(env), isOwn)
+		isBehind := slices.ContainsFunc(m.deployments(env), func(d *job) bool { return m.lacksRollback(need, d) })
+		return need.refused && env != own && isBehind && !slices.ContainsFunc(m.deployments(env), isOwn)
 	})
 }
 

@@ -264,6 +264,8 @@ func (m *model) conclude(j *job, st status) {
 func (m *model) end(j *job, st status, why cause) {
 	j.status, j.cause, m.ended = st, why, append(m.ended, j)
 	j.endedAt, j.changed = m.clock, true
+	m.endCount++
+	j.endOrder = m.endCount
 	if j.began {
 		j.activeAt = m.clock
 	}

@@ -82,8 +82,11 @@ func (m *model) jobsToPostpone(j *job) (due []*job) {
 
 // isPostponed reports whether the build of j must offer it again.
 func (m *model) isPostponed(j *job) bool {
-	e := m.branch(j.ref).jobs[j.name]
-	return j.event == doPush && !j.old && e != nil && e.postponed
+	isMarked := func(name string) bool {
+		e := m.branch(j.ref).jobs[name]
+		return e != nil && e.postponed
+	}
+	return j.event == doPush && !j.old && (isMarked(j.name) || isMarked("plan "+j.name)) // its "if" may yet make it a placeholder
 }
 
 // withPostponed returns the jobs of b with the dependencies of the postponed ones. first has the jobs without them.

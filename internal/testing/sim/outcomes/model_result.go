@@ -208,12 +208,11 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 
 			isObsolete = isObsolete || j.status == canceled && slices.ContainsFunc(builds, func(earlier *build) bool {
 				skip := earlier.job(j.name)
-				return earlier.id < b.id && earlier.event == b.event && skip != nil && skip.status == skipped &&
-					skip.endedAt > j.endedAt
+				return earlier.id < b.id && earlier.event == b.event && skip != nil && skip.ranNoStep() && skip.endedAt > j.endedAt
 			})
 
 			old := last[j.name]
-			isLater := j.hasResult() && (old == nil || !old.hasResult() || j.endedAt >= old.endedAt)
+			isLater := j.hasResult() && (old == nil || !old.hasResult() || !j.endedBefore(old))
 			sameSource := old != nil && old.sharesResults(b)
 
 			switch {
@@ -228,6 +227,12 @@ func lastResults(builds []*build, newest *build) map[string]*job {
 		}
 	}
 	return last
+}
+
+func (j *job) ranNoStep() bool { return j.status == skipped || j.status == passed && !j.hasResult() }
+
+func (j *job) endedBefore(other *job) bool {
+	return j.endedAt < other.endedAt || j.endedAt == other.endedAt && j.endOrder < other.endOrder
 }
 
 // sharesResults reports whether any result of b replaces one of other, which is of the same ref and commit.

@@ -157,7 +157,10 @@ func (m *model) repeatsNewerJob(j *job) bool {
 	if j.event != workflowRun || j.kind != runsSteps || j.def.Environment != "" || !j.mayPublish() {
 		return false
 	}
-	if j.retryOf == nil && !m.mayDeployIn(j.jobs) || j.retryOf != nil && !j.origin().returned && j.origin().unplanned != canceled {
+
+	origin := j.origin()
+	wasReplanned := origin.returned || origin.foundOtherHead || origin.unplanned == canceled
+	if j.retryOf == nil && !m.mayDeployIn(j.jobs) || j.retryOf != nil && !wasReplanned {
 		return false
 	}
 

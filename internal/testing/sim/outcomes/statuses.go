@@ -53,7 +53,19 @@ func mayBePending(s *fsm.State, b *fsm.Build) bool {
 			return true
 		}
 	}
-	return !b.Result().Terminal()
+	return !b.Result().Terminal() || hasInterruptedJob(s, b.Commit.SHA)
+}
+
+// hasInterruptedJob reports whether a restore holds a job of a commit.
+func hasInterruptedJob(s *fsm.State, sha string) bool {
+	for b := range s.Builds(0) {
+		for j := range s.Jobs(b.ID) {
+			if b.Commit.SHA == sha && j.Interrupted && j.Status == fsm.Held {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hasOwnVerdict reports whether a job of b has tested the commit, or has a failure that no other build has replaced.

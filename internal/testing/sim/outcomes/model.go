@@ -245,7 +245,11 @@ func (m *model) receive(w *webhook) {
 		return
 	}
 
-	m.refuseOlder() // a forced push can make a queued job older
+	// A pull request's new commit is its head at once. Any other forced push is first confirmed by its plan.
+	wasPushed := slices.ContainsFunc(m.pushes[w.ref], func(p *build) bool { return p != b && p.commit == b.commit })
+	if w.event == doPullRequest && !wasPushed {
+		m.refuseOlder()
+	}
 	m.plan(b)
 }
 

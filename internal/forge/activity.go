@@ -81,7 +81,7 @@ func (g *giteaClient) AddWebhookEvents(ctx context.Context, repo, url string) er
 		if events, ok := withActivities(h.Events); ok && err == nil && h.Config["url"] == url {
 			// Gitea clears the last two fields if they are absent.
 			_, err = g.api.Hooks.EditRepoHook(ctx, owner, name, h.ID, gitea.EditHookOption{
-				Events: events, BranchFilter: h.BranchFilter, AuthorizationHeader: h.AuthorizationHeader,
+				Events: events, BranchFilter: &h.BranchFilter, AuthorizationHeader: &h.AuthorizationHeader,
 			})
 		}
 	}

@@ -49,7 +49,18 @@ func parseGlob(glob string) []globPart {
 
 // matchGlob reports whether glob matches all of s, in O(len(glob)*len(s)) time. * and ? do not match a slash; **
 // does.
-func matchGlob(glob, s string) bool { return scanGlob(glob, s, false) }
+func matchGlob(glob, s string) bool {
+	// Most globs start with a literal that decides the result.
+	for i := range len(glob) {
+		if c := glob[i]; c == '*' || c == '?' || c >= utf8.RuneSelf {
+			return scanGlob(glob, s, false)
+		}
+		if i == len(s) || glob[i] != s[i] {
+			return false
+		}
+	}
+	return len(glob) == len(s)
+}
 
 // scanGlob implements matchGlob. With asPrefix, it reports whether glob matches some text that starts with s.
 func scanGlob(glob, s string, asPrefix bool) bool {

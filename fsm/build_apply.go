@@ -195,7 +195,7 @@ func (tx *txn) enterGroups(id BuildID) {
 		if !grouped || c.PerBuild && done[buildGroup{j.pipeline(), *c}] {
 			continue
 		}
-		if c.PerBuild && tx.policy().competesForGroup(b, j) {
+		if c.PerBuild && tx.policy().competesForGroup(b, j, tx.withPools(tx.Nodes())) {
 			done[buildGroup{j.pipeline(), *c}] = true
 		}
 		if newer, ok := tx.newerPushInGroup(j, c.Group); ok {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 
@@ -16,7 +17,7 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	if !ok || j.Status.Terminal() || tx.version >= stateversion.Replacement && b.CanceledBy != "" {
 		return
 	}
-	competes := func(j *Job) bool { return tx.policy().competesForGroup(tx.buildOf(j), j) }
+	competes := func(j *Job) bool { return tx.policy().competesForGroup(tx.buildOf(j), j, tx.withPools(tx.Nodes())) }
 	mayCancel := tx.memoizedMayCancel()
 	for _, other := range slices.Collect(inGroup(tx.groups.Root(), c.Group)) {
 		switch oc, _ := other.Group(); {
@@ -69,8 +70,8 @@ func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {
 // competesForGroup reports whether a job of b competes for its concurrency group. A manual job competes only after
 // approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
 // so it must not cancel jobs that do.
-func (p policy) competesForGroup(b *Build, j *Job) bool {
-	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || p.willHold(b, j) {
+func (p policy) competesForGroup(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
+	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || p.willHold(b, j, nodes) {
 		return false
 	}
 	// It gives no verdict that could replace the older job's.

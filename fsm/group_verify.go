@@ -71,7 +71,7 @@ func (s *State) verifyReplaced() error {
 				return fmt.Errorf("job %s should have been replaced by %s", j.ID, newer.ID)
 			}
 		}
-		if newer == nil && c.CancelInProgress && s.policy().competesForGroup(b, j) && j.CanceledBy == "" &&
+		if newer == nil && c.CancelInProgress && s.policy().competesForGroup(b, j, s.withPools(s.Nodes())) && j.CanceledBy == "" &&
 			s.policy().mayReplace(b, b) && !s.policy().isFork(b) {
 			newest[key] = j
 		}

@@ -5,12 +5,13 @@ package fsm
 // the nodes that hold a file may be gone.
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
-	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -147,31 +148,50 @@ func (tx *txn) needsConfirmation(j *Job) bool {
 	}
 
 	repeatsSteps := j.FromStep > 0 && len(j.Checkpoints) == 0
-	return j.deploysOrIsManual() || repeatsSteps || tx.startsMissedTag(j) || tx.policy().mayPublish(tx.buildOf(j), j)
+	return j.deploysOrIsManual() || repeatsSteps || tx.startsMissedTag(j) || tx.mayPublish(j)
 }
 
-// mayPublish reports whether a job of b has a means to change another system: a credential, or a capability.
-func (p policy) mayPublish(b *Build, j *Job) bool {
+func (tx *txn) mayPublish(j *Job) bool {
+	return tx.policy().mayPublish(tx.buildOf(j), j, tx.withPools(tx.Nodes()))
+}
+
+// mayPublish reports whether a job of b has a means to change another system: its own, or that of one of the nodes.
+func (p policy) mayPublish(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
 	if p.version < stateversion.SafeDefaults || p.trust(b) == TrustFork {
 		return false
 	}
 
-	asked := j.Spec.Credentials
-	usesIdentity := asked.WantsIDTokens() || asked != nil && len(asked.Vault) > 0
 	request, _ := p.tokenRequest(b, j)
-	writes := slices.ContainsFunc(credential.Scopes, func(scope string) bool { return request.Of(scope) == credential.Write })
-	if usesIdentity || writes || len(j.Spec.Capabilities()) > 0 {
-		return true
+	return grant.MayPublish(j.Spec, request, p.existingSecrets(j)) || p.mayUseHost(b, j, nodes)
+}
+
+// existingSecrets returns the names of the stored secrets that a job reads.
+func (p policy) existingSecrets(j *Job) (names []string) {
+	if j.workflow() != nil {
+		for _, s := range p.workflowSecrets(j, "") {
+			names = append(names, s.Name)
+		}
+		return names
 	}
 
-	// A job whose permissions only read is not meant to write with the stored token.
-	isCredential := func(name string) bool { return !isForgeTokenName(name) || asked.ForgePermissions() == nil }
-	if j.workflow() != nil {
-		return slices.ContainsFunc(p.workflowSecrets(j, ""), func(s *Secret) bool { return isCredential(s.Name) })
-	}
-	return slices.ContainsFunc(j.Spec.SecretNames(), func(name string) bool {
+	return slices.DeleteFunc(j.Spec.SecretNames(), func(name string) bool {
 		_, exists := p.jobSecret(j, name)
-		return exists && isCredential(name)
+		return !exists
+	})
+}
+
+// mayUseHost reports whether a job of b can run on a node that gives it special access. The process executor gives it
+// the host's logins, and a node is reserved because of what it can reach.
+func (p policy) mayUseHost(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
+	labels := j.Spec.Labels
+	return hasNode(nodes, func(n *Node) bool {
+		switch {
+		case !n.Matches(labels) || !p.isFor(n, b, j):
+			return false
+		case n.Executor == "process":
+			return !p.prefersDocker(nodes, labels, b, j, n.Worker != nil)
+		}
+		return len(n.ReservedFor) > 0
 	})
 }
 
@@ -185,9 +205,9 @@ func (tx *txn) startsMissedTag(j *Job) bool {
 func (j *Job) deploysOrIsManual() bool { return j.Environment() != "" || j.Spec.When.Manual }
 
 // willHold reports whether the interruption of b is going to hold j, or the jobs that j adds.
-func (p policy) willHold(b *Build, j *Job) bool {
+func (p policy) willHold(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
 	isUpcoming := b.Interrupted && (j.Status == Blocked || j.IsFollowUp())
-	return isUpcoming && (j.declared().deploysOrIsManual() || p.mayPublish(b, j.declared()))
+	return isUpcoming && (j.declared().deploysOrIsManual() || p.mayPublish(b, j.declared(), nodes))
 }
 
 // repeatsInterruptedAttempt reports whether queueing a job would repeat an attempt that needs confirmation.
@@ -210,7 +230,7 @@ func (tx *txn) holdInterrupted(j *Job) {
 	if j.ApprovedBy != "" {
 		j.Rollback = nil
 	}
-	if !j.deploysOrIsManual() && tx.policy().mayPublish(tx.buildOf(j), j) { // it may be a test, whose result is required
+	if !j.deploysOrIsManual() && tx.mayPublish(j) { // it may be a test, whose result is required
 		j.Spec = new(*j.Spec)
 		j.Spec.Blocking = true
 	}

@@ -223,3 +223,32 @@ func TestRestoreHoldsAJobThatCanPublish(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreHoldsAJobWhoseHostCanPublish(t *testing.T) {
+	selects := map[string]string{"zone": "dmz"}
+	for name, c := range map[string]struct {
+		host   Node
+		labels map[string]string
+		want   Status
+	}{
+		"a container":                  {Node{Executor: "docker"}, selects, Queued},
+		"the process executor":         {Node{Executor: "process"}, selects, Held},
+		"a process node for others":    {Node{Executor: "process"}, nil, Queued},
+		"a reserved node":              {Node{Executor: "docker", ReservedFor: []string{"acme/api"}}, selects, Held},
+		"a node for other labels":      {Node{Executor: "docker", ReservedFor: []string{"acme/api"}}, map[string]string{"zone": "lab"}, Queued},
+		"a node of another repository": {Node{Executor: "process", ReservedFor: []string{"acme/web"}}, selects, Queued},
+	} {
+		env, _ := newStatusEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: stateversion.SafeDefaults}})
+		c.host.ID = "host"
+		c.host.Labels = selects
+		env.must(Command{UpsertNode: &UpsertNode{Node: c.host}})
+		env.must(Command{UpsertNode: &UpsertNode{Node: Node{ID: "other", Executor: "docker"}}})
+
+		_, j := env.plan(request(EventPush, mainRef, nil), atHead, pipeline.Job{Name: "job", Labels: c.labels})
+		env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+		if j, _ = env.Job(j.ID); j.Status != c.want {
+			t.Errorf("%s: the job is %s, want %s", name, j.Status, c.want)
+		}
+	}
+}

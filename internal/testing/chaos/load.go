@@ -254,6 +254,7 @@ func (l *load) awaitIdle(ctx context.Context) error {
 	}
 	return testcluster.Await(ctx, "all builds to finish", func(ctx context.Context) (bool, error) {
 		l.cancelHeldRetries(ctx)
+		l.approveInterrupted(ctx, c)
 		s, err := c.Status(ctx)
 		if err != nil {
 			return false, err

@@ -105,8 +105,19 @@ func (l *load) retryFromStep(ctx context.Context, failed *buildRequest, job fsm.
 	return retry, nil
 }
 
+// approveInterrupted approves the jobs that `narwhal recover` holds, because they can use their host. It leaves the
+// retries to cancelHeldRetries. Other held jobs make the run fail.
+func (l *load) approveInterrupted(ctx context.Context, c *client.Client) {
+	approvals, _ := c.Approvals(ctx) // the caller tries again
+	for _, a := range approvals {
+		if a.Interrupted && a.Build.RetryOf == 0 {
+			_, _ = c.Approve(ctx, a.Job)
+		}
+	}
+}
+
 // cancelHeldRetries cancels the checkpoint retries that are held for approval. `narwhal recover` holds them, because it
-// deletes their checkpoints. Other held jobs are not canceled, so they make the run fail.
+// deletes their checkpoints.
 func (l *load) cancelHeldRetries(ctx context.Context) {
 	l.mu.Lock()
 	retries := slices.DeleteFunc(slices.Clone(l.requests), func(req *buildRequest) bool {

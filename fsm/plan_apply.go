@@ -47,6 +47,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	}
 	switch {
 	case skip:
+		tx.findCreator(tx.buildOf(j))
 		if skipped := tx.buildOf(j); !tx.mayHidePushes(skipped) {
 			tx.recordSkippedPush(skipped)
 		}

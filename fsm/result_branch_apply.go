@@ -28,7 +28,15 @@ func (tx *txn) updateBranch(id BuildID) {
 	})
 
 	b, ok := tx.builds.Get(id.key())
-	if !ok || tx.version < stateversion.SafeDefaults || !b.isOfBranch() {
+	if !ok || tx.version < stateversion.SafeDefaults {
+		return
+	}
+
+	for _, seq := range ended {
+		j, _ := tx.jobs.Get(JobID{Build: id, Seq: seq}.key())
+		tx.findPushes(j)
+	}
+	if !b.isOfBranch() {
 		return
 	}
 

@@ -1,7 +1,9 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,6 +98,64 @@ func TestPolledCommitOfAJobHidesNoOtherChange(t *testing.T) {
 
 		if w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.push("4", "5")}}); w.Commit.Before != want {
 			t.Errorf("with the commits %q, the changes begin at %s, want %s", log, w.Commit.Before, want)
+		}
+	}
+}
+
+// The job of a tag pushes a commit with [skip ci] to the default branch. The stored token is ann's.
+func TestSkippedCommitOfATagsJob(t *testing.T) {
+	const mainRef = "refs/heads/main"
+	for name, c := range map[string]struct {
+		account, login string
+		permissions    string
+		protected      string
+		omitted        bool
+	}{
+		"the stored token":           {account: "ann", login: "ann", permissions: "write", omitted: true},
+		"an App's token":             {account: "app", login: "ci[bot]", permissions: "write", omitted: true},
+		"a protected tag with a key": {account: "ann", login: "bob", permissions: "read", protected: mainRef + ",refs/tags/v*", omitted: true},
+		"a claim of another's push":  {account: "ann", login: "bob", permissions: "write"},
+		"a claim without the token":  {account: "ann", login: "ann", permissions: "none"},
+		"a claim of an App's push":   {account: "app", login: "ci[bot]", permissions: "read"},
+	} {
+		for _, reportsFirst := range []bool{false, true} {
+			sender := senderCase{account: c.account, login: c.login, permissions: c.permissions}
+			r := newSenderRepo(t, c.account)
+			r.apply(fsm.Command{ChangeRepo: &fsm.ChangeRepo{Name: "acme/api", By: "admin", Set: []fsm.SettingValue{
+				{Name: "protected-refs", Value: cmp.Or(c.protected, mainRef)}, {Name: "token-permissions", Value: "write"},
+			}}})
+			push := func(n int) fsm.JobID {
+				commit := sender.commit(n)
+				commit.Before = sender.commit(n - 1).SHA
+				return r.addPush(commit, false)
+			}
+			r.finish(r.startWorkflow(senderCase{permissions: "read"}, push(1)))
+
+			tag := sender.commit(1)
+			tag.Ref = "refs/tags/v1"
+			tag.Event = fsm.EventTag
+			job := r.startWorkflow(sender, r.addPush(tag, false))
+
+			bump := sender.commit(2).SHA
+			steps := []func(){
+				func() {
+					plan := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "chart"}}}
+					o := fsm.Outcome{Status: fsm.Passed, Plan: plan, SkipMarker: "[skip ci]"}
+					r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: r.assign(push(2)), Outcome: o}})
+				},
+				func() { r.finish(job, bump) },
+			}
+			if reportsFirst {
+				slices.Reverse(steps)
+			}
+			for _, step := range steps {
+				step()
+			}
+
+			next := fsm.AttemptRef{Job: push(3)}
+			if base := Work(r.state, next).Commit.Before; (base == bump) != c.omitted {
+				t.Errorf("%s, reported first %t: the changes begin at %s", name, reportsFirst, base)
+			}
 		}
 	}
 }

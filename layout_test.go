@@ -175,6 +175,7 @@ var mayImport = map[string]string{
 		internal/workflow/event internal/workflow/expr internal/workflow/jobspec internal/workflow/runson link pipeline
 		internal/forge/activity internal/job/credential internal/workflow/preview`,
 	"internal/workflow/dockerflags": "",
+	"internal/workflow/tokenuse":    "internal/job/credential",
 	"internal/workflow/obstacles":   "internal/workflow internal/workflow/jobspec internal/workflow/runnertools internal/workflow/runson pipeline",
 	"internal/workflow/runson":      "internal/workflow pipeline",
 
@@ -249,7 +250,7 @@ var mayImport = map[string]string{
 	"internal/job/testoutput":          "fsm joblog joblog/ansi",
 
 	"sched": `fsm internal/job/cachekey internal/job/credential internal/job/grant internal/job/statustext internal/lib/backoff internal/origin
-		internal/forge/activity internal/settings internal/workflow/jobspec joblog/mask link pipeline`,
+		internal/forge/activity internal/settings internal/workflow/jobspec internal/workflow/tokenuse joblog/mask link pipeline`,
 	"runner": `internal/job/keptcheckout internal/job/views
 		archive executor fsm internal/job/addmask internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/detach internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage
@@ -296,7 +297,7 @@ var mayImport = map[string]string{
 	"runner/internal/planner": `fsm internal/workflow internal/workflow/actions
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec
 		internal/workflow/preview internal/lib/backoff internal/workflow/payload internal/forge/activity
-		internal/workflow/obstacles`,
+		internal/workflow/obstacles internal/workflow/tokenuse internal/job/credential internal/job/grant`,
 	"runner/internal/reuse":     "archive link pipeline",
 	"internal/remoteexec":       "",
 	"internal/node/trigger":     "internal/settings fsm internal/lib/backoff",

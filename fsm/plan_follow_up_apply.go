@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -157,12 +156,6 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 	retried := tx.retriedJobs(&b)
 	for i := range specs {
 		spec := &specs[i]
-		mayDeploy := spec.Environment != "" || spec.Deferred != nil
-		if parent.isManualWorkflowPlan() && mayDeploy && tx.version >= stateversion.SafeDefaults {
-			spec = new(*spec)
-			spec.When.Manual = true
-		}
-
 		j := &Job{
 			ID: JobID{Build: b.ID, Seq: added[i]}, Name: spec.Name, Kind: KindRun, Repo: parent.Repo, Spec: spec,
 			Priority: priority(&b, spec), Parent: parent.ID.Seq, Needs: slices.Clip(inherited),
@@ -181,12 +174,6 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 		tx.addJob(&b, j)
 	}
 	tx.skipAfterMatrices(b.ID)
-}
-
-// isManualWorkflowPlan reports whether j replaces a placeholder whose deployments need an approval. A workflow's file cannot
-// say that, so the follow-up plan does not repeat it.
-func (j *Job) isManualWorkflowPlan() bool {
-	return j.IsFollowUp() && j.workflow() != nil && j.Placeholder.When.Manual
 }
 
 // generatedInvalidFile reports whether the file that j generated could not be planned. Only running j again can

@@ -52,17 +52,6 @@ func TestUnrelatedPushLeavesChangesToTheRunThatAwaitsApproval(t *testing.T) {
 	}
 }
 
-func TestJobsOfAManualPlaceholderAreHeld(t *testing.T) {
-	env := newRollbackEnv(t, StateVersion)
-	env.planPush("", "a", workflowJob("ci/deploy", func(j *pipeline.Job) {
-		j.Deferred = &pipeline.Deferred{Job: j.Name}
-		j.When.Manual = true
-	}))
-
-	env.followUp(JobID{Build: 1, Seq: 1}, workflowJob("ci/deploy", func(j *pipeline.Job) { j.Environment = "production" }))
-	env.wantStatus(JobID{Build: 1, Seq: 2}, Held)
-}
-
 // followUp lets a placeholder add jobs.
 func (env rollbackEnv) followUp(id JobID, jobs ...pipeline.Job) {
 	env.t.Helper()

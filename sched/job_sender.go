@@ -7,9 +7,8 @@ package sched
 //  1. A job reports the commit as its own when it ends. The plan job waits for that.
 //  2. The sender is the token's account, which is named like a bot and acts only while jobs run, and a job with the
 //     permission is running.
-//  3. Such a job is running, but the sender may be a person. A plan that could repeat a deployment is refused.
-//  4. The running job has no permissions, but passes the token to a step. A person is the likelier sender, so the
-//     build runs, and its deployments await approval.
+//  3. A running job may have caused the event, but so may a person. The build runs, and its jobs that can publish await
+//     approval. If the job may have tagged its own commit and is meant to write, the build is refused.
 //
 // Every chain of events that jobs may have caused is limited, also if they used another token.
 
@@ -63,10 +62,18 @@ type eventSender struct {
 type doubtEffect int
 
 const (
-	holdsDeployments doubtEffect = iota + 1
-	refusesDeployments
+	holdsPublishers   doubtEffect = iota + 1
+	refusesRepetition             // it also refuses the next event, if that is alike
 	refusesWorkflows
 )
+
+// addDoubt keeps the strongest of the doubts.
+func (e *eventSender) addDoubt(effect doubtEffect, doubt string) {
+	if effect > e.effect {
+		e.effect = effect
+		e.doubt = doubt
+	}
+}
 
 func (e eventSender) loops() bool {
 	return e.commits > jobspec.MaxPushChain || e.chain > maxUnsureChain
@@ -158,8 +165,7 @@ func (t repoTokens) describeSender(run *jobspec.Run, b *fsm.Build) {
 	found := senders[b.ID]
 	run.SentByApp = found.isJob
 	run.Doubt = found.doubt
-	run.HoldsDeployments = found.effect == holdsDeployments
-	run.DoubtIfDeploys = found.effect == refusesDeployments || run.HoldsDeployments
+	run.DoubtIfDeploys = found.effect == holdsPublishers || found.effect == refusesRepetition
 	run.Repeats = found.repeats
 	run.Loops = found.loops()
 
@@ -204,7 +210,7 @@ func (q *senderSearch) add(b *fsm.Build, sender eventSender) {
 }
 
 // classify returns the cause of the event of b, for which mayHaveSent is true. Only protected builds count for a
-// protected ref, so that another branch cannot stop its builds. The exception is a job that mayPushAsBot, such as one
+// protected ref, so that another branch cannot stop its builds. The exception is a job that has the token, such as one
 // that adds the changelog of a release.
 func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 	c := &b.Commit
@@ -220,8 +226,15 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 	for _, j := range slices.Backward(q.jobs) {
 		isRecent := ranAround(j.Job, at, delay)
 		hasCreated := slices.Contains(j.Commits, c.SHA)
+		hasPushed := hasCreated && isFirstPush
+		isLower := protected && !j.protected
+
 		switch {
-		case protected && !j.protected && !(hasCreated && isFirstPush && q.mayPushAsBot(j.Job, b)):
+		case isLower && (!hasPushed && !isRecent || !q.hasWritingToken(j.Job, b)):
+		case isLower && !(hasPushed && hasTokenAccount(b)):
+			if hasPushed || hasTokenAccount(b) && q.mayWriteUnreported(j, c) {
+				sender.addDoubt(holdsPublishers, q.describeDoubt(b, j.ID, q.useOf(j.Job, c)))
+			}
 		case c.Activity == nil && hasCreated && (bringsCommit || isRecent):
 			return eventSender{
 				isJob: q.useOf(j.Job, c) != cannotWrite, creator: j.build, chain: j.sender.chain + 1, commits: j.sender.commits + 1,
@@ -247,7 +260,7 @@ func (q *senderSearch) extend(sender *eventSender, c *fsm.Commit, j earlierJob) 
 	own := &j.build.Commit
 	isAlike := c.Pusher == own.Pusher && (c.Author == "" || c.Author == own.Author)
 
-	if steps := q.programOf(j.Job); steps.writes || steps.hasOtherToken || q.useOf(j.Job, c) != cannotWrite {
+	if q.hasWritingStep(j.Job) || q.programOf(j.Job).HasOtherToken || q.useOf(j.Job, c) != cannotWrite {
 		sender.chain = max(sender.chain, 1)
 		if isAlike {
 			sender.chain = max(sender.chain, j.sender.chain+1)
@@ -269,14 +282,14 @@ func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 
 	isBot := hasBotAccount(b) && !q.people[strings.ToLower(login)]
 	isDedicated := q.isApp && login != "" || isBot
-	tagsOwnCommit := c.Tag() != "" && (c.SHA == j.build.Commit.SHA || slices.Contains(j.Commits, c.SHA))
+	tagsOwnCommit := j.hasTaggedCommit(c)
 
 	// A job reports the commits that git has created, so only the API can have created this one.
-	mayBeOwn := use == declaresWrite && (hasTokenAccount(b) || steps.mayCallAPI)
-	// Most jobs without permissions only read. Unless they pass the token on, they count only once their own event was in
-	// doubt.
+	mayBeOwn := use == declaresWrite && (hasTokenAccount(b) || steps.MayCallAPI)
+	// Most jobs without permissions only read. Unless they pass the token on, a repetition counts only once their own
+	// event has followed a job.
 	isOfRef := c.Activity == nil || c.Tag() != ""
-	mayRepeat := j.sender.chain > 0 && c.Pusher == j.build.Commit.Pusher && (tagsOwnCommit || steps.namesToken && !isOfRef)
+	mayRepeat := j.sender.chain > 0 && c.Pusher == j.build.Commit.Pusher && (tagsOwnCommit || steps.NamesToken && !isOfRef)
 
 	var effect doubtEffect
 	switch {
@@ -287,26 +300,34 @@ func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 		return
 	case tagsOwnCommit && (use == declaresWrite || isDedicated):
 		effect = refusesWorkflows
-	case mayBeOwn || mayRepeat || isDedicated:
-		effect = refusesDeployments
-	case use == mayWrite && steps.namesToken && isOfRef:
-		effect = holdsDeployments
+	case mayBeOwn || mayRepeat || isDedicated, steps.NamesToken && use == mayWrite && isOfRef:
+		effect = refusesRepetition
+	case tagsOwnCommit: // a script file can push it with the credentials of the checkout
+		effect = holdsPublishers
 	default:
 		return
 	}
 
 	sender.repeats = sender.repeats || isOfRef && j.isRepeatedBy(c)
-	if effect > sender.effect {
-		sender.effect = effect
-		sender.doubt = q.describeDoubt(b, j.ID, use)
-	}
+	sender.addDoubt(effect, q.describeDoubt(b, j.ID, use))
+}
+
+// hasTaggedCommit reports whether c is a tag of a commit that j was started for, or has created.
+func (j earlierJob) hasTaggedCommit(c *fsm.Commit) bool {
+	return c.Tag() != "" && (c.SHA == j.build.Commit.SHA || slices.Contains(j.Commits, c.SHA))
+}
+
+// mayWriteUnreported reports whether j may have pushed c in a way that a job does not report: as a tag, or through the API.
+func (q *senderSearch) mayWriteUnreported(j earlierJob, c *fsm.Commit) bool {
+	steps := q.programOf(j.Job)
+	return j.hasTaggedCommit(c) || steps.NamesToken || steps.MayCallAPI && q.useOf(j.Job, c) == declaresWrite
 }
 
 // isRepeatedBy reports whether the event of j was in doubt, and that of c differs from it only in numbers. Before its
 // plan, a commit that a poll has found has no message. That of a pull request is its title, which every push repeats.
 func (j earlierJob) isRepeatedBy(c *fsm.Commit) bool {
 	own := &j.build.Commit
-	if j.sender.effect == 0 || c.Event == fsm.EventPullRequest || c.Event != own.Event || c.Pusher != own.Pusher {
+	if j.sender.effect < refusesRepetition || c.Event == fsm.EventPullRequest || c.Event != own.Event || c.Pusher != own.Pusher {
 		return false
 	}
 	if c.Message == "" {
@@ -330,6 +351,15 @@ func (q *senderSearch) describeDoubt(b *fsm.Build, job fsm.JobID, use tokenUse) 
 
 	return fmt.Sprintf("job %s may have caused this event with %s, so its workflows could repeat a deployment; to avoid this, %s",
 		job, credential.ForgeTokenName, fix)
+}
+
+// inheritDoubt tells a follow-up plan that the first plan has marked its placeholder, because the sender was in doubt. A
+// workflow's file cannot make a job manual.
+func inheritDoubt(run *jobspec.Run, plan *fsm.Job) {
+	if plan.Placeholder.Workflow != nil && plan.Placeholder.When.Manual {
+		run.Doubt = "a job may have caused this event with " + credential.ForgeTokenName
+		run.DoubtIfDeploys = true
+	}
 }
 
 // senderWait returns why the plan of a push waits for a running job that may have created its commit, or "".
@@ -361,20 +391,26 @@ func (t repoTokens) mayHaveCreated(j *fsm.Job, b *fsm.Build) bool {
 	c := &b.Commit
 	own, _ := t.state.Build(j.ID.Build)
 	trust := t.state.Trust(own)
-	isLower := trust == fsm.TrustFork || trust != fsm.TrustProtected && t.state.OnProtectedRef(*c) && !t.mayPushAsBot(j, b)
-	if isLower || c.SHA == own.Commit.SHA || !ranAround(j, eventTime(b), 0) {
+	if trust == fsm.TrustFork || c.SHA == own.Commit.SHA || !ranAround(j, eventTime(b), 0) {
 		return false
 	}
 
-	isPersonsCommit := c.Author != "" && (c.Author == c.Pusher || c.Author == own.Commit.Author)
 	use := t.useOf(j, c)
+	if trust != fsm.TrustProtected && t.state.OnProtectedRef(*c) {
+		isBranchTest := use == mayWrite && own.Commit.Tag() == "" && !hasBotAccount(b) // it must not delay every merge
+		if c.Event != fsm.EventPush || isBranchTest || !t.hasWritingToken(j, b) {
+			return false
+		}
+	}
+
+	isPersonsCommit := c.Author != "" && (c.Author == c.Pusher || c.Author == own.Commit.Author)
 	return use == declaresWrite || use == mayWrite && !isPersonsCommit
 }
 
-// mayPushAsBot reports whether the token's bot has made the push of b, and j has that token and may write with it. A job
-// can report any commit as its own, but such a job could also change the ref itself.
-func (t repoTokens) mayPushAsBot(j *fsm.Job, b *fsm.Build) bool {
-	if b.Commit.Event != fsm.EventPush || !hasBotAccount(b) || t.useOf(j, &b.Commit) == cannotWrite {
+// hasWritingToken reports whether j gets the stored token, and may have made the push of b with it. A job can report any
+// commit as its own, but if the sender is the token's account, such a job could also change the ref itself.
+func (t repoTokens) hasWritingToken(j *fsm.Job, b *fsm.Build) bool {
+	if !b.IsPush() || t.useOf(j, &b.Commit) == cannotWrite {
 		return false
 	}
 

@@ -124,25 +124,25 @@ func TestSenderOfAnEvent(t *testing.T) {
 		"a person's commit with an App":    {"app", "write", "", "commit", "ann", "run"},
 		"a person's commit in a poll":      {"app", "write", "", "commit", "", "wait run"},
 		"the owner's commit during tests":  {"ann", "", "", "commit", "ann", "run"},
-		"the owner's tag during tests":     {"ann", "", "", "tag", "ann", "run"},
-		"the owner's or the job's commit":  {"ann", "write", "", "commit", "ann", "wait refuse-deployment"},
+		"the owner's or a script's tag":    {"ann", "", "", "tag", "ann", "hold"},
+		"the owner's or the job's commit":  {"ann", "write", "", "commit", "ann", "wait hold"},
 		"the owner's or the job's tag":     {"ann", "write", "", "tag", "ann", "refuse"},
 		"a bot's tag without permissions":  {"bot", "", "", "tag", "bot", "refuse"},
 		"an App's or a person's tag, poll": {"app", "write", "", "tag", "", "refuse"},
 
-		"the owner's first commit":          {"abbott", "write", "", "commit", "abbott", "wait refuse-deployment"},
+		"the owner's first commit":          {"abbott", "write", "", "commit", "abbott", "wait hold"},
 		"the owner's first, during tests":   {"abbott", "", "", "commit", "abbott", "run"},
-		"the API's commit in a poll":        {"", "write", commitsByAPI, "commit", "", "wait refuse-deployment"},
-		"the API's commit, unknown account": {"", "write", commitsByAPI, "commit", "ann", "wait refuse-deployment"},
-		"the App's API commit in a poll":    {"app", "write", commitsByAPI, "commit", "", "wait refuse-deployment-of-ci[bot]"},
+		"the API's commit in a poll":        {"", "write", commitsByAPI, "commit", "", "wait hold"},
+		"the API's commit, unknown account": {"", "write", commitsByAPI, "commit", "ann", "wait hold"},
+		"the App's API commit in a poll":    {"app", "write", commitsByAPI, "commit", "", "wait hold-of-ci[bot]"},
 		"a tag without permissions":         {"ann", "", pushesTag, "tag", "ann", "refuse"},
 		"a bot's script that tags":          {"ci-bot", "", pushesTag, "tag", "ci-bot", "skip"},
-		"the owner's tag during an image":   {"ann", "", pushesImage, "tag", "ann", "run"},
-		"the owner's tag for a release":     {"ann", "", releasesTags, "tag", "ann", "run"},
+		"the owner's tag during an image":   {"ann", "", pushesImage, "tag", "ann", "hold"},
+		"the owner's tag for a release":     {"ann", "", releasesTags, "tag", "ann", "hold"},
 		"a caller that renames the token":   {"bot", "write", withRenamed, "git", "bot", "wait skip"},
 
-		"a script's or the owner's commit": {"ann", "", runsScript, "commit", "ann", "hold-deployment"},
-		"a script's or the owner's tag":    {"ann", "", runsScript, "tag", "ann", "hold-deployment"},
+		"a script's or the owner's commit": {"ann", "", runsScript, "commit", "ann", "hold"},
+		"a script's or the owner's tag":    {"ann", "", runsScript, "tag", "ann", "hold"},
 		"another's commit during a script": {"ann", "", runsScript, "commit", "bob", "run"},
 		"a script that only reads":         {"ann", "read", runsScript, "commit", "ann", "run"},
 	} {
@@ -174,11 +174,9 @@ func TestSenderOfAnEvent(t *testing.T) {
 		case run.SentByApp:
 			got = append(got, "skip")
 		case run.DoubtedAuthor != "":
-			got = append(got, "refuse-deployment-of-"+run.DoubtedAuthor)
-		case run.HoldsDeployments:
-			got = append(got, "hold-deployment")
+			got = append(got, "hold-of-"+run.DoubtedAuthor)
 		case run.DoubtIfDeploys:
-			got = append(got, "refuse-deployment")
+			got = append(got, "hold")
 		case run.Doubt != "" || run.Loops:
 			got = append(got, "refuse")
 		default:
@@ -193,10 +191,14 @@ func TestSenderOfAnEvent(t *testing.T) {
 // The job of a release pushes a changelog to the default branch, which is more trusted than the tag.
 func TestPushOfALessTrustedJob(t *testing.T) {
 	for name, c := range map[string]senderCase{
-		"the job's commit":      {"ci-bot", "write", "", "git", "ci-bot", "wait skip"},
-		"another of the bot":    {"ci-bot", "write", "", "commit", "ci-bot", "wait run"},
-		"a person's push of it": {"ci-bot", "write", "", "git", "ann", "run"},
-		"the token's owner":     {"ann", "write", "", "commit", "ann", "run"},
+		"the job's commit":         {"ci-bot", "write", "", "git", "ci-bot", "wait skip"},
+		"another of the bot":       {"ci-bot", "write", "", "commit", "ci-bot", "wait run"},
+		"a person's push of it":    {"ci-bot", "write", "", "git", "ann", "run"},
+		"the token's owner":        {"ann", "write", "", "commit", "ann", "wait run"},
+		"the owner during tests":   {"ann", "", "", "commit", "ann", "run"},
+		"a person's token":         {"ann", "write", "", "git", "ann", "wait skip"},
+		"an unknown account":       {"", "write", "", "git", "ann", "wait hold"},
+		"a commit through the API": {"ann", "write", `{"uses":"acme/signed-commit@v1"}`, "commit", "ann", "wait hold"},
 	} {
 		r := newSenderRepo(t, c.account)
 		tag := c.commit(1)
@@ -222,6 +224,8 @@ func TestPushOfALessTrustedJob(t *testing.T) {
 			got += "skip"
 		case run.Doubt == "":
 			got += "run"
+		case run.DoubtIfDeploys:
+			got += "hold"
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q, want %s", name, got, c.want)
@@ -247,6 +251,16 @@ func TestBranchWithoutTheTokenCannotStopABotsPush(t *testing.T) {
 	r.finish(job, c.commit(2).SHA)
 	if Work(r.state, r.assign(id)).Workflow.Run.SentByApp {
 		t.Error("the push starts no workflow")
+	}
+}
+
+func TestPolledPushDoesNotWaitForTheTestsOfABranch(t *testing.T) {
+	var c senderCase
+	r := newSenderRepo(t, c.account)
+	r.startWorkflow(c, r.addPush(c.branchCommit(1), true))
+
+	if plan, _ := r.state.Job(r.addPush(c.commit(2), true)); orderWait(r.state, plan) != "" {
+		t.Error("the push waits for the branch's job")
 	}
 }
 
@@ -317,7 +331,7 @@ func TestOverlappingPushesOfOneSender(t *testing.T) {
 			c.Message = "fix " + strings.Repeat("x", n)
 			plan := r.assign(r.addPush(c, tt.login == ""))
 			run := Work(r.state, plan).Workflow.Run
-			isRefused := run.Loops || run.Repeats || run.Doubt != "" && !run.HoldsDeployments
+			isRefused := run.Loops || run.Repeats || run.Doubt != "" && !run.DoubtIfDeploys
 			if isRefused != (n == tt.allowed) {
 				t.Errorf("%s: push %d: refused = %t", name, n, isRefused)
 			}
@@ -344,6 +358,45 @@ func TestLoopThroughTheAPIEnds(t *testing.T) {
 				t.Errorf("permissions %q, %s: repeats = %t", c.permissions, message, got)
 			}
 			r.finish(r.finishPlan(c, plan))
+		}
+	}
+}
+
+// A user may push the tags v1.2 and v1 while the commit is tested.
+func TestSecondTagOfACommitIsNoRepetition(t *testing.T) {
+	c := senderCase{account: "ann", login: "ann"}
+	r := newSenderRepo(t, c.account)
+	commit := c.commit(1)
+	commit.Message = "Add a page"
+	r.startWorkflow(c, r.addPush(commit, false))
+
+	commit.Event = fsm.EventTag
+	for _, tag := range []string{"v1.2", "v1"} {
+		commit.Ref = "refs/tags/" + tag
+		plan := r.assign(r.addPush(commit, false))
+		if run := Work(r.state, plan).Workflow.Run; run.Repeats || run.Doubt != "" && !run.DoubtIfDeploys {
+			t.Fatalf("%s is refused", tag)
+		}
+		r.finishPlan(c, plan)
+	}
+}
+
+func TestFollowUpPlanInheritsTheDoubt(t *testing.T) {
+	for _, marked := range []bool{false, true} {
+		c := senderCase{account: "ann", login: "ann"}
+		r := newSenderRepo(t, c.account)
+		plan := r.assign(r.addPush(c.commit(1), false))
+
+		placeholder := pipeline.Job{
+			Name: "publish", Deferred: &pipeline.Deferred{Job: "publish"}, When: pipeline.When{Manual: marked}, Blocking: marked,
+			Workflow: &jobspec.Spec{File: ".github/workflows/release.yml", Key: "publish", RunsIf: jobspec.Succeeded},
+		}
+		o := fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{placeholder}}}
+		r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: plan, Outcome: o}})
+
+		run := Work(r.state, r.assign(fsm.JobID{Build: plan.Job.Build, Seq: 1})).Workflow.Run
+		if (run.Doubt != "" && run.DoubtIfDeploys) != marked {
+			t.Errorf("marked %t: got %+v", marked, run)
 		}
 	}
 }

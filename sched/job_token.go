@@ -9,6 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/settings"
+	"github.com/codepr/narwhal/internal/workflow/tokenuse"
 )
 
 // repoTokens says which token the jobs of a repository get as GITHUB_TOKEN.
@@ -18,11 +19,11 @@ type repoTokens struct {
 	isApp  bool
 	stored *fsm.Secret // nil if isApp
 
-	programs map[string]programFacts // by the text, which the builds of a workflow share
+	programs map[string]tokenuse.Facts // by the text, which the builds of a workflow share
 }
 
 func tokensOf(s *fsm.State, repo string) repoTokens {
-	t := repoTokens{state: s, repo: repo, programs: make(map[string]programFacts)}
+	t := repoTokens{state: s, repo: repo, programs: make(map[string]tokenuse.Facts)}
 	if r, ok := s.Repo(repo); ok && r.Link != nil {
 		forge, _, connected := s.ConnectedForge(r.CloneURL)
 		t.isApp = connected && forge.Connection.AppID != 0
@@ -33,22 +34,24 @@ func tokensOf(s *fsm.State, repo string) repoTokens {
 	return t
 }
 
-func (t repoTokens) programOf(j *fsm.Job) programFacts {
+func (t repoTokens) programOf(j *fsm.Job) tokenuse.Facts {
 	if j.Spec == nil || j.Spec.Workflow == nil {
-		return programFacts{}
+		return tokenuse.Facts{}
 	}
 
 	text := j.Spec.Workflow.Program
 	facts, ok := t.programs[text]
 	if !ok {
-		facts = readProgram(text)
+		facts = tokenuse.Read(text)
 		t.programs[text] = facts
 	}
-
-	if b, _ := t.state.Build(j.ID.Build); b.Commit.Tag() != "" {
-		facts.writes = facts.writes || facts.writesForTag
-	}
 	return facts
+}
+
+// hasWritingStep reports whether a step of j is known to push, tag or release.
+func (t repoTokens) hasWritingStep(j *fsm.Job) bool {
+	b, _ := t.state.Build(j.ID.Build)
+	return t.programOf(j).Writes(b.Commit.Tag())
 }
 
 // tokenUse says whether a job's GITHUB_TOKEN may have caused an event.
@@ -79,13 +82,13 @@ func (t repoTokens) useOf(j *fsm.Job, c *fsm.Commit) tokenUse {
 	case !readsToken && !t.isApp:
 	case slices.ContainsFunc(scopesOf(c), writes), asked == nil && j.Spec.Workflow != nil && t.writesByDefault():
 		use = declaresWrite
-	case asked == nil && !t.isApp && t.programOf(j).writes:
+	case asked == nil && !t.isApp && t.hasWritingStep(j):
 		use = declaresWrite
 	case asked == nil && !t.isApp:
 		use = mayWrite
 	}
 
-	if use != cannotWrite && t.programOf(j).hasOtherToken {
+	if use != cannotWrite && t.programOf(j).HasOtherToken {
 		return cannotWrite
 	}
 	return use

@@ -31,12 +31,10 @@ type Run struct {
 	Loops bool `json:"loops,omitempty"`
 	// SentByApp is true if a job's token has caused the event.
 	SentByApp bool `json:"sent_by_app,omitempty"`
-	// Doubt, if set, says why a job's token may have caused the event. The plan then fails if it starts a workflow, or
-	// with DoubtIfDeploys, one with an environment.
+	// Doubt, if set, says why a job's token may have caused the event. The plan then fails if it starts a workflow. With
+	// DoubtIfDeploys, the jobs that can publish await approval instead.
 	Doubt          string `json:"doubt,omitempty"`
 	DoubtIfDeploys bool   `json:"doubt_if_deploys,omitempty"`
-	// HoldsDeployments makes those with an environment await approval instead, because a person is the likelier sender.
-	HoldsDeployments bool `json:"holds_deployments,omitempty"`
 	// Repeats means that the event is like the previous one, which was also in doubt. The plan then fails if it starts any
 	// workflow, unless the commit amends that one.
 	Repeats bool `json:"repeats,omitempty"`

@@ -26,14 +26,11 @@ func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
 	if assignment == nil {
 		return &jobspec.Facts{Unsupported: true}
 	}
-	work, secrets := p.verifiedWork(), assignment.Secrets
+	work, secrets := p.verifiedWork(), p.secretNames()
 	work.Commit.Message, work.Commit.Author = facts.Message, facts.Author
 	result := &jobspec.Facts{Contexts: event.PipelineContexts(&work, p.build, ""), State: assignment.State, Needs: assignment.Needs}
 	if p.plansFork() {
 		return result
-	}
-	if p.verified && assignment.VerifiedSecrets != nil {
-		secrets = assignment.VerifiedSecrets
 	}
 	result.IsSet = func(environment, name string) bool {
 		if granted, exists := secrets[fsm.EnvironmentSecret(environment, name)]; exists {
@@ -42,6 +39,14 @@ func (p *Planner) expressionFacts(facts pipeline.Facts) *jobspec.Facts {
 		return secrets[name]
 	}
 	return result
+}
+
+// secretNames reports for each stored name of a secret whether the build's jobs may use it.
+func (p *Planner) secretNames() map[string]bool {
+	if verified := p.work.Workflow.VerifiedSecrets; p.verified && verified != nil {
+		return verified
+	}
+	return p.work.Workflow.Secrets
 }
 
 // pinActions resolves the actions of the jobs of narwhal.yml that may run. A placeholder gets them too, because they

@@ -9,6 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/job/credential"
+	"github.com/codepr/narwhal/internal/job/grant"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+	"github.com/codepr/narwhal/internal/workflow/tokenuse"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -70,7 +74,7 @@ func (p *Planner) findOtherCommit(ctx context.Context) (string, error) {
 }
 
 // checkSender returns an error if the jobs of workflows must not start, because another job may have caused the event.
-// If a person is the likelier sender, it makes their deployments manual instead.
+// If a person may have caused it too, it makes the jobs that can publish manual instead.
 func (p *Planner) checkSender(ctx context.Context, plan *pipeline.Pipeline) error {
 	if p.work.Workflow == nil || p.work.Workflow.Run.Doubt == "" {
 		return nil
@@ -78,26 +82,55 @@ func (p *Planner) checkSender(ctx context.Context, plan *pipeline.Pipeline) erro
 
 	run := &p.work.Workflow.Run
 	affectsAll := !run.DoubtIfDeploys || run.Repeats && !p.replacesPrevious(ctx)
-	isAffected := func(j pipeline.Job) bool {
-		deploys := j.Environment != "" || j.Workflow != nil && len(j.Workflow.Environments) > 0
-		return j.Skip == "" && (deploys || affectsAll)
+
+	var affected []*pipeline.Job
+	for i := range plan.Jobs {
+		if j := &plan.Jobs[i]; j.Skip == "" && (affectsAll || p.mayPublish(j)) {
+			affected = append(affected, j)
+		}
 	}
-	if !slices.ContainsFunc(plan.Jobs, isAffected) || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
+	if len(affected) == 0 || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
 		return nil
 	}
-	if affectsAll || !run.HoldsDeployments {
+	if affectsAll || clusterVersion(p.work) < stateversion.SafeDefaults { // an older state has no blocking jobs
 		return errors.New(run.Doubt + "; to run it anyway, retry the build")
 	}
 
-	for i := range plan.Jobs {
-		if isAffected(plan.Jobs[i]) {
-			plan.Jobs[i].When.Manual = true
-		}
+	for _, j := range affected {
+		j.When.Manual = true
+		j.Blocking = j.Environment == "" || j.Deferred != nil // it may be a test, whose result is required
 	}
 
-	warning := pipeline.Error{Message: run.Doubt + "; if a person has pushed, approve the deployments"}
-	plan.Warnings = slices.Insert(plan.Warnings, 0, warning)
+	if p.work.FollowUp == nil {
+		warning := pipeline.Error{Message: run.Doubt + "; if a person has pushed, approve the jobs that can publish"}
+		plan.Warnings = slices.Insert(plan.Warnings, 0, warning)
+	}
 	return nil
+}
+
+// mayPublish reports whether a workflow's job can change another system. That is so for every placeholder, whose
+// follow-up plan then decides on the real jobs.
+func (p *Planner) mayPublish(j *pipeline.Job) bool {
+	switch {
+	case j.Environment != "" || j.Deferred != nil:
+		return true
+	case j.Workflow == nil || j.Workflow.Failure != "" || j.Workflow.NotRun != "":
+		return false
+	}
+
+	// Every job gets the token, for its checkout and the defaults of actions. Tests would be held if that counted.
+	steps := tokenuse.Read(j.Workflow.Program)
+	usesToken := steps.NamesToken || steps.Writes(p.work.Commit.Tag())
+	named := slices.Concat(j.Workflow.Secrets, j.SecretNames())
+
+	var secrets []string
+	for name, granted := range p.secretNames() {
+		isRead := slices.Contains(named, strings.ToUpper(name)) || j.Workflow.AllSecrets && !strings.Contains(name, "/")
+		if granted && isRead && (usesToken || !strings.EqualFold(name, credential.ForgeTokenName)) {
+			secrets = append(secrets, name)
+		}
+	}
+	return grant.MayPublish(j, j.Credentials.ForgePermissions(), secrets)
 }
 
 // replacesPrevious reports whether it is certain that the previous commit of the ref is no parent of the build's commit.

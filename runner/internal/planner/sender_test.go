@@ -3,6 +3,7 @@ package planner
 import (
 	"context"
 	"io/fs"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -25,11 +26,12 @@ func TestDoubtAboutTheSender(t *testing.T) {
 		{jobspec.Run{Doubt: "unknown"}, tests, true},
 		{jobspec.Run{Doubt: "unknown"}, skipped, false},
 		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, tests, false},
-		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, deploys, true},
+		{jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}, deploys, false},
 		{jobspec.Run{Doubt: "unknown", DoubtedAuthor: "ci[bot]"}, deploys, false},
 		{jobspec.Run{Doubt: "unknown", DoubtedAuthor: "author"}, deploys, true},
 	} {
-		p := New(Config{Checkout: &fakeCheckout{}}, Job{Work: &link.Work{Workflow: &jobspec.Assignment{Run: c.run}}})
+		work := &link.Work{StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{Run: c.run}}
+		p := New(Config{Checkout: &fakeCheckout{}}, Job{Work: work})
 		if err := p.checkSender(t.Context(), &pipeline.Pipeline{Jobs: []pipeline.Job{c.job}}); (err != nil) != c.refused {
 			t.Errorf("case %d: got %v", i, err)
 		}
@@ -101,7 +103,7 @@ jobs:
 	} {
 		git := &graphCheckout{parents: map[string][]string{c.SHA: {tt.parent}}}
 		git.content = map[string]string{ciPath: workflow}
-		run := jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true, HoldsDeployments: true, Repeats: tt.repeats}
+		run := jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true, Repeats: tt.repeats}
 		work := &link.Work{Commit: c, StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{Run: run}}
 
 		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
@@ -110,6 +112,79 @@ jobs:
 			t.Errorf("%s: got %s %q", name, o.Status, o.Message)
 		case p != nil && (p.Jobs[0].When.Manual || !p.Jobs[1].When.Manual || len(p.Warnings) == 0):
 			t.Errorf("%s: got %+v", name, p)
+		}
+	}
+}
+
+func TestDoubtHoldsTheJobsThatCanPublish(t *testing.T) {
+	const (
+		builds      = `steps: [{run: make}]`
+		passesToken = `steps: [{run: ./release.sh, env: {GH_TOKEN: "${{ github.token }}"}}]`
+		readsSecret = `steps: [{run: make, env: {TOKEN: "${{ secrets.NAME }}"}}]`
+	)
+	for job, want := range map[string]bool{
+		builds:      false,
+		passesToken: true,
+
+		"permissions: {contents: read}, " + passesToken: false,
+		"permissions: {contents: write}, " + builds:     true,
+		"permissions: {id-token: write}, " + builds:     true,
+		"steps: [{run: git push --tags}]":               true,
+
+		strings.Replace(readsSecret, "NAME", "npm", 1):        true,
+		strings.Replace(readsSecret, "NAME", "MISSING", 1):    false,
+		strings.Replace(readsSecret, "NAME", "RESTRICTED", 1): false,
+
+		// The follow-up plan decides on the jobs of a placeholder.
+		`needs: test, name: "${{ needs.test.outputs.name }}", ` + builds: true,
+	} {
+		git := &graphCheckout{}
+		git.content = map[string]string{ciPath: "on: push\njobs:\n  test: {runs-on: ubuntu-latest, " + builds + "}\n" +
+			"  job: {runs-on: ubuntu-latest, " + job + "}"}
+		work := &link.Work{Commit: commit(), StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{
+			Run:     jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true},
+			Secrets: map[string]bool{"GITHUB_TOKEN": true, "Npm": true, "RESTRICTED": false},
+		}}
+
+		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+		if o.Plan == nil {
+			t.Fatalf("%s: got %s %q", job, o.Status, o.Message)
+		}
+
+		// A held job may be a test, so the commit cannot pass without it.
+		if test, j := o.Plan.Jobs[0], o.Plan.Jobs[1]; test.When.Manual || j.When.Manual != want || j.Blocking != want {
+			t.Errorf("%s: manual %t, blocking %t; the test is manual: %t", job, j.When.Manual, j.Blocking, test.When.Manual)
+		}
+	}
+}
+
+func TestFollowUpPlanHoldsTheJobsThatCanPublish(t *testing.T) {
+	for permission, want := range map[string]bool{"read": false, "write": true} {
+		git := &graphCheckout{}
+		git.content = map[string]string{ciPath: `on: push
+jobs:
+  test: {runs-on: ubuntu-latest, steps: [{run: make}]}
+  job:
+    needs: test
+    if: needs.test.outputs.skip != 'true'
+    runs-on: ubuntu-latest
+    permissions: {contents: ` + permission + `}
+    steps: [{run: make}]`}
+		assignment := &jobspec.Assignment{Run: jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}}
+		work := &link.Work{Commit: commit(), StateVersion: fsm.StateVersion, Workflow: assignment}
+		planner := func() *Planner { return New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}) }
+
+		placeholder := planner().planCommit(t.Context()).Plan.Jobs[1]
+		work.FollowUp = &pipeline.FollowUp{}
+		assignment.Placeholder = placeholder.Workflow
+		assignment.State = jobspec.Succeeded
+
+		o := planner().planFollowUp(t.Context())
+		if o.Plan == nil {
+			t.Fatalf("%s: got %s %q", permission, o.Status, o.Message)
+		}
+		if j := o.Plan.Jobs[0]; j.Skip != "" || j.Deferred != nil || j.When.Manual != want || j.Blocking != want {
+			t.Errorf("%s: got %+v", permission, j)
 		}
 	}
 }

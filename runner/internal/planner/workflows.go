@@ -229,6 +229,9 @@ func (p *Planner) planWorkflowFollowUp(ctx context.Context) fsm.Outcome {
 	input := p.workflowInput(ctx, p.work.Merge, nil)
 	p.resolver().Overlap(ctx, func() { plan, err = workflows.FollowUp(input) })
 	if err == nil {
+		err = p.checkSender(ctx, &plan)
+	}
+	if err == nil {
 		p.actions.Finish(&plan)
 		plan.Warnings = firstWarnings(plan.Warnings)
 		plan, err = p.finishPlan(ctx, plan)

@@ -1,6 +1,8 @@
-package sched
-
-// This file reads from the steps of a workflow's job what it appears to do at the forge, for job_token.go.
+// Package tokenuse reads from the steps of a workflow's job what it appears to do at the forge. It does not see into
+// script files or actions, so a job can write although its Facts do not say so.
+//
+// Start reading at Read.
+package tokenuse
 
 import (
 	"encoding/json"
@@ -11,18 +13,21 @@ import (
 	"github.com/codepr/narwhal/internal/lib/lazyregexp"
 )
 
-// programFacts describes the steps of a job.
-type programFacts struct {
-	// hasOtherToken is true if a step has other credentials for the forge than GITHUB_TOKEN. As on GitHub, the events of
+// Facts describes the steps of a job.
+type Facts struct {
+	// HasOtherToken is true if a step has other credentials for the forge than GITHUB_TOKEN. As on GitHub, the events of
 	// those start workflows.
-	hasOtherToken bool
-	namesToken    bool // the job passes GITHUB_TOKEN to a step
-	mayCallAPI    bool // namesToken, or it has an action that can take the token as the default of an input
+	HasOtherToken bool
+	NamesToken    bool // the job passes GITHUB_TOKEN to a step
+	MayCallAPI    bool // NamesToken, or it has an action that can take the token as the default of an input
 
 	// writes is true if a command or an action is known to push, tag or release. writesForTag is for those whose
 	// condition asks for a tag.
 	writes, writesForTag bool
 }
+
+// Writes reports whether a step is known to push, tag or release in the build of a tag, which may be empty.
+func (f Facts) Writes(tag string) bool { return f.writes || f.writesForTag && tag != "" }
 
 var (
 	// tokenInput matches the inputs and variables that hold credentials for the forge, in JSON.
@@ -41,7 +46,7 @@ var (
 	tagCondition = lazyregexp.New(`(^|[^!])(startsWith|contains)\(github\.ref, *'refs/tags|ref_type *== *'tag'`)
 )
 
-// program has the parts of a workflow.Program that readProgram needs.
+// program has the parts of a workflow.Program that Read needs.
 type program struct {
 	Env     json.RawMessage `json:"env"`
 	Secrets []struct {
@@ -56,19 +61,20 @@ type program struct {
 	} `json:"steps"`
 }
 
-func readProgram(text string) (facts programFacts) {
+// Read returns the facts of a workflow.Program in JSON.
+func Read(text string) (facts Facts) {
 	var p program
 	_ = json.Unmarshal([]byte(text), &p) // it skips the values of other types
 
-	facts.namesToken = ownToken.MatchString(text)
-	facts.mayCallAPI = facts.namesToken
+	facts.NamesToken = ownToken.MatchString(text)
+	facts.MayCallAPI = facts.NamesToken
 
 	values := tokenValues(p.Env, false)
 	for _, step := range p.Steps {
 		values = slices.Concat(values, tokenValues(step.Env, false), tokenValues(step.With, forgeAction.MatchString(step.Uses)),
 			tokenInURL.FindAllString(step.Run, -1))
 
-		facts.mayCallAPI = facts.mayCallAPI || mayTakeToken(step.Uses)
+		facts.MayCallAPI = facts.MayCallAPI || mayTakeToken(step.Uses)
 		switch {
 		case !writingAction.MatchString(step.Uses) && !writingScript.MatchString(step.Run+"\n"+string(step.With)):
 		case tagCondition.MatchString(step.If):
@@ -78,7 +84,7 @@ func readProgram(text string) (facts programFacts) {
 		}
 	}
 
-	facts.hasOtherToken = p.readsOtherToken(strings.Join(values, " "))
+	facts.HasOtherToken = p.readsOtherToken(strings.Join(values, " "))
 	return facts
 }
 

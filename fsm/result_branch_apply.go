@@ -49,6 +49,10 @@ func (tx *txn) updateBranch(id BuildID) {
 		u.recordCommits(u.jobs[seq])
 	}
 	u.finish()
+
+	if len(ended) > 0 { // a finished build does not change
+		u.warnOfKeptFailures()
+	}
 }
 
 func (tx *txn) newBranchUpdate(b *Build) branchUpdate {

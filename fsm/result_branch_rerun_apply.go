@@ -120,6 +120,9 @@ func (u branchUpdate) hasSuccessor(push BuildID) bool {
 func (u branchUpdate) headAwaits(r *rerun) bool {
 	u.jobs = collect(&u.tx.jobs, u.Decided.Build.key())
 	j := jobNamed(u.jobs, r.Result.Name)
+	if u.leavesOut(r) && !u.hasPassedSince(r.Result.Name) {
+		return true
+	}
 	return u.mayAwaitRenamed(r) || j != nil && (!j.Status.Terminal() || j.unreleased()) && u.followsFilter(j)
 }
 
@@ -242,7 +245,7 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	}
 
 	behind := u.tx.behindApproval(u.jobs)
-	return u.mayAwaitRenamed(r) || slices.ContainsFunc(u.jobs, func(j *Job) bool {
+	return u.leavesOut(r) || u.mayAwaitRenamed(r) || slices.ContainsFunc(u.jobs, func(j *Job) bool {
 		mayFollowFailure := j.Status == Skipped && severity(u.build.Result()) > 0
 		isOpen := !j.Status.Terminal() || j.Status == Canceled || j.Cause == CauseNeeds || mayFollowFailure
 		isSame := j.recordName() == r.Result.Name || j.mayAdd(r.Result.Name)
@@ -253,7 +256,7 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 // isPostponed reports whether a condition that can hold for a later push keeps j from running for a change.
 func (u branchUpdate) isPostponed(j *Job) bool {
 	spec := j.declared().Spec
-	return spec != nil && spec.Changes.Postponed && !u.isOrNeeds(j, func(j *Job) bool { return j.declared().Spec.Disabled })
+	return spec != nil && spec.Changes.Postponed && !u.isDisabled(j)
 }
 
 // rerunAfterRollback makes a branch deploy again if j, a rollback on another ref or of a merged job, has replaced

@@ -129,6 +129,10 @@ func (r *reader) evaluateJob(all []condition, decl *jobDecl, f Facts) whenResult
 		}
 	}
 
+	if !slices.ContainsFunc(all, func(c condition) bool { return c.success && r.allowsPush(c, f) }) {
+		r.filters.isDisabled = true
+	}
+
 	result := r.evaluate(all, f)
 	result.waived = isWaived
 	return result

@@ -121,6 +121,7 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 	case r.filters.isForOtherRefs:
 		job.Changes = Changes{Unchecked: true}
 	default:
+		job.Disabled = job.Disabled || r.filters.isDisabled
 		job.Changes = r.filters.matched
 		hasChanges := job.Changes.hasMatch() || len(job.Changes.Steps) > 0
 		job.Changes.Carried = hasChanges && !r.matchedOwnChange && !pending.Rerun && !pending.Postponed
@@ -160,6 +161,7 @@ type pathFilters struct {
 	matched Changes
 
 	isForOtherRefs bool // the "when" of the job or of its pipeline excludes the event or the ref
+	isDisabled     bool // the "when" of either matches no push in which the dependencies pass
 	skips          bool // a path filter of either has skipped the job
 
 	requires []string // see Job.Requires

@@ -216,11 +216,17 @@ func (r *reader) jobIf(job *Job, f *File, decl *jobDecl) {
 	}
 	r.checkJobCondition(c, decl)
 	env, pending := r.conditionVariables(c)
-	if r.scope.expressions.facts == nil || job.Skip != "" {
+	if r.scope.expressions.facts == nil {
 		return
 	}
+
 	scope := r.planScope(c)
 	scope.Contexts = scope.Contexts.With("env", env).With("needs", r.withInheritedFailures(scope.Contexts.Get("needs")))
+	job.Disabled = r.ifDisables(c, scope, decl)
+	if job.Skip != "" {
+		return
+	}
+
 	known := func(operand *expr.Template) bool {
 		return !slices.ContainsFunc(operand.References(), func(ref expr.Reference) bool {
 			return ref[0] == "env" && slices.Contains(pending, ref[len(ref)-1]) || ref[0] != "env" && !r.isPlanned(ref)
@@ -235,7 +241,6 @@ func (r *reader) jobIf(job *Job, f *File, decl *jobDecl) {
 		return truth
 	})
 
-	job.Disabled = job.Skip != "" && scope.Disables(c.text)
 	job.Waived = job.Skip != "" && r.scope.expressions.facts.Activity != nil && scope.Waives(c.text)
 	r.filters.requires = c.requiredNeeds(decl)
 }

@@ -103,7 +103,8 @@ type Job struct {
 	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
 	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
 
-	// Disabled is true if "if" skips the job in every build of this event and ref, so that its last failure no longer counts.
+	// Disabled is true if its conditions skip the job in every push to this ref, unless a dependency fails or is canceled.
+	// Its last failure then no longer counts for the branch.
 	Disabled bool `json:"disabled,omitempty" since:"12" optional:"true"`
 	// Waived is true if the labels, texts or draft state of a pull request skip the job, whichever event has reported
 	// them. Its failure for an earlier event of the commit then no longer counts.

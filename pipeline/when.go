@@ -162,6 +162,9 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 	if !slices.ContainsFunc(all, func(c condition) bool { return c.refMismatch(facts) == "" }) {
 		r.filters.isForOtherRefs = true
 	}
+	if !slices.ContainsFunc(all, func(c condition) bool { return r.allowsPush(c, facts) }) {
+		r.filters.isDisabled = true
+	}
 
 	var reasons []string
 	var manual, automatic condition

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
 )
 
 const (
@@ -76,6 +77,7 @@ func withRepoDetails(cmd *cobra.Command) *cobra.Command {
 		}
 		return r.print(repo, func(w io.Writer) {
 			showRepos(w, repo)
+			showKeptFailure(w, repo)
 			showTrend(w, repo.Trend)
 			showRepoTests(w, "SLOWEST", repo.Slow)
 			showRepoTests(w, "FLAKY", repo.Flaky)
@@ -99,6 +101,17 @@ func showRepos(w io.Writer, repos ...api.Repo) {
 		terminal.Row(w, r.Name, h.Branch, build, h.Status, terminal.Age(h.CreatedAt), r.Builds, passRate(r.Trend),
 			formatDuration(r.Usual))
 	}
+}
+
+// showKeptFailure says how to end a failure that later builds have not ended.
+func showKeptFailure(w io.Writer, r api.Repo) {
+	h := r.Headline
+	if h == nil || h.Status != fsm.Failed && h.Status != fsm.Errored || h.Build >= r.Newest.ID {
+		return
+	}
+
+	fmt.Fprintf(w, "\nThe branch stays red until the failed jobs of build %d pass or are removed.\n"+
+		"Run `narwhal retry %[1]d --failed`, or push a change that runs them.\n", h.Build)
 }
 
 func showTrend(w io.Writer, trend api.Trend) {

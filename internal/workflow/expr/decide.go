@@ -47,12 +47,6 @@ func (t *Template) Requires(need string) bool {
 	})
 }
 
-// Disables reports whether a job's condition is false for every build of this event and ref.
-func (s Scope) Disables(condition string) bool {
-	t, err := ParseCondition(condition, nil)
-	return err == nil && s.RulesOut(t, isOfEventAndRef)
-}
-
 func isOfEventAndRef(r Reference) bool {
 	fixed := []string{"event_name", "ref", "ref_name", "ref_type", "repository", "repository_owner"}
 	return len(r) == 2 && r[0] == "github" && slices.Contains(fixed, r[1])

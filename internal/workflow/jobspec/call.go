@@ -12,6 +12,8 @@ type Call struct {
 	// FailFast and MaxParallel apply to the calls with the same Of.
 	FailFast    bool `json:"fail_fast,omitempty"`
 	MaxParallel int  `json:"max_parallel,omitempty"`
+	// DynamicMatrix is as in Spec.
+	DynamicMatrix bool `json:"dynamic_matrix,omitempty" since:"12" optional:"true"`
 }
 
 // MergeResults returns the result of a matrix or a call from the results of two of its parts. An empty one is ignored.

@@ -30,6 +30,8 @@ type Spec struct {
 	Environments []string `json:"environments,omitempty"`
 	// FixedRunner is true for a job that replaces a placeholder, if no other job can have chosen its labels.
 	FixedRunner bool `json:"fixed_runner,omitempty" since:"12" optional:"true"`
+	// DynamicMatrix is true if the combinations of the job's matrix can differ between pushes to the ref.
+	DynamicMatrix bool `json:"dynamic_matrix,omitempty" since:"12" optional:"true"`
 	// MaxParallel limits the running jobs of a matrix. 0 means no limit.
 	MaxParallel int `json:"max_parallel,omitempty"`
 	// Groups holds the concurrency groups of the workflow, of the calling jobs and of the job, outermost first.

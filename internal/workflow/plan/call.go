@@ -31,7 +31,7 @@ func (in *instance) call() part {
 	called, err := in.expandCall(&job, headerErr)
 	if err != nil {
 		fail(&job, err)
-		return part{[]pipeline.Job{job}, in.need()}
+		return part{jobs: []pipeline.Job{job}, need: in.need()}
 	}
 	return called
 }
@@ -61,8 +61,10 @@ func (in *instance) expandCall(job *pipeline.Job, headerErr error) (part, error)
 		Inputs: inputs, Groups: spec.Groups, Secrets: in.passedSecrets(), Credentials: in.credentials(),
 		Calls: append(slices.Clip(spec.Calls), jobspec.Call{
 			Name: job.Name, Of: job.Of, RunsIf: spec.RunsIf, FailFast: job.FailFast, MaxParallel: spec.MaxParallel,
+			DynamicMatrix: spec.DynamicMatrix,
 		}),
 	}
+	lv.DynamicInputs = in.dynamicInputs(declared.Inputs)
 	lv.guessedInputs = in.guesses("with")
 	jobs, needs, err := in.expandWorkflow(lv, w, job.Name, in.after)
 	need := in.need()
@@ -73,7 +75,7 @@ func (in *instance) expandCall(job *pipeline.Job, headerErr error) (part, error)
 			need.Inputs = inputs
 		}
 	}
-	return part{jobs, need}, err
+	return part{jobs: jobs, need: need}, err
 }
 
 // callee reads the workflow that the job calls. A local path is in the repository of the calling file.

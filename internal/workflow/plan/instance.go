@@ -45,6 +45,7 @@ func (in *instance) header() (pipeline.Job, error) {
 	if in.strategy.hasMatrix {
 		job.Of, job.Name, job.Matrix = job.Name, job.Name+in.suffix, in.combination.texts()
 		job.FailFast, job.Workflow.MaxParallel = in.strategy.failFast, in.strategy.maxParallel
+		job.Workflow.DynamicMatrix = in.hasDynamicMatrix()
 	}
 	groups, groupErr := withGroup(in.level.Groups, in.scope, in.job.Concurrency, job.Name)
 	job.Workflow.Groups = groups

@@ -110,7 +110,6 @@ func (d *decl) single(runsIf jobspec.States) pipeline.Job {
 	}
 	job := d.newJob(d.level, d.job.ID, titleLine(cmp.Or(title, d.job.ID)))
 	job.Needs, job.Workflow.RunsIf = d.after, runsIf
-	job.Disabled = d.scope.Disables(d.job.If)
 	if allowed, err := toBool(d.job.ContinueOnError, false); err == nil {
 		job.AllowFailure, job.AllowErrors = allowed, allowed
 	}
@@ -120,13 +119,13 @@ func (d *decl) single(runsIf jobspec.States) pipeline.Job {
 func (d *decl) skipped(reason string) part {
 	job := d.single(0)
 	job.Skip = reason
-	return part{[]pipeline.Job{job}, d.need()}
+	return part{jobs: []pipeline.Job{job}, need: d.need()}
 }
 
 func (d *decl) failed(runsIf jobspec.States, err error) part {
 	job := d.single(runsIf)
 	fail(&job, err)
-	return part{[]pipeline.Job{job}, d.need()}
+	return part{jobs: []pipeline.Job{job}, need: d.need()}
 }
 
 func (d *decl) falseCondition() string {
@@ -166,7 +165,9 @@ func (d *decl) instances(runsIf jobspec.States) part {
 	case err != nil:
 		return d.failed(runsIf, err)
 	case len(s.combinations) == 0:
-		return d.skipped(`"exclude" removes every combination of the matrix`)
+		empty := d.skipped(`"exclude" removes every combination of the matrix`)
+		empty.jobs[0].Disabled = !d.hasDynamicMatrix()
+		return empty
 	}
 	all := part{need: d.need()}
 	for i, suffix := range s.suffixes() {

@@ -37,7 +37,7 @@ func ApplyRunRules(work *link.Work, jobs []pipeline.Job) {
 func (d *decl) leftOut(runsIf jobspec.States) part {
 	job := d.single(runsIf)
 	job.Workflow.NotRun = "the setting runs-on skips this job"
-	return part{[]pipeline.Job{job}, d.need()}
+	return part{jobs: []pipeline.Job{job}, need: d.need()}
 }
 
 // withoutMachine completes a job whose runner is skipped, or has another operating system.
@@ -49,6 +49,7 @@ func (in *instance) withoutMachine(job *pipeline.Job, m runson.Machine) {
 		job.Workflow.NotRun = skipped
 	case m.Skip != "":
 		job.Skip = skipped
+		job.Disabled = true
 	case runners.SkipsUnsupported:
 		job.Workflow.NotRun = workflow.ForeignRunner(m.Foreign)
 		if in.linting {

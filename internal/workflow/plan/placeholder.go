@@ -88,7 +88,7 @@ func (d *decl) placeholder(runsIf jobspec.States) part {
 	job.Workflow.Program = string(data)
 	d.markPlaceholder(job.Workflow, tried.jobs)
 	d.preparePlaceholder(&job)
-	return part{[]pipeline.Job{job}, tried.need}
+	return part{jobs: []pipeline.Job{job}, need: tried.need}
 }
 
 // checkOutputs returns an error if the outputs of a call read inputs that are not known when its dependents are planned.

@@ -101,6 +101,8 @@ type level struct {
 	Secrets []workflow.SecretMapping `json:"secrets,omitempty"`
 	// Credentials are those of the calling job.
 	Credentials *credential.Spec `json:"credentials,omitempty"`
+	// DynamicInputs names the inputs that can differ between pushes to the ref.
+	DynamicInputs []string `json:"dynamic_inputs,omitempty"`
 
 	guessedInputs bool // see decl.isGuess
 }
@@ -137,6 +139,8 @@ func (p *planner) expandWorkflow(
 type part struct {
 	jobs []pipeline.Job
 	need workflow.Need
+
+	followsDisabled bool // see expr.Job
 }
 
 // expandOnce expands a job after its dependencies. The reader has rejected cycles and unknown dependencies.
@@ -161,7 +165,9 @@ func (p *planner) expandOnce(
 		d.after = after
 	}
 	d.indirect = d.indirectNeeds(parts)
-	parts[job.ID] = p.expand(d)
+	own := p.expand(d)
+	d.markDisabled(&own, parts)
+	parts[job.ID] = own
 	if p.previews() {
 		d.addNotes(parts[job.ID].jobs)
 	}

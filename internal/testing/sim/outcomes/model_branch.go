@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 )
 
 type branchState struct {
@@ -40,6 +39,8 @@ type rerun struct {
 	changes         pending
 	needs           []string
 	filtered, gated bool
+	refused         bool // it never started
+	hasStep         bool // a step has failed
 }
 
 const firstPlan = "plan "
@@ -76,8 +77,7 @@ func (b *build) isOfBranch() bool {
 
 // mayAdd reports whether a job with this name can come from j.
 func (j *job) mayAdd(name string) bool {
-	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "plan "), strings.TrimSuffix(strings.TrimPrefix(j.name, "plan "), "/"))
-	return ok && (j.kind != runsSteps || j.def.Generate != nil) && (rest == "" || rest[0] == '/' || rest[0] == ' ')
+	return (j.kind != runsSteps || j.def.Generate != nil) && j.standsFor(name)
 }
 
 func (s *branchState) pending(push *build, planner *job, isKnown func(*branchJob) bool) (all []pendingOf) {
@@ -198,7 +198,7 @@ func (m *model) recordResult(j *job) {
 			s.recordRepair(e.rerun, j.build)
 			e.ran, e.rerun = j.build, nil
 		}
-	case j.precedes(s.decided) && !r.filtered && !s.headAwaits(j.name, r):
+	case j.precedes(s.decided) && !r.filtered && !m.headAwaits(j, r):
 	case e == nil:
 		s.jobs[j.name] = &branchJob{ran: j.build, rerun: r}
 	default:
@@ -217,6 +217,8 @@ func (m *model) newRerun(s *branchState, j *job) *rerun {
 	r := &rerun{at: j.build, job: j, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
 	isGate := func(j *job) bool { return !j.isPlan() && (j.needsApproval() || j.def.Trigger) }
 	r.gated = isGate(j) || j.dependsOn(isGate)
+	r.refused = j.status == errored && !j.isPlan() && !j.began
+	r.hasStep = j.status == failed && !j.isPlan() && !j.def.Trigger
 	if j.event == doPush {
 		r.changes = j.matched()
 	}
@@ -273,7 +275,10 @@ func (m *model) updateBranch(b *build) {
 }
 
 func (s *branchState) stillAwaits(b *build, name string, r *rerun) bool {
-	if j := b.job(name); j != nil && r.status == failed && r.at.event == doPush && j.parent == nil && j.changes != 0 && j.excluded {
+	if j := b.job(name); j != nil && r.status == failed && r.at.event == doPush && j.awaitsCondition() {
+		return true
+	}
+	if s.leavesOut(b, name, r) {
 		return true
 	}
 
@@ -281,6 +286,11 @@ func (s *branchState) stillAwaits(b *build, name string, r *rerun) bool {
 		isOpen := j.status.open() || j.status == canceled || j.status == skipped && (b.result == failed || b.result == errored)
 		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval() || s.followsFilter(j))
 	})
+}
+
+// awaitsCondition reports whether a condition that can hold for a later push keeps j from running for a change.
+func (j *job) awaitsCondition() bool {
+	return j.parent == nil && j.changes != 0 && j.excluded && !j.isDisabled()
 }
 
 // passesWithout reports whether b has passed, and has decided not to run a job.
@@ -294,7 +304,12 @@ func (b *build) passesWithout(name string) bool {
 	return !b.has(func(j *job) bool { return (j.unreleased() || j.status == canceled) && j.mayAdd(name) })
 }
 
-func (s *branchState) headAwaits(name string, r *rerun) bool {
+func (m *model) headAwaits(failure *job, r *rerun) bool {
+	s, name := m.branch(failure.ref), failure.name
+	if s.leavesOut(s.decided, name, r) && !m.hasPassedSince(failure) {
+		return true
+	}
+
 	j := s.decided.job(name)
 	return s.mayAwaitRenamed(s.decided, name, r) || j != nil && (j.status.open() || j.unreleased()) && s.followsFilter(j)
 }
@@ -310,7 +325,7 @@ func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
 	isGone := (r.filtered || r.changes != pending{}) && r.at.event == doPush && r.status != "" && b.job(name) == nil
 	return isGone && b.has(func(j *job) bool {
 		e := s.jobs[j.name]
-		waits := j.unreleased() && s.followsFilter(j) || j.parent == nil && j.changes != 0 && j.excluded
+		waits := j.unreleased() && s.followsFilter(j) || j.awaitsCondition()
 		return waits && e != nil && e.ran == nil && e.added > r.at.origin().id && !hasSuccessor(e.added)
 	})
 }

@@ -83,8 +83,7 @@ func (j *job) applyIf(planner *job) {
 	if c == nil || j.excluded {
 		return
 	}
-	isFirst := j.suffix == " (1)" || strings.HasPrefix(j.suffix, " (1, ")
-	j.excluded = !c.holdsFor(j.build) || c.Second && isFirst
+	j.excluded = !c.holdsFor(j.build) || c.Second && j.isFirstCombination()
 
 	states := statusExpressions[c.Status]
 	after, isLikeWhen := map[string]string{
@@ -108,6 +107,10 @@ func (j *job) applyIf(planner *job) {
 	if !j.excluded {
 		j.after = after
 	}
+}
+
+func (j *job) isFirstCombination() bool {
+	return j.suffix == " (1)" || strings.HasPrefix(j.suffix, " (1, ")
 }
 
 // seesResultOf reports whether a dependency is in the needs context of the condition of j. A generated job sees only its

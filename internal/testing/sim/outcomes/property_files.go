@@ -28,6 +28,7 @@ type revision struct {
 	hasExtra         bool
 	isQuick          bool // the commit's message has quickMark
 	isInvalid        bool
+	touched          string // the directories that the commit changes, if a job reads that
 
 	jobs  propertyJobs
 	files map[string]string
@@ -35,7 +36,13 @@ type revision struct {
 
 // revise returns the revision of the commit that e creates on top of old.
 func (s *propertyScenario) revise(old *revision, e *propertyEvent) *revision {
-	if old.files != nil && e.Rename+e.Remove == "" && !e.Add && e.Quick == old.isQuick && e.Invalid == old.isInvalid {
+	touched := ""
+	if slices.ContainsFunc(s.Jobs, func(j propertyJob) bool { return j.Selected }) {
+		touched = e.Touch
+	}
+
+	isSame := e.Quick == old.isQuick && e.Invalid == old.isInvalid && touched == old.touched
+	if old.files != nil && e.Rename+e.Remove == "" && !e.Add && isSame {
 		return old
 	}
 
@@ -45,6 +52,7 @@ func (s *propertyScenario) revise(old *revision, e *propertyEvent) *revision {
 		hasExtra:  old.hasExtra || e.Add,
 		isQuick:   e.Quick,
 		isInvalid: e.Invalid,
+		touched:   touched,
 	}
 	r.jobs = s.jobsOf(r)
 	if len(r.jobs) == 0 {
@@ -143,7 +151,8 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 		condition = conjunction(condition, "(matrix.n == 1 || github.event_name == 'schedule')")
 	}
 	f.add(condition != "", "if", strconv.Quote(condition))
-	f.add(j.Matrix, "matrix", "{n: [1, 2]}")
+	f.add(j.Matrix && !j.Selected, "matrix", "{n: [1, 2]}")
+	f.add(j.Matrix && j.Selected, "matrix", `{n: "${`+r.output(j, "list")+`}"}`)
 	f.add(j.environment() != "", "environment", j.environment())
 	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel_in_progress: %t}", j.groupName("${NARWHAL_REF}"), j.Cancel))
 
@@ -163,12 +172,21 @@ func (r *revision) condition(j *propertyJob) string {
 		text = conjunction(text, "!contains(github.event.head_commit.message, '"+quickMark+"')")
 	}
 
+	if j.Selected && !j.Matrix {
+		text = conjunction(text, r.output(j, "flag")+" == 'true'")
+	}
+
 	if j.Strict {
 		for _, name := range j.Needs {
 			text = conjunction(text, "needs."+r.nameOf(name)+".result == 'success'")
 		}
 	}
 	return text
+}
+
+// output returns the reference to an output of the job that selects j.
+func (r *revision) output(j *propertyJob, name string) string {
+	return "needs." + r.nameOf(j.detector()) + ".outputs." + name
 }
 
 func conjunction(a, b string) string {
@@ -233,7 +251,8 @@ func (r *revision) workflowJob(j *propertyJob) fields {
 	f := fields{"runs-on: ubuntu-latest", "steps: [{run: make}]"}
 	f.add(needs != nil, "needs", list(needs))
 	f.add(condition != "", "if", strconv.Quote(condition))
-	f.add(j.Matrix, "strategy", "{matrix: {n: [1, 2]}}")
+	f.add(j.Matrix && !j.Selected, "strategy", "{matrix: {n: [1, 2]}}")
+	f.add(j.Matrix && j.Selected, "strategy", `{matrix: {n: "${{ fromJSON(`+r.output(j, "list")+`) }}"}}`)
 	f.add(j.environment() != "", "environment", j.environment())
 	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel-in-progress: %t}", j.groupName("${{ github.ref }}"), j.Cancel))
 	return f

@@ -23,6 +23,9 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 			*j = propertyJob{Name: j.Name, For: forRun, Gate: j.Gate, Group: j.Group, Cancel: j.Cancel}
 		}
 	}
+	if selection := newGenerator(seed << 32); selection.chance(0.25) {
+		s.Jobs = selection.withDetectors(s.Jobs)
+	}
 	w := newPropertyWorld(ctx, s)
 
 	e := propertyEvent{Do: doPush, Touch: serviceDirs}
@@ -84,6 +87,23 @@ func (g *generator) propertyJobs() (jobs []propertyJob) {
 		jobs = append(jobs, preview, propertyJob{Name: roleCleanup, Group: group, Cancel: g.chance(0.4)})
 	}
 	return append(jobs, propertyJob{Name: roleExtra})
+}
+
+// withDetectors lets outputs select some tests.
+func (g *generator) withDetectors(jobs []propertyJob) (all []propertyJob) {
+	for _, j := range jobs {
+		if j.role() == roleTest && g.chance(0.8) {
+			all = append(all, propertyJob{Name: j.detector()})
+			j.Needs = append(slices.Clip(j.Needs), j.detector())
+			j.Selected = true
+			j.Filter = j.Filter && g.chance(0.2)
+			j.Matrix = j.Matrix || !j.Group && g.chance(0.3)
+			j.If = "" // the outputs exist only after a pass
+			j.Optional = false
+		}
+		all = append(all, j)
+	}
+	return all
 }
 
 // serviceJobs returns a chain of jobs that test, package and deploy one directory.

@@ -4,6 +4,7 @@ package outcomes
 //
 //  1. On one commit, a red status or badge turns green only after each failed job has run again and passed.
 //  2. A branch is green only if no job that its head still has for pushes last failed on files that are unchanged since.
+//     The same holds for any files, if the pushes since have only skipped the job.
 //  3. When all is quiet and green, and neither a rollback nor a pending approval came last, each service runs the head's
 //     files.
 //  4. A service moves to older files only by a rollback, and a rollback is not undone by work that began before it.
@@ -33,6 +34,8 @@ const (
 	exceptDeletedRef = "deleted ref"
 	// 1: a badge is not about a job that only a scheduled workflow runs, even while another job of that run makes it red.
 	exceptScheduled = "scheduled workflow"
+	// 2: a combination that an output omits cannot be told from one that is gone for good, so a rename must end its failure.
+	exceptRenamedMatrix = "renamed dynamic matrix"
 	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"
 	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.
@@ -165,9 +168,11 @@ func (all propertyJobs) inputOf(j *propertyJob) string {
 
 // needsChange reports whether j cannot run unless a path filter matches.
 func (all propertyJobs) needsChange(j *propertyJob) bool {
-	isStrict := j.Strict || !j.Optional && j.If == ""
-	return j.Filter || isStrict && slices.ContainsFunc(j.Needs, func(name string) bool { return all.needsChange(all.find(name)) })
+	return j.Filter || j.isStrict() && slices.ContainsFunc(j.Needs, func(name string) bool { return all.needsChange(all.find(name)) })
 }
+
+// isStrict reports whether j is skipped if one of its dependencies is.
+func (j *propertyJob) isStrict() bool { return j.Strict || !j.Optional && j.If == "" }
 
 // isWanted reports whether a push to r is meant to run j and all that it needs.
 func (all propertyJobs) isWanted(j *propertyJob, r ref) bool {
@@ -187,9 +192,13 @@ func (o *observer) checkGreenBranch(r ref) {
 		if x.exit != exitFail || x.build.ref != r {
 			continue
 		}
+		if o.isOnlySkippedSince(x) {
+			o.violate("2-skipped-failure", "%s is green, but %s failed, and the pushes since have skipped it", r.branch(), x)
+		}
+
 		j := files.jobs.find(x.key.name)
 		isForPushes := files.jobs.isDue(j, r) || x.build.event == doPush && files.jobs.isWanted(j, r) && files.jobs.needsChange(j)
-		if !isForPushes || j.Partial && x.key.combination == "2" {
+		if !isForPushes || (j.Partial || j.skipsSecond) && x.key.combination == "2" {
 			continue
 		}
 		dir := files.jobs.inputOf(j)
@@ -203,6 +212,40 @@ func (o *observer) checkGreenBranch(r ref) {
 		}
 		o.violate(kind, "%s is green, but %s failed on the same files", r.branch(), x)
 	}
+}
+
+// isOnlySkippedSince reports whether x is the failure of a push, and the branch has later pushes, which all have the job
+// and skip it by a condition.
+func (o *observer) isOnlySkippedSince(x *execution) (found bool) {
+	r := x.build.ref
+	isLaterPass := func(pass *execution) bool {
+		return pass.key == x.key && pass.passed() && pass.build.ref == r && pass.build.commit.id >= x.build.commit.id
+	}
+	if x.build.event != doPush || x.build.refDeleted || slices.ContainsFunc(o.executions, isLaterPass) {
+		return false
+	}
+
+	for _, b := range o.builds {
+		if b.ref != r || b.event != doPush || b.commit.id <= x.build.commit.id {
+			continue
+		}
+
+		jobs := b.revision.jobs
+		j := jobs.find(x.key.name)
+		if !jobs.isWanted(j, r) || !jobs.isSkipped(j) && !(j.skipsSecond && x.key.combination == "2") {
+			return false
+		}
+		if j.Matrix && j.Selected && b.revision.nameOf(j.Name) != x.build.revision.nameOf(j.Name) {
+			return !o.excuse(exceptRenamedMatrix, true)
+		}
+		found = true
+	}
+	return found
+}
+
+// isSkipped reports whether a condition skips j for this push, or a job without which it cannot run.
+func (all propertyJobs) isSkipped(j *propertyJob) bool {
+	return j.skipsPush || j.isStrict() && slices.ContainsFunc(j.Needs, func(name string) bool { return all.isSkipped(all.find(name)) })
 }
 
 // checkHasRun completes property 2, which a system could otherwise keep by never running a job.

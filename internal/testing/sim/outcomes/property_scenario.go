@@ -32,8 +32,12 @@ type propertyJob struct {
 	NoWait   bool     `yaml:"no_wait,omitempty"` // the trigger does not wait
 	Slow     bool     `yaml:"slow,omitempty"`    // its condition skips the push of a quick commit
 	Strict   bool     `yaml:"strict,omitempty"`  // its condition also tests that each dependency has passed
+	// Selected means that an output of the job with roleDetect, which it must need, skips it unless the commit changes its
+	// directory. If it has a matrix, the output removes only the second combination.
+	Selected bool `yaml:"selected,omitempty"`
 
-	skipsPush bool // it is slow, and its revision is quick
+	skipsPush   bool // its condition is false for its revision
+	skipsSecond bool // its matrix lacks the second combination in its revision
 }
 
 // The roles with an effect. The command of any other job only passes or fails.
@@ -42,6 +46,7 @@ const (
 	roleDeploy  = "deploy"  // writes its directory to production
 	rolePreview = "preview" // creates a pull request's preview
 	roleCleanup = "cleanup" // removes it
+	roleDetect  = "detect"  // its outputs say whether the commit changes its directory
 	roleExtra   = "extra"   // is in no file until a commit adds it
 )
 
@@ -124,6 +129,8 @@ func (j *propertyJob) dir() string {
 	return dir
 }
 
+func (j *propertyJob) detector() string { return roleDetect + "-" + j.dir() }
+
 // events returns For, or the default of the job's role.
 func (j *propertyJob) events() string {
 	if j.For != "" {
@@ -192,9 +199,12 @@ func (s *propertyScenario) jobsOf(r *revision) (all propertyJobs) {
 			return need == nil || s.Workflows && need.workflow() != j.workflow()
 		})
 		j.Trigger = j.Trigger && !s.Workflows
-		j.skipsPush = j.Slow && r.isQuick
+		j.Selected = j.Selected && slices.Contains(j.Needs, j.detector())
+		isUnselected := j.Selected && !strings.Contains(r.touched, j.dir())
+		j.skipsPush = j.Slow && r.isQuick || isUnselected && !j.Matrix
+		j.skipsSecond = isUnselected && j.Matrix
 		j.NoWait = j.NoWait && j.Trigger
-		j.Partial = j.Partial && j.Matrix && !s.Workflows
+		j.Partial = j.Partial && j.Matrix && !j.Selected && !s.Workflows
 
 		switch {
 		case len(j.Needs) == 0 && !j.isHandler():

@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -281,10 +282,15 @@ func (w *propertyWorld) endCommand(j openJob, exit string) {
 		exit = exitFail
 	}
 
+	e := &event{Exit: exit, Count: 1}
 	if x != nil {
 		w.seen.finish(x, exit)
 	}
-	w.finish(j.Job, &event{Exit: exit})
+	if x != nil && strings.Contains(x.build.revision.touched, x.job.dir()) {
+		e.Flag = true
+		e.Count = 2
+	}
+	w.finish(j.Job, e)
 }
 
 // deliverStatuses empties the forge's queue. It reads a notification as package notice does.

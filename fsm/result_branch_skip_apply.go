@@ -1,0 +1,255 @@
+package fsm
+
+// This file keeps the failure of a job that a later push leaves out, although another push can run it. A condition, a
+// dynamic matrix or a generator may select jobs by the changed files, so their choice says nothing about the failure.
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/lib/lazyregexp"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// leavesOut reports whether the push that has u.jobs has not run the job of a failure, and a later push can.
+func (u branchUpdate) leavesOut(r *rerun) bool {
+	if !r.Result.hasFailed() || r.Result.Job.Seq == 0 || len(u.Plans) == 0 || len(u.jobs) == 0 {
+		return false
+	}
+
+	name := r.Result.Name
+	switch j := closestJob(u.jobs[1:], name); {
+	case u.omitsCombination(name, j):
+		return u.isForPushes(r)
+	case j == nil:
+		return u.startsNoWorkflow(r) || u.skipsRenamed(r)
+	case u.isDisabled(j):
+		return false
+	case j.Status == Skipped:
+		return true
+	case j.recordName() == name:
+		return j.unreleased() && u.mayYetBeSkipped(j)
+	case j.Status != Passed: // it has not added its jobs
+		return true
+	case j.IsFollowUp() && plansGeneratedFile(j.Placeholder):
+		return u.isForPushes(r)
+	}
+	return u.skipsRenamed(r)
+}
+
+// isForPushes reports whether a push has had the job of r. Otherwise only other events may generate it.
+func (u branchUpdate) isForPushes(r *rerun) bool {
+	entry := u.job(r.Result.Name)
+	return r.Result.Event == EventPush || entry != nil && entry.Added != 0
+}
+
+// startsNoWorkflow reports whether r is of a workflow, and a job's token has made the push.
+func (u branchUpdate) startsNoWorkflow(r *rerun) bool {
+	hasWorkflow := slices.ContainsFunc(u.jobs, func(j *Job) bool { return j.workflow() != nil })
+	return r.Result.File != "" && !hasWorkflow && u.tx.SentByApp(&u.tx.buildOf(u.jobs[0]).Commit)
+}
+
+// closestJob returns the job with a recordName, or else the innermost one that stands for it, or nil. The copies of a
+// parallel job stand for each other, because their number can change.
+func closestJob(jobs []*Job, name string) (closest *Job) {
+	if j := jobNamed(jobs, name); j != nil {
+		return j
+	}
+
+	unsharded := withoutShard(strings.TrimPrefix(name, followUpName("")))
+	for _, j := range jobs {
+		own := j.declared().Name
+		isCopy := j.workflow() == nil && withoutShard(own) == unsharded
+		if (isCopy || j.standsFor(name)) && (closest == nil || len(own) >= len(closest.declared().Name)) {
+			closest = j
+		}
+	}
+	return closest
+}
+
+var shardSuffix = lazyregexp.New(`(, | \()\d+/\d+\)$`)
+
+// withoutShard returns the name of a job without "parallel", such as "test (a)" for "test (a, 1/2)".
+func withoutShard(name string) string {
+	switch suffix := shardSuffix.FindString(name); {
+	case suffix == "":
+		return name
+	case suffix[0] == ',':
+		return strings.TrimSuffix(name, suffix) + ")"
+	default:
+		return strings.TrimSuffix(name, suffix)
+	}
+}
+
+// omitsCombination reports whether a name is of a dynamic matrix that has no such combination in this push. closest is
+// the result of closestJob.
+func (u branchUpdate) omitsCombination(name string, closest *Job) bool {
+	name = strings.TrimPrefix(name, followUpName(""))
+	isIn := func(matrix string) bool { return strings.HasPrefix(name, matrix+" (") }
+	if closest != nil && closest.workflow() == nil {
+		isExpanded := closest.IsFollowUp() && closest.Status == Passed // a static matrix has a placeholder for each job
+		return isExpanded && isIn(closest.Placeholder.Name) && !u.isDisabled(closest)
+	}
+
+	hasCall := func(matrix string) bool {
+		isOwn := func(c jobspec.Call) bool { return c.Of == matrix && strings.HasPrefix(name, c.Name+"/") }
+		return slices.ContainsFunc(u.jobs, func(j *Job) bool {
+			return j.workflow() != nil && slices.ContainsFunc(j.workflow().Calls, isOwn)
+		})
+	}
+	lacksCall := func(c jobspec.Call) bool { return c.DynamicMatrix && isIn(c.Of) && !hasCall(c.Of) }
+
+	i := slices.IndexFunc(u.jobs, func(j *Job) bool {
+		w := j.workflow()
+		return w != nil && (w.DynamicMatrix && isIn(j.Spec.Of) || slices.ContainsFunc(w.Calls, lacksCall)) && !u.isDisabled(j)
+	})
+	return i >= 0 && jobNamed(u.jobs, name) == nil
+}
+
+// mayYetBeSkipped reports whether j, which has not started, is or needs a job that is skipped or not decided yet.
+func (u branchUpdate) mayYetBeSkipped(j *Job) bool {
+	return u.isOrNeeds(j, func(j *Job) bool {
+		return j.Spec.Deferred != nil && j.Status != Skipped || j.Status == Skipped && j.workflow() != nil && !u.isDisabled(j)
+	})
+}
+
+// isDisabled reports whether no push to the branch runs j while its dependencies pass.
+func (u branchUpdate) isDisabled(j *Job) bool {
+	known := make(map[uint32]bool)
+
+	var isDisabled func(j *Job) bool
+	isDisabled = func(j *Job) bool {
+		if disabled, ok := known[j.ID.Seq]; ok || j.ID.Seq == 0 {
+			return disabled
+		}
+
+		spec := j.declared().Spec
+		disabled := spec.Disabled || spec.Changes.Unchecked || spec.Workflow != nil && j.leftToForge()
+		disabled = disabled || isDisabled(u.jobs[j.Parent]) || slices.ContainsFunc(u.requiredNeeds(j), func(matrix []*Job) bool {
+			return !slices.ContainsFunc(matrix, func(need *Job) bool { return !isDisabled(need) })
+		})
+
+		known[j.ID.Seq] = disabled
+		return disabled
+	}
+	return isDisabled(j)
+}
+
+// requiredNeeds returns the direct dependencies whose skip also skips a job of narwhal.yml, with one entry for a whole matrix.
+// The plan of a workflow has applied those to Disabled.
+func (u branchUpdate) requiredNeeds(j *Job) (matrices [][]*Job) {
+	spec := j.declared().Spec
+	if spec.Workflow != nil {
+		return nil
+	}
+
+	needsSuccess := spec.When.On == pipeline.OnSuccess && spec.Skip == "" // a skipped job lacks its status functions
+	index := make(map[string]int)
+	for _, seq := range j.Needs {
+		need := u.jobs[seq]
+		needed := need.declared().Spec
+		isRequired := needsSuccess && !spec.NeedOf(needed).Optional || j.conditionRequires(need)
+		if !isRequired || need.IsFollowUp() && need.Status == Passed {
+			continue
+		}
+
+		i, ok := index[needed.DeclaredName()]
+		if !ok {
+			i = len(matrices)
+			index[needed.DeclaredName()] = i
+			matrices = append(matrices, nil)
+		}
+		matrices[i] = append(matrices[i], need)
+	}
+	return matrices
+}
+
+// skipsRenamed reports whether the push has skipped a job that was added since a failure, and may have the step that failed.
+// If another job of the same push has that step and has run, it is more likely the renamed one.
+func (u branchUpdate) skipsRenamed(r *rerun) bool {
+	if r.Result.Event != EventPush || r.Refused { // an invalid workflow has only a job that stands for the file
+		return false
+	}
+
+	earlier := collect(&u.tx.jobs, r.Result.Job.Build.key())
+	var skipped, ran []BuildID // the pushes that have added such jobs
+	for _, j := range u.jobs[1:] {
+		first := u.firstPlanned(j)
+		entry := u.job(first.recordName())
+		if entry == nil || entry.Added <= r.At.Build || !j.mayHaveStep(r.Step) || hasDeclaration(earlier, first) {
+			continue
+		}
+
+		switch isOpen := j.Status == Skipped || j.Status != Passed && j.declared().Spec.Deferred != nil; {
+		case isOpen && !u.isDisabled(j):
+			skipped = append(skipped, entry.Added)
+		case j.Kind == KindRun && isRealResult(j.Status) && r.Step != "":
+			ran = append(ran, entry.Added)
+		}
+	}
+	return slices.ContainsFunc(skipped, func(push BuildID) bool { return !slices.Contains(ran, push) })
+}
+
+// hasDeclaration reports whether the jobs of another build include j, or a job of its matrix or call.
+func hasDeclaration(jobs []*Job, j *Job) bool {
+	return slices.ContainsFunc(jobs, func(other *Job) bool { return j.standsFor(other.recordName()) })
+}
+
+// hasPassedSince reports whether a job has passed in a later push. The record lacks it if a still later one has omitted it.
+func (u branchUpdate) hasPassedSince(name string) bool {
+	return slices.ContainsFunc(u.tx.pushesOf(&u.build.Commit), func(push *Build) bool {
+		if push.ID <= u.at.Build {
+			return false
+		}
+
+		j := jobNamed(collect(&u.tx.jobs, push.ID.key()), name)
+		return j != nil && j.Status == Passed && !j.SkipsAllSteps()
+	})
+}
+
+// keptFailure starts the warnings of warnOfKeptFailures.
+const keptFailure = "the branch stays red: "
+
+// keptFailures returns the failures of earlier commits that remain after a push has got its result. It includes those of
+// the push itself if a later one already has a result.
+func (u branchUpdate) keptFailures() (failures []*jobRecord) {
+	if !u.isPush() || !isRealResult(u.build.Result()) && u.build.Result() != Skipped {
+		return nil
+	}
+
+	for _, entry := range u.Jobs {
+		r := entry.Rerun
+		if r != nil && r.Result.hasFailed() && (r.At.precedes(u.at) || r.At == u.at && u.at.precedes(u.Decided)) {
+			failures = append(failures, r.Result)
+		}
+	}
+	return failures
+}
+
+// warnOfKeptFailures tells the build's readers why the branch does not show the result of its last push.
+func (u branchUpdate) warnOfKeptFailures() {
+	const limit = 3 // the warnings of jobs need room too
+
+	failures := u.keptFailures()
+	var warnings pipeline.Errors
+	for _, r := range failures[:min(len(failures), limit)] {
+		warnings = append(warnings, warningf(keptFailure+"job %s %s in build %d, and has not passed since; "+
+			"push a change that runs it, or use `narwhal retry %s`; if it is obsolete, remove or rename it in the file",
+			r.Name, r.Status, r.Job.Build, r.Job))
+	}
+	if more := len(failures) - limit; more > 0 {
+		warnings = append(warnings, warningf(keptFailure+"the same holds for %d more", more))
+	}
+
+	b := *u.tx.buildOf(u.jobs[0])
+	old := b.Warnings
+	b.Warnings = slices.DeleteFunc(slices.Clone(old), func(w pipeline.Error) bool {
+		return w.File == "" && strings.HasPrefix(w.Message, keptFailure)
+	})
+
+	u.tx.addWarnings(&b, warnings)
+	if !slices.Equal(b.Warnings, old) {
+		u.tx.putBuild(&b)
+	}
+}

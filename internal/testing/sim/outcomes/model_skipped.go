@@ -1,0 +1,143 @@
+package outcomes
+
+// This file keeps the failure of a job that a later push leaves out.
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// leavesOut reports whether the push b has not run the job of a failure, and a later push can.
+func (s *branchState) leavesOut(b *build, name string, r *rerun) bool {
+	if r.status == "" || len(s.plans) == 0 || name == firstPlan {
+		return false
+	}
+
+	isForPushes := r.job.event == doPush || s.jobs[name] != nil && s.jobs[name].added != 0
+	switch j := b.closestJob(name); {
+	case j == nil:
+	case j.isDisabled():
+		return false
+	case j.def.Dynamic && j.kind == placeholder && j.name != name && j.status == passed:
+		return isForPushes
+	case j.status == skipped:
+		return true
+	case j.name == name:
+		return j.unreleased() && j.isOrNeeds((*job).isUndecided)
+	case j.status != passed:
+		return true
+	case j.kind == plansFile:
+		return isForPushes
+	}
+	return s.skipsRenamed(b, r)
+}
+
+// isUndecided reports whether j is a placeholder that has not been reached.
+func (j *job) isUndecided() bool {
+	return j.kind == placeholder && (j.status == blocked || j.status == canceled && !j.released)
+}
+
+// standsFor reports whether a name is that of j, or of a job of its matrix or generated file.
+func (j *job) standsFor(name string) bool {
+	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "plan "), j.ownName())
+	return ok && (rest == "" || rest[0] == '/' || rest[0] == ' ')
+}
+
+// ownName returns the name of the job that j is or stands for.
+func (j *job) ownName() string { return strings.TrimSuffix(strings.TrimPrefix(j.name, "plan "), "/") }
+
+var shard = regexp.MustCompile(`(, | \()\d+/\d+\)$|\)$`)
+
+// closestJob returns the job with a name, or else another copy of it, or the innermost job that stands for it.
+func (b *build) closestJob(name string) (closest *job) {
+	if j := b.job(name); j != nil {
+		return j
+	}
+
+	for _, j := range b.jobs {
+		isCopy := shard.ReplaceAllString(j.ownName(), "") == shard.ReplaceAllString(strings.TrimPrefix(name, "plan "), "")
+		if (isCopy || j.standsFor(name)) && (closest == nil || len(j.ownName()) >= len(closest.ownName())) {
+			closest = j
+		}
+	}
+	return closest
+}
+
+// isDisabled reports whether no push to the branch runs j while its dependencies pass.
+func (j *job) isDisabled() bool {
+	if j.conditionsDisable() || j.parent != nil && j.parent.isDisabled() {
+		return true
+	}
+
+	isReplaced := func(n need) bool { return n.isPlan() && n.status == passed }
+	return !j.excluded && slices.ContainsFunc(j.needs, func(n need) bool {
+		readsFlag := j.def.If != nil && j.def.If.Flag && n.declared == j.qualify(j.def.Reads)
+		mayRun := func(other need) bool {
+			return other.declared == n.declared && !isReplaced(other) && !other.isDisabled()
+		}
+		return (j.after == "" && !n.optional || readsFlag) && !isReplaced(n) && !slices.ContainsFunc(j.needs, mayRun)
+	})
+}
+
+// conditionsDisable reports whether the "when" or the "if" of j is false for all pushes, unless a dependency does not pass.
+func (j *job) conditionsDisable() bool {
+	if j.kind == plansFile {
+		return false
+	}
+
+	allows := func(c condition) bool { return j.matchesRef(c) && j.matchesActivity(c) && (!c.Input || j.input) }
+	allowsSuccess := func(c condition) bool { return allows(c) && c.Status != onFailure }
+
+	when, inRepository := j.def.When, j.declared == j.pipeline.prefix()+j.def.Name
+	if when == nil && inRepository {
+		when = j.pipeline.When
+	}
+	hasGate := j.pipeline.Name != "" && inRepository && j.pipeline.When != nil
+	if when != nil && !slices.ContainsFunc(when, allowsSuccess) || hasGate && !slices.ContainsFunc(j.pipeline.When, allows) {
+		return true
+	}
+
+	c := j.def.If
+	if c == nil {
+		return false
+	}
+	isHandler := c.Result || c.Status != "" && !slices.Contains(statusExpressions[c.Status], "")
+	return isHandler || !c.holdsFor(j.build) || c.Second && j.isFirstCombination() && !j.def.Dynamic
+}
+
+// skipsRenamed reports whether b has skipped a job that was added since a failure, and has run no other job of that push.
+func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
+	if r.job.event != doPush || r.refused {
+		return false
+	}
+
+	var left, ran []int
+	for _, j := range b.jobs {
+		first := j
+		for first.parent != nil {
+			first = first.parent
+		}
+
+		e := s.jobs[first.name]
+		if e == nil || e.added <= r.at.origin().id || r.at.has(func(old *job) bool { return first.standsFor(old.name) }) {
+			continue
+		}
+
+		switch isOpen := j.status == skipped || j.status != passed && j.isPlan(); {
+		case isOpen && !j.isDisabled():
+			left = append(left, e.added)
+		case !j.isPlan() && (j.status == passed || j.status == failed || j.status == errored) && r.hasStep:
+			ran = append(ran, e.added)
+		}
+	}
+	return slices.ContainsFunc(left, func(push int) bool { return !slices.Contains(ran, push) })
+}
+
+// hasPassedSince reports whether a later push than that of j has passed the job.
+func (m *model) hasPassedSince(j *job) bool {
+	return slices.ContainsFunc(m.pushes[j.ref], func(push *build) bool {
+		later := push.job(j.name)
+		return push.id > j.origin().id && later != nil && later.status == passed && later.hasResult()
+	})
+}

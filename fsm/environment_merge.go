@@ -1,13 +1,11 @@
 package fsm
 
-// Each pull request has its own preview, but the builds for their merges can all deploy the base branch. This file decides
-// which deployments of different pull requests are compared. A script can test for the merge, so a job that is not
-// known to remove a preview is compared.
+// Each pull request has its own preview, but the builds for their merges can all deploy the base branch. Only its script
+// knows whether the job of a merge does that or removes a preview, so all such jobs are compared. Their builds run in
+// order, which keeps a clean-up from being late.
 
 import (
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
@@ -29,11 +27,10 @@ func (tx *txn) isOtherPreview(j *Job, d *Deployment) bool {
 	if tx.version < stateversion.SafeDefaults || c.Ref == d.Ref || !isPreviewRef(c.Ref) || !isPreviewRef(d.Ref) {
 		return false
 	}
-	return c.isPreview() || d.Preview || j.isNamedCleanup() && tx.mayRemovePreview(j)
+	return c.isPreview() || d.Preview
 }
 
-// mayRemovePreview reports whether j is of a merged pull request that has used its environment before, and appears to
-// treat every closing alike.
+// mayRemovePreview reports whether j is of a merged pull request that has used its environment before.
 func (tx *txn) mayRemovePreview(j *Job) bool {
 	c := &tx.buildOf(j).Commit
 	env, ok := tx.policy().environment(j.Repo, j.Environment())
@@ -42,32 +39,33 @@ func (tx *txn) mayRemovePreview(j *Job) bool {
 	}
 
 	isOwnPreview := func(own *Deployment) bool { return own.Ref == c.Ref && own.SHA != c.SHA }
-	return slices.ContainsFunc(env.Deployments, isOwnPreview) && !tx.dependsOnMerge(j)
+	return slices.ContainsFunc(env.Deployments, isOwnPreview)
 }
 
-// isNamedCleanup reports whether the job's own name, without its file and matrix, says that it only removes something.
-func (j *Job) isNamedCleanup() bool {
-	name, _, _ := strings.Cut(strings.ToLower(j.declared().Name), " (")
-	name = name[strings.LastIndex(name, "/")+1:]
+// followsMerge reports whether c is of a pull request that was merged.
+func (c *Commit) followsMerge() bool { return c.closesPullRequest() && !c.isPreview() }
 
-	words := strings.FieldsFunc(name, func(r rune) bool { return !unicode.IsLetter(r) })
-	has := func(wanted ...string) bool {
-		return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(wanted, word) })
-	}
-	return has("cleanup", "clean", "teardown", "destroy", "remove", "delete", "undeploy", "stop") && !has("and", "or", "apply")
-}
-
-// dependsOnMerge reports whether j, a job that has added it, or one of their dependencies has ReadsMerged.
-func (tx *txn) dependsOnMerge(j *Job) bool {
-	reads := func(j *Job) bool {
-		spec := j.declared().Spec
-		return spec != nil && spec.ReadsMerged
+// earlierMerge returns the build of a merge for which the plan of b must wait, or nil. The plan waits instead of a job,
+// because it holds no concurrency group that the earlier build may need.
+func (tx *txn) earlierMerge(b *Build) (earlier *Build) {
+	c := &b.Commit
+	r, ok := tx.repos.Get(nameKey(c.Repo))
+	if !ok || !c.followsMerge() || b.RetryOf != 0 || !slices.ContainsFunc(r.Environments, (*Environment).ordersCleanups) {
+		return nil
 	}
 
-	for ok := true; ok && j.ID.Seq != 0; j, ok = tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()) {
-		if reads(j) || findDependency(tx.jobs.Get, j, reads) != nil {
-			return true
+	tx.eachLive(func(other *Build) bool {
+		hasSameBase := other.Commit.Repo == c.Repo && other.Commit.Base == c.Base
+		isActive := other.ID < b.ID && other.Outcome() != AwaitingApproval
+		if hasSameBase && isActive && other.Commit.followsMerge() && !tx.policy().isFork(other) {
+			earlier = other
 		}
-	}
-	return false
+		return earlier == nil && other.ID < b.ID
+	})
+	return earlier
+}
+
+// ordersCleanups reports whether e has had previews, and would refuse a late clean-up.
+func (e *Environment) ordersCleanups() bool {
+	return e.RequireRollback && slices.ContainsFunc(e.Deployments, func(d *Deployment) bool { return d.Preview })
 }

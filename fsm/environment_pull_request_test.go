@@ -23,11 +23,16 @@ func (env rollbackEnv) preview(number int, sha string) JobID {
 	return env.build(opened, deploys)
 }
 
-// merge plans the build for a pull request whose merge has created the commit sha.
+// mergeOf returns the closing of a pull request whose merge has created the commit sha.
+func (env rollbackEnv) mergeOf(number int, sha string) Command {
+	merged := func(c *Commit) { c.Activity.Merged = true }
+	return env.activityOf(EventPullRequest, activity.Closed, ofPullRequest(number, sha), merged)
+}
+
+// merge plans the build for mergeOf.
 func (env rollbackEnv) merge(number int, sha string, jobs ...pipeline.Job) JobID {
 	env.t.Helper()
-	merged := func(c *Commit) { c.Activity.Merged = true }
-	return env.build(env.activityOf(EventPullRequest, activity.Closed, ofPullRequest(number, sha), merged), jobs...)
+	return env.build(env.mergeOf(number, sha), jobs...)
 }
 
 func TestPreviewsOfStackedPullRequestsAreNotCompared(t *testing.T) {
@@ -37,16 +42,37 @@ func TestPreviewsOfStackedPullRequestsAreNotCompared(t *testing.T) {
 	env.wantStatus(env.preview(2, "ab"), Canceled)
 }
 
-func TestCleanupRunsAfterThatOfALaterMerge(t *testing.T) {
-	cleanup := changed(deploys, func(j *pipeline.Job) { j.Name = "cleanup" })
-
+// The first closing waits for a build of its pull request. The second must not overtake it.
+func TestCleanupsRunInTheOrderOfTheirMerges(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
-	env.run(env.preview(1, "ax"), Passed)
 	env.run(env.preview(2, "ay"), Passed)
+	preview := env.preview(1, "ax")
 
-	env.run(env.merge(2, "abc", cleanup), Passed)
-	env.wantStatus(env.merge(1, "ab", cleanup), Queued)
+	first := env.must(env.mergeOf(1, "ab")).Build
+	second := env.job(JobID{Build: env.must(env.mergeOf(2, "abc")).Build})
+	wantWait := func(want bool) {
+		t.Helper()
+		if reason := env.OrderWait(second); strings.Contains(reason, fmt.Sprint("build ", first)) != want {
+			t.Errorf("the reason to wait is %q, want one: %t", reason, want)
+		}
+	}
+	wantWait(true)
+
+	manual := changed(deploysManually, func(j *pipeline.Job) { j.Name = "announce" })
+	env.run(preview, Passed)
+	env.finishPlan(first, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{deploys, manual}}})
+	wantWait(true)
+
+	env.run(JobID{Build: first, Seq: 1}, Passed)
+	wantWait(false) // an approval can take weeks
+}
+
+func TestMergesWithoutPreviewsDoNotWait(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+	env.merge(1, "ab", deploys)
+	env.wantStatus(env.merge(2, "abc", deploys), Queued)
 }
 
 func TestDeploymentOfAMergeDoesNotReplaceALaterOne(t *testing.T) {
@@ -57,27 +83,20 @@ func TestDeploymentOfAMergeDoesNotReplaceALaterOne(t *testing.T) {
 	env.wantRefused(env.merge(1, "ab", deploys), "abc")
 }
 
-// Terraform often plans in a pull request and applies after its merge, both in the same environment.
-func TestMergeAfterAPlanInItsEnvironmentDoesNotReplaceALaterOne(t *testing.T) {
-	apply := changed(deploys, func(j *pipeline.Job) { j.Name = "apply" })
-	check := pipeline.Job{Name: "check", ReadsMerged: true}
+func TestMergeOfAJobNamedLikeACleanupDoesNotReplaceALaterOne(t *testing.T) {
+	for _, name := range []string{"clean-deploy", "stop-start", "cleanup"} {
+		job := changed(deploys, func(j *pipeline.Job) { j.Name = name })
 
-	for name, jobs := range map[string][]pipeline.Job{
-		"own condition": {changed(apply, func(j *pipeline.Job) { j.ReadsMerged = true })},
-		"needed job":    {check, changed(apply, func(j *pipeline.Job) { j.Needs = []string{check.Name} })},
-	} {
-		t.Run(name, func(t *testing.T) {
-			env := newRollbackEnv(t, StateVersion)
-			env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
-			env.run(env.preview(1, "ax"), Passed)
-			env.run(env.merge(2, "abc", apply), Passed)
+		env := newRollbackEnv(t, StateVersion)
+		env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+		env.run(env.preview(1, "ax"), Passed)
+		env.run(env.merge(2, "abc", job), Passed)
 
-			late := env.merge(1, "ab", jobs...)
-			if len(jobs) > 1 {
-				env.run(JobID{Build: late.Build, Seq: 1}, Passed)
-			}
-			env.wantRefused(late, "abc")
-		})
+		late := env.merge(1, "ab", job)
+		env.wantStatus(late, Errored)
+
+		env.must(env.retryJob(late, true))
+		env.wantJobs(env.newest().ID, Queued)
 	}
 }
 

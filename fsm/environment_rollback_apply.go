@@ -173,7 +173,7 @@ func (tx *txn) refuseOlder(j *Job) bool {
 		o.Message += fmt.Sprintf(". That is safe if the tag %s is of another package", cutRef(c.newer.Ref, "refs/tags/"))
 	} else if tx.mayRemovePreview(j) {
 		o.Status, o.Cause = Errored, CauseDenied
-		o.Message += `. That is safe if the job only removes a preview; to avoid this, name it "cleanup"`
+		o.Message += ". That is safe if the job only removes a preview"
 	}
 	tx.endJob(j, o)
 	return true

@@ -87,18 +87,28 @@ func (b *Build) followsEarlierEvent(other *Build) bool {
 
 // OrderWait returns why a queued job must wait for earlier work, or "".
 func (s *State) OrderWait(j *Job) string {
-	if !j.mayWaitForOrder(s.version) {
+	if !j.mayWaitForOrder(s.version, s.builds.Get) {
 		return ""
 	}
 	return begin(s, s.index).orderWait(j)
 }
 
-func (j *Job) mayWaitForOrder(version uint) bool {
-	return version >= stateversion.SafeDefaults && (len(j.After) > 0 || j.Environment() != "")
+func (j *Job) mayWaitForOrder(version uint, get buildLookup) bool {
+	return version >= stateversion.SafeDefaults && (len(j.After) > 0 || j.Environment() != "" || j.plansMerge(get))
+}
+
+// plansMerge reports whether j is the first plan job for a pull request that was merged.
+func (j *Job) plansMerge(get buildLookup) bool {
+	if j.ID.Seq != 0 {
+		return false
+	}
+
+	b, ok := get(j.ID.Build.key())
+	return ok && b.Commit.followsMerge()
 }
 
 func (tx *txn) orderWait(j *Job) string {
-	if !j.mayWaitForOrder(tx.version) {
+	if !j.mayWaitForOrder(tx.version, tx.builds.Get) {
 		return ""
 	}
 
@@ -106,6 +116,10 @@ func (tx *txn) orderWait(j *Job) string {
 		if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
 			return fmt.Sprintf("waiting for build %d of the same pull request; to stop it, run `narwhal cancel %d`", id, id)
 		}
+	}
+
+	if b := tx.earlierMerge(tx.buildOf(j)); b != nil && j.ID.Seq == 0 {
+		return fmt.Sprintf("waiting for build %d of an earlier merge; to stop it, run `narwhal cancel %d`", b.ID, b.ID)
 	}
 
 	env, ok := tx.policy().environment(j.Repo, j.Environment())

@@ -25,7 +25,7 @@ func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 
 // refuseRepeatedJobs cancels each newly queued job of a late build if a build of newer work has it, and all jobs that
 // depend on it. The late build still runs because it has other jobs, which may deploy another service. A build is also
-// late if a later one has started the job first.
+// late if a later one has started the job first. If the newer build lacks a dependent, only a job with a credential is refused.
 func (tx *txn) refuseRepeatedJobs() {
 	for ; len(tx.afterRuns) > 0; tx.afterRuns = tx.afterRuns[1:] {
 		j, ok := tx.jobs.Get(tx.afterRuns[0].key())
@@ -37,8 +37,16 @@ func (tx *txn) refuseRepeatedJobs() {
 		isAhead := func(other *Build) bool {
 			return other.ID < b.ID || other.ID > b.ID && tx.runsOrHasPassed(other, j.Name)
 		}
-		if newer := tx.newerFollower(j, tx.withDependents(j), isAhead); newer != nil && tx.ordersAllJobs(b) {
-			tx.endJob(new(*j), refusedOutcome(b.olderRunMessage(newer, j.ID.String())))
+		newer := tx.newerFollower(j, []*Job{j}, isAhead)
+		if newer == nil || !tx.ordersAllJobs(b) {
+			continue
+		}
+
+		if withAll := tx.newerFollower(j, tx.withDependents(j), isAhead); withAll != nil {
+			tx.endJob(new(*j), refusedOutcome(b.olderRunMessage(withAll, j.ID.String())))
+		} else if tx.mayPublish(j) { // a cancellation would be green, although no build runs the dependents
+			message := b.olderRunMessage(newer, j.ID.String()) + ". That is safe if the job publishes nothing"
+			tx.endJob(new(*j), Outcome{Status: Errored, Cause: CauseDenied, Message: message})
 		}
 	}
 }

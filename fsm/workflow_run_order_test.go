@@ -241,3 +241,18 @@ func TestOvertakenBuildAfterARunDoesNotPublishLast(t *testing.T) {
 		}
 	}
 }
+
+// The second service needs the job, but the job would replace what the newer build has published.
+func TestBuildAfterAnOlderRunDoesNotPublishForAnotherService(t *testing.T) {
+	f := runFormats()["narwhal.yml"]
+	image := changed(f.other, func(j *pipeline.Job) { j.Secrets = []string{"KEY"} })
+	second := changed(f.other, func(j *pipeline.Job) { j.Name, j.Needs = "docs/second", []string{image.Name} })
+
+	env := newRollbackEnv(t, StateVersion).trustEnv
+	env.storeSecrets("KEY")
+	passOutOfOrder(env, f, image)
+
+	late := env.newest()
+	env.planFollower(linearBranch{"a", "b"}, image, second)
+	env.wantJobs(late.ID, Errored, Canceled)
+}

@@ -95,20 +95,22 @@ func (tx *txn) clearVerdict(j *Job) {
 
 // awaitingApproval reports whether every open job of a build is held, waits at a manual step or for a build that
 // awaits approval, or is blocked behind such a job. If so, verdict is the combined status of the ended jobs, ignoring
-// those that were rejected, or Skipped if nothing ran. A fork's build that is not approved has no verdict, because the
-// forge must not get a success.
+// those that were rejected, or Skipped if nothing ran or a blocking inherited job is held. A fork's build that is not
+// approved has no verdict, because the forge must not get a success.
 func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint) (awaiting bool, verdict Status) {
 	if b.unapproved() {
 		return false, ""
 	}
 	verdict = Passed
 	ran := false
+	mayHideFailure := false // of the default branch
 	for seq := range b.Jobs {
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())
 		if version >= stateversion.SafeDefaults && b.waitsForCombination(j) && len(j.EarlierRuns) == 0 {
 			continue // the other combinations decide; a retried job may have a failure that still counts
 		}
 
+		mayHideFailure = mayHideFailure || j.Status == Held && j.isInherited() && j.blocksCommit()
 		j = j.lastRun().withRunCancel()
 		downstream := downstreamVerdict(get, builds, j, version)
 		ran = ran || downstream != Skipped && j.doesWork()
@@ -125,7 +127,7 @@ func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint)
 			verdict = j.Status
 		}
 	}
-	if verdict == Passed && version >= stateversion.Outcomes && !ran {
+	if verdict == Passed && version >= stateversion.Outcomes && (!ran || mayHideFailure) {
 		return true, Skipped
 	}
 	return true, verdict

@@ -37,6 +37,8 @@ type buildSource struct {
 	Dispatches int `json:"dispatches,omitempty"`
 	// Chosen is the followsChoice of the previous build in the chain.
 	Chosen bool `json:"chosen,omitempty"`
+	// Inherited is true if the build follows a run, and isInheritedRun holds for that.
+	Inherited bool `json:"inherited,omitempty"`
 
 	// Began and Rollback are those of the job or run that started the build. A retry has neither.
 	Began    moment    `json:"began,omitzero"`
@@ -66,6 +68,7 @@ func (tx *txn) sourceFor(b *Build, j *Job, isTrigger bool) *buildSource {
 		s.Verified, s.Message, s.Author = false, "", ""
 	}
 	s.Chosen = b.followsChoice()
+	s.Inherited = false
 	s.Began = tx.beginningOf(j)
 	s.Rollback = tx.rollbackOf(j)
 	return &s
@@ -79,6 +82,7 @@ func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 		return nil
 	}
 
+	s.Inherited = isInheritedRun(run)
 	for _, j := range run[1:] {
 		if r := tx.rollbackOf(j); r != nil && (s.Rollback == nil || s.Rollback.At.Audit < r.At.Audit) {
 			s.Rollback = r

@@ -71,7 +71,8 @@ func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {
 // approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
 // so it must not cancel jobs that do.
 func (p policy) competesForGroup(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
-	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || p.willHold(b, j, nodes) {
+	lacksApproval := j.RequiresApproval() && j.ApprovedBy == ""
+	if j.Status.Terminal() || lacksApproval || p.willHold(b, j, nodes) || p.publishesInherited(b, j, nodes) {
 		return false
 	}
 	// It gives no verdict that could replace the older job's.

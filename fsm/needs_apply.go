@@ -28,7 +28,8 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case r == runnable && tx.refuseJob(j):
 	case r == runnable && tx.needsConfirmation(j):
 		tx.holdInterrupted(j)
-	case r == runnable && j.RequiresApproval():
+	case r == runnable && (j.RequiresApproval() || tx.mayPublishOlder(j)):
+		j.ensureApproval()
 		j.Status = Held
 		tx.putJob(j)
 		tx.emitJob(tx.buildOf(j), j)

@@ -25,7 +25,7 @@ func (tx *txn) refuseOlderRun(j *Job, a *Attempt, o Outcome, jobs []*Job) bool {
 
 // refuseRepeatedJobs cancels each newly queued job of a late build if a build of newer work has it, and all jobs that
 // depend on it. The late build still runs because it has other jobs, which may deploy another service. A build is also
-// late if a later one has started the job first. If the newer build lacks a dependent, only a job with a credential is refused.
+// late if a later one has started the job first. If the newer build lacks a dependent, only a job that can publish is refused.
 func (tx *txn) refuseRepeatedJobs() {
 	for ; len(tx.afterRuns) > 0; tx.afterRuns = tx.afterRuns[1:] {
 		j, ok := tx.jobs.Get(tx.afterRuns[0].key())

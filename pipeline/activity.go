@@ -138,16 +138,6 @@ func (r *reader) evaluateJob(all []condition, decl *jobDecl, f Facts) whenResult
 	return result
 }
 
-// mentionsMerged applies activity.MentionsMerged to each key and value in n, which may be nil.
-func mentionsMerged(n *yaml.Node) bool {
-	if n == nil {
-		return false
-	}
-
-	n = resolve(n)
-	return activity.MentionsMerged(n.Value) || slices.ContainsFunc(n.Content, mentionsMerged)
-}
-
 // labelsExclude reports whether some conditions are for the event and the ref, and a current label excludes each of them.
 func labelsExclude(all []condition, f Facts) (excluded bool) {
 	for _, c := range all {

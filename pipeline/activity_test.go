@@ -129,25 +129,3 @@ func TestExcludedLabelWaivesAJob(t *testing.T) {
 		}
 	}
 }
-
-func TestJobThatDistinguishesAMerge(t *testing.T) {
-	const closed = "when: {event: pull_request, action: closed}, "
-	for file, want := range map[string]bool{
-		"jobs: {a: {" + closed + "steps: [{command: make clean}]}}":                                 false,
-		"jobs: {a: {" + closed + "if: github.event.pull_request.merged, steps: [{command: make}]}}": true,
-		"jobs: {a: {" + closed + "steps: [{command: 'test -z $NARWHAL_MERGED || make'}]}}":          true,
-		"jobs: {a: {" + closed + "extends: .b}, .b: {steps: [{command: 'echo $NARWHAL_MERGED'}]}}":  true,
-	} {
-		f, err := Read("narwhal.yml", []byte(file), Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		facts := parseFacts(t, "pr=main")
-		facts.Action = activity.Closed
-		facts.Activity = &activity.Activity{Merged: true}
-		if p, err := f.Plan(facts); err != nil || p.Jobs[0].ReadsMerged != want {
-			t.Errorf("%s: got %+v, %v", file, p.Jobs, err)
-		}
-	}
-}

@@ -1,26 +1,27 @@
 package pipeline
 
 // A branch also runs jobs for changes that it has not made, such as those that have failed on the default branch. This
-// file keeps those changes from replacing a deployment of the default branch with older files.
+// file skips the deployments for such changes if the default branch is ahead, and marks the remaining jobs.
 
 import "slices"
 
 // SkipInherited skips the deployments that own, the plan for only the branch's changes, does not run. isOfBase reports
 // whether the default branch has deployed a job last, and replacesBase whether that was no older commit. Other deployments
-// still run, and so do the jobs that those of another branch need.
+// remain, and so do the jobs that those of another branch need. It sets Job.Inherited in each job that does more than in own.
 func (p *Pipeline) SkipInherited(own Pipeline, isOfBase, replacesBase func(*Job) bool) {
 	full, partial := filteredPlan{Pipeline: *p}, filteredPlan{Pipeline: own}
 
 	var inherited, needed []int
 	for i := range p.Jobs {
 		j := &p.Jobs[i]
-		if !j.deploys() || !full.canRun(i) {
+		if !full.canRun(i) {
 			continue
 		}
 
 		k := slices.IndexFunc(own.Jobs, func(other Job) bool { return other.Name == j.Name })
 		isOwn := k >= 0 && partial.canRun(k)
 		switch {
+		case !j.deploys():
 		case !isOwn && !isOfBase(j):
 			needed = append(needed, full.required(i)...)
 		case !replacesBase(j):
@@ -29,6 +30,8 @@ func (p *Pipeline) SkipInherited(own Pipeline, isOfBase, replacesBase func(*Job)
 		default:
 			j.skipStepsAs(&own.Jobs[k])
 		}
+
+		j.Inherited = !isOwn || len(j.stepsSkippedIn(&own.Jobs[k])) > 0
 	}
 
 	for _, i := range inherited {
@@ -42,13 +45,20 @@ func (j *Job) deploys() bool {
 	return j.Environment != "" || j.Trigger != nil || j.Workflow != nil && len(j.Workflow.Environments) > 0
 }
 
-// skipStepsAs skips the steps that own, the same job in another plan, has skipped.
-func (j *Job) skipStepsAs(own *Job) {
+// stepsSkippedIn returns the indexes of the steps that j runs, and that own, the same job in another plan, skips.
+func (j *Job) stepsSkippedIn(own *Job) (steps []int) {
 	for i := range min(len(j.Steps), len(own.Steps)) {
-		if step := &j.Steps[i]; step.Skip == "" && own.Steps[i].Skip != "" {
-			step.Skip = own.Steps[i].Skip
-			j.Changes = own.Changes
+		if j.Steps[i].Skip == "" && own.Steps[i].Skip != "" {
+			steps = append(steps, i)
 		}
+	}
+	return steps
+}
+
+func (j *Job) skipStepsAs(own *Job) {
+	for _, i := range j.stepsSkippedIn(own) {
+		j.Steps[i].Skip = own.Steps[i].Skip
+		j.Changes = own.Changes
 	}
 }
 

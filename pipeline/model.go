@@ -109,9 +109,9 @@ type Job struct {
 	// Waived is true if the labels, texts or draft state of a pull request skip the job, whichever event has reported
 	// them. Its failure for an earlier event of the commit then no longer counts.
 	Waived bool `json:"waived,omitempty" since:"12" optional:"true"`
-	// ReadsMerged is true if the job, in the build for a merge, distinguishes that from another closing of its pull
-	// request. It may then deploy the base branch, instead of removing a preview.
-	ReadsMerged bool `json:"reads_merged,omitempty" since:"12" optional:"true"`
+	// Inherited is true if the push of a branch selects the job, or one of its steps, only for changes that the branch
+	// has not made.
+	Inherited bool `json:"inherited,omitempty" since:"12" optional:"true"`
 	// RunsRegardless lets a job of narwhal.yml follow a run that has a job that was not run here.
 	RunsRegardless bool `json:"runs_regardless,omitempty" since:"12" optional:"true"`
 	// Requires has the declared names of the dependencies whose skip makes "if" false, without a generator's prefix.

@@ -183,7 +183,6 @@ func (r *reader) jobInScope(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	result := r.jobWhen(facts, decl, decl.settings, f.top.settings)
 	job.When, job.Skip = result.When, cmp.Or(job.Skip, result.skip)
 	job.Waived = result.waived
-	job.ReadsMerged = facts != nil && facts.Activity != nil && facts.Activity.Merged && mentionsMerged(decl.entry.value)
 	r.jobIf(job, f, decl)
 	read := func() { r.fillJob(job, f, decl, facts) }
 	if job.Skip != "" {

@@ -87,7 +87,6 @@ func withoutNodeSettings(j *Job) Job {
 		Concurrency: j.Concurrency, AllowFailure: j.AllowFailure, AllowErrors: j.AllowErrors, FailFast: j.FailFast,
 		Environment: j.Environment, EnvironmentURL: j.EnvironmentURL, OnNodeLoss: NodeLossRerun, Trigger: j.Trigger,
 		Pipeline: j.Pipeline, Blocking: j.Blocking, Auxiliary: j.Auxiliary, Disabled: j.Disabled, Waived: j.Waived,
-		ReadsMerged: j.ReadsMerged,
 	}
 }
 

@@ -113,6 +113,8 @@ func heldMessage(s *fsm.State, j *fsm.Job) string {
 	}
 	if j.Interrupted {
 		by += ", because the cluster was restored or recovered and the job may have run already"
+	} else if j.Spec != nil && j.Spec.Inherited {
+		by += ", because the branch has not changed the job's files, and the job may publish older ones"
 	}
 	return fmt.Sprintf("awaiting approval%s: narwhal approve %s", by, j.ID)
 }

@@ -154,11 +154,6 @@ const (
 	Canceled = "cancelled" //nolint:misspell // GitHub's spelling
 )
 
-// MentionsMerged reports whether a condition or a script reads whether its pull request was merged.
-func MentionsMerged(text string) bool {
-	return strings.Contains(text, "pull_request.merged") || strings.Contains(text, "NARWHAL_MERGED")
-}
-
 // Run describes the jobs of one workflow or pipeline in a build, after they have ended.
 type Run struct {
 	Build       uint64 `json:"build"`

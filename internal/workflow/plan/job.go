@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/forge/activity"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/expr"
@@ -44,29 +43,9 @@ func (p *planner) declare(lv level, w *workflow.Workflow, job *workflow.Job) *de
 	}
 }
 
-// expand returns the jobs of a declaration, including those of a workflow that it calls.
+// expand returns the jobs of a declaration, including those of a workflow that it calls. As at GitHub, a job's condition
+// is evaluated before its matrix.
 func (p *planner) expand(d *decl) part {
-	all := p.evaluate(d)
-	if d.readsMerged() {
-		for i := range all.jobs {
-			all.jobs[i].ReadsMerged = true
-		}
-	}
-	return all
-}
-
-// readsMerged returns pipeline.Job.ReadsMerged.
-func (d *decl) readsMerged() bool {
-	if a := d.input.Work.Commit.Activity; a == nil || !a.Merged {
-		return false
-	}
-
-	inStep := func(s workflow.Step) bool { return activity.MentionsMerged(s.If) || activity.MentionsMerged(s.Run) }
-	return activity.MentionsMerged(d.job.If) || slices.ContainsFunc(d.job.Steps, inStep)
-}
-
-// evaluate does the work of expand. As at GitHub, a job's condition is evaluated before its matrix.
-func (p *planner) evaluate(d *decl) part {
 	if !p.spend(0) {
 		return part{need: d.need()}
 	}

@@ -9,19 +9,27 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// skipInherited applies pipeline.Pipeline.SkipInherited to a first plan.
+// skipInherited applies pipeline.Pipeline.SkipInherited to a plan for the push of a branch other than the default one.
 func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) error {
-	hasMatch := func(j pipeline.Job) bool { return j.Changes.All || len(j.Changes.Paths) > 0 }
-	isOfBase := func(j *pipeline.Job) bool { return len(p.baseDeployments(j)) > 0 }
-	mayReplace := func(j pipeline.Job) bool { return j.Skip == "" && isOfBase(&j) }
-	if !slices.ContainsFunc(plan.Jobs, hasMatch) || !slices.ContainsFunc(plan.Jobs, mayReplace) {
+	w := p.work
+	isOfOtherBranch := w.Commit.Event == fsm.EventPush && w.DefaultBranch != "" && w.Commit.Branch() != w.DefaultBranch
+	hasMatch := func(j pipeline.Job) bool { return j.Changes.All || len(j.Changes.Paths)+len(j.Changes.Steps) > 0 }
+	if !isOfOtherBranch || w.StateVersion < stateversion.SafeDefaults || !slices.ContainsFunc(plan.Jobs, hasMatch) {
 		return nil
 	}
 
-	changed, known, err := p.branchPaths(ctx)
+	bases := slices.DeleteFunc(append([]string{w.Commit.Before}, w.OtherBases...), func(sha string) bool { return sha == "" })
+	pushed, known, err := p.pathsSince(ctx, bases)
+	var unmerged []string
+	var hasMergeBase bool
+	if err == nil && known {
+		unmerged, hasMergeBase, err = p.unmergedPaths(ctx)
+	}
 	if err != nil {
 		return checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
 	}
@@ -29,14 +37,16 @@ func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) er
 		return nil
 	}
 
-	own, err := p.planOnly(ctx, changed)
+	own, err := p.planOnly(ctx, append(unmerged, pushed...))
 	if err != nil {
 		return err
 	}
 
-	isNotOlder := func(sha string) bool { return sha == p.work.Commit.SHA || p.lacks(ctx, sha) }
+	isOfBase := func(j *pipeline.Job) bool { return len(p.baseDeployments(j)) > 0 }
+	isNotOlder := func(sha string) bool { return sha == w.Commit.SHA || p.lacks(ctx, sha) }
 	plan.SkipInherited(own, isOfBase, func(j *pipeline.Job) bool {
-		return slices.ContainsFunc(p.baseDeployments(j), isNotOlder)
+		// If the branch's changes are unknown, a skip could omit one. The state machine holds the job instead.
+		return hasMergeBase && slices.ContainsFunc(p.baseDeployments(j), isNotOlder)
 	})
 	return nil
 }
@@ -48,6 +58,14 @@ func (p *Planner) planOnly(ctx context.Context, changed []string) (pipeline.Pipe
 	other.work.Pending = nil
 	other.onlyChanged = &changed
 	other.logf = func(string, ...any) {}
+
+	if other.work.FollowUp != nil {
+		_, file, err := other.loadFollowUp(ctx)
+		if err != nil {
+			return pipeline.Pipeline{}, err
+		}
+		return other.buildPlan(ctx, file)
+	}
 
 	if !other.readsWorkflows() {
 		_, plan, err := other.planFile(ctx, p.work.Commit)
@@ -72,18 +90,12 @@ func (p *Planner) baseDeployments(j *pipeline.Job) (commits []string) {
 	return commits
 }
 
-// branchPaths returns the paths that the push has changed, and those that differ from the merge base.
-func (p *Planner) branchPaths(ctx context.Context) (all []string, known bool, err error) {
+// unmergedPaths returns the paths that differ from the merge base with the default branch.
+func (p *Planner) unmergedPaths(ctx context.Context) (paths []string, known bool, err error) {
 	c := p.work.Commit
 	c.Before = ""
-	all, known, err = p.cfg.Checkout.Changed(ctx, withBaseBranch(c, p.work.DefaultBranch))
-	if err != nil || !known && !p.precedesBaseDeployment(ctx) {
-		return nil, false, err
-	}
-
-	bases := append([]string{p.work.Commit.Before}, p.work.OtherBases...)
-	pushed, known, err := p.pathsSince(ctx, slices.DeleteFunc(bases, func(sha string) bool { return sha == "" }))
-	return append(all, pushed...), known, err
+	paths, known, err = p.cfg.Checkout.Changed(ctx, withBaseBranch(c, p.work.DefaultBranch))
+	return paths, known || err == nil && p.precedesBaseDeployment(ctx), err
 }
 
 // precedesBaseDeployment reports whether the default branch has deployed the job's commit or a descendant. The branch then

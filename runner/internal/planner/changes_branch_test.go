@@ -99,11 +99,39 @@ func TestBranchDeploysOnlyTheStepsOfItsOwnChanges(t *testing.T) {
 		Commit: commit(), DefaultBranch: "main", BaseBranch: "main", BaseRepair: "newer", Environments: true,
 		StateVersion: fsm.StateVersion, BaseDeployed: map[string]string{"production\nship": "newer"},
 	}
+	work.Commit.Ref = "refs/heads/hotfix"
 	work.Commit.Before = ""
 
 	steps := planBranch(t, work, map[string]string{"narwhal.yml": file}, []string{"web/x"}).Plan.Jobs[0].Steps
 	if steps[0].Skip == "" || steps[1].Skip != "" {
 		t.Errorf("the steps are skipped with %q and %q, want only the first", steps[0].Skip, steps[1].Skip)
+	}
+}
+
+func TestJobsForInheritedChangesAreMarked(t *testing.T) {
+	const file = `jobs:
+  api: {when: {path: "api/**"}, steps: [{command: x}]}
+  ship: {needs: [api], steps: [{command: x}]}
+  web: {when: {path: "web/**"}, steps: [{command: x}]}
+  both: {steps: [{command: x, when: {path: "api/**"}}, {command: x, when: {path: "web/**"}}]}
+  lint: {steps: [{command: x}]}`
+
+	for want, own := range map[string][]string{"api ship both": {"web/x"}, "api ship web both": nil} {
+		work := &link.Work{
+			Commit: commit(), DefaultBranch: "main", BaseBranch: "main", BaseRepair: "newer", StateVersion: fsm.StateVersion,
+		}
+		work.Commit.Ref = "refs/heads/hotfix"
+		work.Commit.Before = ""
+
+		var marked []string
+		for _, j := range planBranch(t, work, map[string]string{"narwhal.yml": file}, own).Plan.Jobs {
+			if j.Inherited {
+				marked = append(marked, j.Name)
+			}
+		}
+		if got := strings.Join(marked, " "); got != want {
+			t.Errorf("with the changes %q, %q are marked, want %q", own, got, want)
+		}
 	}
 }
 

@@ -26,6 +26,9 @@ func (p *Planner) planFollowUp(ctx context.Context) fsm.Outcome {
 	}
 	plan, err := p.buildPlan(ctx, file)
 	if err == nil {
+		err = p.skipInherited(ctx, &plan)
+	}
+	if err == nil {
 		err = p.pinActions(ctx, &plan, p.work.Merge)
 	}
 	if err != nil {

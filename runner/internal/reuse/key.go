@@ -87,6 +87,7 @@ func definition(spec *pipeline.Job) *pipeline.Job {
 	j.Env, j.Priority, j.Concurrency, j.Cache, j.Changes = nil, 0, nil, nil, pipeline.Changes{}
 	j.BuildCache = nil
 	j.ExplicitRerun = false
+	j.Inherited = false
 	j.When, j.Needs = pipeline.When{}, nil // they only decide whether and when the job starts
 	if j.AutoCPU {                         // automatic values change from run to run
 		j.Resources.CPU = 0

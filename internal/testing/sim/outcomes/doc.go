@@ -46,8 +46,10 @@
 //   - A dependent that is held, or whose failure is allowed, makes a job run only if its own filter matched.
 //   - A new workflow gets the changes for which removed jobs have not passed.
 //   - If a new branch lacks the commit that last ended a failure on the default branch, it is compared with that too.
-//   - A deployment that a branch would skip for the lack of own changes still runs if another one needs it that the
+//   - A deployment that a branch would skip for the lack of own changes remains if another one needs it that the
 //     default branch has not made last.
+//   - Such a job cancels no other job of its group, unless it is approved. If it is queued when its environment gets a
+//     commit that it lacks, it errors.
 //   - The copies of a parallel job share their changes.
 //   - If "if" has skipped a job for a change, its dependencies or its workflow run again once that condition holds.
 //     That push skips the deployments that have no changes, and what requires them, except in the chain of "needs" of a

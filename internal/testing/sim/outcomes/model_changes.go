@@ -161,4 +161,4 @@ func (j *job) isBehindApproval() bool {
 	return j.isBehind(func(j *job) bool { return j.needsApproval() || j.wasHeld })
 }
 
-func (j *job) blocks() bool { return j.def.Blocking && j.kind != plansFile }
+func (j *job) blocks() bool { return (j.def.Blocking || j.blocking) && j.kind != plansFile }

@@ -65,6 +65,8 @@ func (m *model) refuseOlder() {
 	for _, j := range m.openJobs() {
 		if j.status == queued && m.needsRollback(j) {
 			m.refuse(j)
+		} else if j.status == queued && j.def.Environment != "" && j.source == nil && m.mayPublishOlder(j) {
+			m.end(j, errored, 0)
 		}
 		m.stopWorkBefore(j)
 	}
@@ -118,6 +120,7 @@ type sourceCommit struct {
 	trigger         *job
 	headAt          int
 	began, rollback int
+	inherited       bool // all jobs of the run were
 }
 
 // sourceOfRun returns the source of a build that follows a run. The latest rollback of any of its jobs counts.
@@ -129,6 +132,9 @@ func (m *model) sourceOfRun(b *build, inRun func(*job) bool) *sourceCommit {
 			s.began = max(s.began, s.rollback)
 		}
 	}
+
+	isOwn := func(j *job) bool { return inRun(j) && j.status != skipped && !j.inherited }
+	s.inherited = b.has(func(j *job) bool { return inRun(j) && j.inherited }) && !b.has(isOwn)
 
 	isOutside := func(j *job) bool { return inRun(j) && (j.taken || j.rollbackAt() == 0) }
 	deploys := func(j *job) bool { return inRun(j) && !isOutside(j) && j.mayHaveDeployed() && !j.onlyWaitedForTests() }
@@ -146,6 +152,7 @@ func (m *model) sourceFor(j, trigger *job) *sourceCommit {
 	}
 
 	s.trigger = cmp.Or(s.trigger, trigger)
+	s.inherited = false
 	s.began, s.rollback = j.beganAt(), j.rollbackAt()
 	return &s
 }

@@ -1,23 +1,24 @@
 package outcomes
 
-// This file keeps a branch from replacing a deployment of main for changes that the branch has not made.
+// This file keeps a branch from replacing a deployment for changes that the branch has not made.
 
 import "slices"
 
-// skipInherited changes the jobs of b's first plan.
-func (m *model) skipInherited(b *build, jobs []*job) {
-	if b.event != doPush || b.ref.name == mainRef {
+// skipInherited changes the jobs that planner, which is nil for the first plan, adds to b. plan computes them again.
+func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() []*job) {
+	hasMatch := func(j *job) bool { return j.changes|j.stepChanges != 0 }
+	if b.event != doPush || b.ref.name == mainRef || !slices.ContainsFunc(jobs, hasMatch) {
 		return
 	}
 
-	pushed, _ := m.changesSince(m.branch(b.ref).plans[""], b.push)
+	pushed, _ := m.changesSince(m.branch(b.ref).plans[planner.planName()], b.push)
 	b.branchChanges = new(pushed | b.commit.diff(b.commit.mergeBase(m.git.heads[b.ref.main()])))
-	own := m.jobsOf(b)
+	own := plan()
 	b.branchChanges = nil
 
 	var inherited, needed []*job
 	for i, j := range jobs {
-		if j.def.Environment == "" && !j.def.Trigger || !j.canRun() {
+		if !j.canRun() {
 			continue
 		}
 
@@ -27,6 +28,7 @@ func (m *model) skipInherited(b *build, jobs []*job) {
 		isNotOlder := func(d *job) bool { return !b.commit.parent.contains(d.commit) }
 
 		switch {
+		case planner != nil, j.def.Environment == "" && !j.def.Trigger:
 		case !own[i].canRun() && len(ofMain) == 0:
 			needed = append(needed, j.required()...)
 		case !slices.ContainsFunc(ofMain, isNotOlder):
@@ -36,6 +38,8 @@ func (m *model) skipInherited(b *build, jobs []*job) {
 			j.works = false
 			j.changes, j.stepChanges = own[i].changes, own[i].stepChanges
 		}
+
+		j.inherited = j.inherited || !own[i].canRun() || j.kind == runsSteps && j.works && !own[i].works
 	}
 
 	for _, j := range inherited {
@@ -44,4 +48,27 @@ func (m *model) skipInherited(b *build, jobs []*job) {
 			j.changes, j.stepChanges = 0, 0
 		}
 	}
+}
+
+// publishesInherited reports whether j is inherited, has no approval, and can change another system.
+func (j *job) publishesInherited() bool {
+	deploys := j.def.Environment != "" && (j.works || j.kind == placeholder) || j.def.Trigger
+	return j.inherited && !j.approved && j.kind != plansFile && deploys
+}
+
+// mayPublishOlder reports whether j may replace files that its commit lacks.
+func (m *model) mayPublishOlder(j *job) bool {
+	if j.kind != runsSteps || !j.publishesInherited() || j.rollbackAt() != 0 || m.needsRollback(j) {
+		return false
+	}
+
+	own := j.commit
+	if j.source != nil {
+		own = j.source.build.commit
+	} else if env, deploys := j.environment(); deploys {
+		return slices.ContainsFunc(m.deployments(env), func(d *job) bool { return !own.contains(d.commit) })
+	}
+
+	head := m.branch(j.ref.main()).plans[""]
+	return head != nil && head.commit != own
 }

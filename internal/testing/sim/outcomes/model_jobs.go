@@ -133,6 +133,9 @@ func (m *model) advance(j *job) {
 		m.end(j, errored, 0)
 	case j.kind == runsSteps && (j.needsApproval() || j.needsConfirmation()):
 		j.status, j.wasHeld = held, true
+	case m.mayPublishOlder(j):
+		j.status, j.wasHeld = held, true
+		j.manual, j.blocking = true, true
 	default:
 		m.enqueue(j)
 	}

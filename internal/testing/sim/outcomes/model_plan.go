@@ -29,6 +29,9 @@ type definition struct {
 	ownChanges  dirSet // the directories that its push has changed
 	hasNewWork  bool   // a filter has matched one of those, or it must run again
 
+	inherited bool // only changes that its branch has not made have selected it
+	blocking  bool // it was held for that reason
+
 	group    *groupDef
 	topGroup bool // the group counts builds
 }
@@ -54,7 +57,7 @@ func (m *model) plan(b *build) {
 	}
 
 	jobs := m.withPostponed(b, m.jobsOf(b))
-	m.skipInherited(b, jobs)
+	m.skipInherited(b, nil, jobs, func() []*job { return m.jobsOf(b) })
 	m.recordPlan(b, nil, jobs)
 	m.add(b, jobs)
 }
@@ -244,22 +247,36 @@ func combine(entries []condition) (after string, manual bool) {
 
 // followUp runs a plan job that adds jobs to its build.
 func (m *model) followUp(p *job) {
-	jobs, valid := p.replacements()
-	if p.kind == plansFile {
-		jobs, valid = p.generated()
-	}
+	jobs, valid := m.jobsAddedBy(p)
 	if !valid {
 		m.end(p, errored, 0)
 		return
 	}
-	for _, j := range jobs {
-		j.needs = slices.Concat(p.needs, j.needs)
-		m.decideOn(j, p, jobs)
-	}
+
+	m.skipInherited(p.build, p, jobs, func() []*job {
+		own, _ := m.jobsAddedBy(p)
+		return own
+	})
 	m.recordPlan(p.build, p, jobs)
 	m.extend(p, jobs)
 	m.end(p, passed, 0)
 	m.replaceLate(p.build)
+}
+
+func (m *model) jobsAddedBy(p *job) (jobs []*job, valid bool) {
+	jobs, valid = p.replacements()
+	if p.kind == plansFile {
+		jobs, valid = p.generated()
+	}
+	if !valid {
+		return nil, false
+	}
+
+	for _, j := range jobs {
+		j.needs = slices.Concat(p.needs, j.needs)
+		m.decideOn(j, p, jobs)
+	}
+	return jobs, true
 }
 
 // replacements returns the jobs of a placeholder. The last job of a matrix that has written outputs wins.
@@ -331,6 +348,7 @@ func (m *model) extend(parent *job, jobs []*job) {
 func (m *model) add(b *build, jobs []*job) {
 	for _, j := range jobs {
 		j.status = blocked
+		j.inherited = j.inherited || j.parent != nil && j.parent.inherited || b.source != nil && b.source.inherited
 	}
 	for _, j := range jobs {
 		b.jobs = append(b.jobs, j)

@@ -73,6 +73,9 @@ func (b *build) update() {
 		b.result = b.outcome
 	case b.open():
 		b.outcome, b.result = awaitingApproval, b.resultSoFar()
+		if b.result == passed && b.has(func(j *job) bool { return j.status == held && j.inherited && j.blocks() }) {
+			b.result = skipped
+		}
 		b.lastResult = b.result
 		if !b.has(func(j *job) bool { return j.status == running }) {
 			b.slots = nil

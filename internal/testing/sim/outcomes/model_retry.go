@@ -81,7 +81,7 @@ func (m *model) addRetry(old *build, e *event) *build {
 		activity: old.activity, needed: old.needed, createdAt: m.clock, plannedAt: old.plannedAt, activeAt: m.clock, changed: true,
 	}
 	if s := old.source; s != nil {
-		b.source = &sourceCommit{build: s.build, first: b, trigger: s.trigger, headAt: s.headAt}
+		b.source = &sourceCommit{build: s.build, first: b, trigger: s.trigger, headAt: s.headAt, inherited: s.inherited}
 	}
 	m.builds = append(m.builds, b)
 	return b

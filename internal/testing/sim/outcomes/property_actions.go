@@ -68,7 +68,7 @@ func (w *propertyWorld) moveRef(r ref, e *propertyEvent) *webhook {
 	before := w.git.reported[r]
 	head := w.git.reported[refNamed(e.From)]
 	if e.From == "" {
-		parent := cmp.Or(before, w.git.heads[r.main()])
+		parent := cmp.Or(before, w.git.heads[r.main()].ancestor(e.Back))
 		head = w.git.commitOn(parent, &event{Touch: e.Touch})
 		w.seen.revisions[head] = w.scenario.revise(w.seen.revisions[parent], e)
 		w.seen.broken[head.id] = e.Break

@@ -16,6 +16,7 @@ import (
 const (
 	renamedSuffix = "_x"
 	review        = "review" // an environment with approvers, for jobs that deploy no service
+	secretName    = "KEY"
 	quickMark     = "[quick]"
 	commandStep   = "work"
 	hourly        = `cron: "0 * * * *"`
@@ -89,7 +90,7 @@ func (j *propertyJob) environment() string {
 		return production
 	case j.Gate == gateEnvironment:
 		return review
-	case deploys && !j.Trigger:
+	case deploys && !j.Trigger && !j.Secret:
 		return staging
 	}
 	return ""
@@ -126,6 +127,7 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 		when = fields{map[string]string{
 			forChanges:  "event: [push, pull_request]",
 			forBranches: "event: push, branch: [main, dev]",
+			forPushes:   "event: push",
 			forMain:     "event: push, branch: main",
 			forTags:     `tag: "` + j.dir() + `-*"`,
 			forSchedule: "event: schedule",
@@ -153,6 +155,7 @@ func (r *revision) pipelineJob(j *propertyJob) (f fields) {
 	f.add(condition != "", "if", strconv.Quote(condition))
 	f.add(j.Matrix && !j.Selected, "matrix", "{n: [1, 2]}")
 	f.add(j.Matrix && j.Selected, "matrix", `{n: "${`+r.output(j, "list")+`}"}`)
+	f.add(j.Secret && !j.Trigger, "secrets", "["+secretName+"]")
 	f.add(j.environment() != "", "environment", j.environment())
 	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel_in_progress: %t}", j.groupName("${NARWHAL_REF}"), j.Cancel))
 
@@ -234,6 +237,7 @@ func (r *revision) workflowJob(j *propertyJob) fields {
 	condition := conjunction(r.condition(j), map[string]string{
 		forChanges:  "(" + isPush + "github.ref_type == 'branch' || github.event_name == 'pull_request')",
 		forBranches: isPush + "(github.ref_name == 'main' || github.ref_name == 'dev')",
+		forPushes:   isPush + "github.ref_type == 'branch'",
 		forMain:     isPush + "github.ref_name == 'main'",
 		forTags:     "startsWith(github.ref, 'refs/tags/" + j.dir() + "-')",
 		forSchedule: "github.event_name == 'schedule'",
@@ -253,6 +257,7 @@ func (r *revision) workflowJob(j *propertyJob) fields {
 	f.add(condition != "", "if", strconv.Quote(condition))
 	f.add(j.Matrix && !j.Selected, "strategy", "{matrix: {n: [1, 2]}}")
 	f.add(j.Matrix && j.Selected, "strategy", `{matrix: {n: "${{ fromJSON(`+r.output(j, "list")+`) }}"}}`)
+	f.add(j.Secret, "env", `{KEY: "${{ secrets.`+secretName+` }}"}`)
 	f.add(j.environment() != "", "environment", j.environment())
 	f.add(j.Group, "concurrency", fmt.Sprintf("{group: %q, cancel-in-progress: %t}", j.groupName("${{ github.ref }}"), j.Cancel))
 	return f

@@ -26,11 +26,16 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 	if selection := newGenerator(seed << 32); selection.chance(0.25) {
 		s.Jobs = selection.withDetectors(s.Jobs)
 	}
+	hotfixes := newGenerator(seed + 1<<32)
+	hasHotfixes := hotfixes.deployFromBranches(s)
 	w := newPropertyWorld(ctx, s)
 
 	e := propertyEvent{Do: doPush, Touch: serviceDirs}
 	for i := range 8 + g.IntN(16) {
 		e = variation.vary(e, w)
+		if hasHotfixes && i > 0 {
+			e = hotfixes.varyHotfix(e, w)
+		}
 		e.ID = i + 1
 		s.Events = append(s.Events, e)
 		w.step(e)

@@ -42,6 +42,7 @@ type seenBuild struct {
 	base        string // of a pull request
 	labels      []string
 	followed    *seenBuild // its run has started this one
+	ownChanges  dirSet     // the directories that its ref has changed so far
 	refDeleted  bool       // even if the ref was created again since
 
 	createdAt, retriedAt, approvedAt, canceledAt int
@@ -162,6 +163,7 @@ func (o *observer) addBuild(b seenBuild) *seenBuild {
 	b.revision = o.revisions[b.commit]
 	b.createdAt = o.now
 	b.refDeleted = o.git.heads[b.ref] == nil
+	b.ownChanges = o.changesOfRef(&b)
 	b.approvals = map[jobKey]int{}
 	b.rollbacks = map[string]int{}
 	b.stopped = map[string]string{}

@@ -7,7 +7,8 @@ package outcomes
 //     The same holds for any files, if the pushes since have only skipped the job.
 //  3. When all is quiet and green, and neither a rollback nor a pending approval came last, each service runs the head's
 //     files.
-//  4. A service moves to older files only by a rollback, and a rollback is not undone by work that began before it.
+//  4. A service moves to older files only by a rollback, and a rollback is not undone by work that began before it. If
+//     several branches deploy it, that holds for each branch that has not changed it, unless a user approves.
 //  5. One approval starts a deployment at most once. Rejecting or canceling something starts only jobs that ask for that
 //     case. A deployment gets no later push than the one that was tested or approved.
 //  6. After a pull request is closed and all is quiet, its clean-up ran last.
@@ -42,6 +43,8 @@ const (
 	exceptReplaced = "replaced approval"
 	// 1: the labels of the pull request no longer ask for the job.
 	exceptWaived = "waived job"
+	// 4: without an environment, a branch at the head of main deploys what main would. It may be a new release.
+	exceptHeadOfMain = "head of main"
 	// 6: after the closing, a user has canceled a build of the pull request, or has asked for a rollback.
 	exceptOverruled = "request after closing"
 )
@@ -138,6 +141,7 @@ func (o *observer) checkQuiet() {
 	jobs := o.revisions[o.git.heads[main]].jobs
 	for i := range jobs {
 		switch j := &jobs[i]; {
+		case j.deploysFromBranches(): // several heads ask for the service
 		case j.role() == roleDeploy:
 			o.checkService(j)
 		case o.isGreen(main):
@@ -331,6 +335,11 @@ func triggerSuffix(j *propertyJob) string {
 // checkDeployment checks property 4 when x replaces the deployment old, which may be nil.
 func (o *observer) checkDeployment(old, x *execution) {
 	if old == nil {
+		return
+	}
+
+	if x.job.deploysFromBranches() {
+		o.checkHotfix(old, x)
 		return
 	}
 

@@ -35,6 +35,7 @@ type propertyJob struct {
 	// Selected means that an output of the job with roleDetect, which it must need, skips it unless the commit changes its
 	// directory. If it has a matrix, the output removes only the second combination.
 	Selected bool `yaml:"selected,omitempty"`
+	Secret   bool `yaml:"secret,omitempty"` // it has a secret, and deploys without an environment
 
 	skipsPush   bool // its condition is false for its revision
 	skipsSecond bool // its matrix lacks the second combination in its revision
@@ -54,6 +55,7 @@ const (
 const (
 	forChanges  = "changes"  // pushes and pull requests
 	forBranches = "branches" // pushes to main and dev
+	forPushes   = "pushes"   // pushes to any branch
 	forMain     = "main"     // pushes to main
 	forTags     = "tags"     // the tags of its service
 	forSchedule = "schedule"
@@ -102,7 +104,7 @@ type propertyEvent struct {
 	Add     bool   `yaml:"add,omitempty"`     // it adds the job with roleExtra
 	Quick   bool   `yaml:"quick,omitempty"`   // its message has quickMark
 	Invalid bool   `yaml:"invalid,omitempty"` // its CI files have a syntax error, which the next commit corrects
-	Back    int    `yaml:"back,omitempty"`    // a tag names this ancestor of main
+	Back    int    `yaml:"back,omitempty"`    // a tag names this ancestor of main, or a new branch starts there
 	Label   string `yaml:"label,omitempty"`   // is added or removed; labelOther by default
 
 	Of       int    `yaml:"of,omitempty"`   // the ID of the build's event; by default the newest build that fits
@@ -148,6 +150,8 @@ func (j *propertyJob) isFor(r ref) bool {
 		return !r.isTag()
 	case forBranches:
 		return r.name == mainRef || r.branch() == "dev"
+	case forPushes:
+		return r.branch() != ""
 	case forMain:
 		return r.name == mainRef
 	case forTags:

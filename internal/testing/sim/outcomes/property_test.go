@@ -147,3 +147,21 @@ func TestDispatchOfAJobThatPushesSkipLeavesTheBadge(t *testing.T) {
 		})
 	}
 }
+
+// The test may be a deployment, so it is held. The commit must not pass without it.
+func TestBranchDoesNotPassWithoutAFailedTestThatHasASecret(t *testing.T) {
+	for _, workflows := range []bool{false, true} {
+		seen := checkProperties(t.Context(), &propertyScenario{
+			Workflows: workflows,
+			Jobs:      []propertyJob{{Name: "lint"}, {Name: "test-a", Filter: true, Secret: true}},
+			Events: []propertyEvent{
+				{Do: doPush, Touch: "a", Break: true}, {Do: doRun}, {Do: doPush, Ref: "dev", Touch: "b"},
+			},
+		})
+
+		isGreen := func(s *indicator) bool { return s.job.name != "lint" && s.color == green }
+		if len(seen.held) != 1 || slices.ContainsFunc(seen.statuses, isGreen) || seen.badges[refNamed("dev")].color == green {
+			t.Errorf("want a held test, and no green commit or badge:\n%s", seen)
+		}
+	}
+}

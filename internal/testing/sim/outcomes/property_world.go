@@ -63,6 +63,8 @@ func newPropertyWorld(ctx context.Context, s *propertyScenario) *propertyWorld {
 	w.addRepo(appRepo, fsm.SettingValue{Name: "workflows", Value: fmt.Sprint(s.Workflows)})
 	w.addRepo(downstreamRepo, fsm.SettingValue{Name: fsm.AllowTriggersSetting, Value: appRepo + fsm.AnyRefSuffix})
 
+	w.must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: appRepo, Name: secretName, Sealed: []byte("key")}}})
+
 	approvers := []string{"approver"}
 	for _, env := range []fsm.SetEnvironment{
 		{Repo: appRepo, Name: staging},
@@ -258,6 +260,9 @@ func (w *propertyWorld) observeJob(j *fsm.Job) {
 func (w *propertyWorld) observeCheckout(j *fsm.Job, x *execution) {
 	head := w.git.heads[x.build.ref]
 	if j.Repo != appRepo || head == nil || head == x.build.commit {
+		return
+	}
+	if slices.ContainsFunc(x.build.revision.jobs, deploysWithoutEnvironment) { // the file does not show that it deploys
 		return
 	}
 

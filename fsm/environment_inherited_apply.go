@@ -1,0 +1,93 @@
+package fsm
+
+// A branch also runs jobs for changes that it has not made; see pipeline.Job.Inherited. Its files for such a job may be older
+// than the published ones. This file keeps the job from publishing them without an approval. It uses no job's name.
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/codepr/narwhal/internal/lib/stateversion"
+)
+
+func (j *Job) isInherited() bool {
+	spec := j.declared().Spec
+	return spec != nil && spec.Inherited
+}
+
+// isInheritedRun reports whether only inherited changes have selected the jobs of a run.
+func isInheritedRun(run []*Job) bool {
+	isOwn := func(j *Job) bool { return j.Status != Skipped && !j.isInherited() }
+	return slices.ContainsFunc(run, (*Job).isInherited) && !slices.ContainsFunc(run, isOwn)
+}
+
+// markInherited marks a new job of b if an inherited job has added it, or b follows an inherited run.
+func (tx *txn) markInherited(b *Build, j *Job) {
+	parent, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: j.Parent}.key())
+	if ok && parent.isInherited() || b.Source != nil && b.Source.Inherited {
+		j.Spec = new(*j.Spec)
+		j.Spec.Inherited = true
+	}
+}
+
+// publishesInherited reports whether a job of b is inherited, has no approval, and has a means to change another system.
+func (p policy) publishesInherited(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
+	if p.version < stateversion.SafeDefaults || !j.isInherited() || j.ApprovedBy != "" {
+		return false
+	}
+
+	j = j.declared()
+	return !j.SkipsAllSteps() && (j.Environment() != "" || j.IsTrigger() || p.mayPublish(b, j, nodes))
+}
+
+// mayPublishOlder reports whether an inherited job may replace files that its commit lacks. In an environment, the commit
+// must contain all current deployments. Elsewhere there is no record, so it must be the head of the default branch.
+func (tx *txn) mayPublishOlder(j *Job) bool {
+	if !j.isInherited() {
+		return false
+	}
+
+	b := tx.buildOf(j)
+	if !tx.policy().publishesInherited(b, j, tx.withPools(tx.Nodes())) || tx.rollbackOf(j) != nil {
+		return false
+	}
+
+	if c, ok := tx.findConflict(j); ok && c.env.RequireRollback { // refuseOlder ends it
+		return false
+	}
+
+	sha := b.Commit.SHA
+	if b.Source != nil { // the job may check out the commit of its run
+		sha = b.Source.SHA
+	} else if env, ok := tx.policy().environment(j.Repo, j.Environment()); ok {
+		return slices.ContainsFunc(env.active(), func(d *Deployment) bool { return d.SHA != sha && !b.History.hasAncestor(d.SHA) })
+	}
+
+	base := b.Commit
+	base.Ref = tx.defaultRef(base.Repo)
+	head, known := tx.branchOf(&base).plan("")
+	return known && head.SHA != sha
+}
+
+// ensureApproval makes a job manual unless it requires an approval already. It then also blocks the commit, because it may be
+// a test that has failed on the default branch.
+func (j *Job) ensureApproval() {
+	if !j.RequiresApproval() {
+		j.Spec = new(*j.Spec)
+		j.Spec.When.Manual = true
+		j.Spec.Blocking = true
+	}
+}
+
+// refuseIfInherited ends a queued job if its environment has since got a deployment that the job's commit lacks.
+func (tx *txn) refuseIfInherited(j *Job) (ended bool) {
+	if j.Status != Queued || j.Kind != KindRun || tx.buildOf(j).Source != nil || !tx.mayPublishOlder(j) {
+		return false
+	}
+
+	message := fmt.Sprintf("%sthis branch has not changed the job's files, and lacks a commit that %s has got since; "+
+		"to deploy them anyway, run `narwhal retry %s` and approve the job", notDeployed, j.Environment(), j.ID)
+	tx.endJob(j, Outcome{Status: Errored, Cause: CauseDenied, Message: message})
+	return true
+}

@@ -7,8 +7,8 @@ package sched
 //  1. A job reports the commit as its own when it ends. The plan job waits for that.
 //  2. The sender is the token's account, which is named like a bot and acts only while jobs run, and a job with the
 //     permission is running.
-//  3. A running job may have caused the event, but so may a person. The build runs, and its jobs that can publish await
-//     approval. If the job may have tagged its own commit and is meant to write, the build is refused.
+//  3. A running job may have caused the event, but so may a person. The build runs, but that job and those that can
+//     publish await approval. If the job may have tagged its own commit and is meant to write, the build is refused.
 //
 // Every chain of events that jobs may have caused is limited, also if they used another token.
 
@@ -52,6 +52,7 @@ type eventSender struct {
 	doubt   string // see jobspec.Run
 	effect  doubtEffect
 	repeats bool
+	jobs    []string // jobspec.Run.DoubtedJobs
 
 	// chain counts the events in a row, up to this one, that jobs may have caused with any token. commits counts the last
 	// ones whose commits jobs have created.
@@ -67,8 +68,12 @@ const (
 	refusesWorkflows
 )
 
-// addDoubt keeps the strongest of the doubts.
-func (e *eventSender) addDoubt(effect doubtEffect, doubt string) {
+// addDoubt records that j may have caused the event, and keeps the strongest of the doubts.
+func (e *eventSender) addDoubt(j *fsm.Job, effect doubtEffect, doubt string) {
+	if w := j.Spec.Workflow; w != nil && !slices.Contains(e.jobs, w.Path()) {
+		e.jobs = append(e.jobs, w.Path())
+	}
+
 	if effect > e.effect {
 		e.effect = effect
 		e.doubt = doubt
@@ -144,9 +149,9 @@ type senderSearch struct {
 	people map[string]bool // the logins, in lower case, that have acted while no job was running
 }
 
-// describeSender sets the fields of run that say whether a job has caused the event of b.
-func (t repoTokens) describeSender(run *jobspec.Run, b *fsm.Build) {
-	search := senderSearch{repoTokens: t, pushed: make(map[string]bool), people: make(map[string]bool)}
+// findSender returns the cause of b's event, and the search that has found it.
+func (t repoTokens) findSender(b *fsm.Build) (eventSender, *senderSearch) {
+	search := &senderSearch{repoTokens: t, pushed: make(map[string]bool), people: make(map[string]bool)}
 	if t.stored != nil {
 		search.people[strings.ToLower(t.stored.By)] = true
 	}
@@ -161,11 +166,16 @@ func (t repoTokens) describeSender(run *jobspec.Run, b *fsm.Build) {
 		senders[next.ID] = sender
 		search.add(next, sender)
 	}
+	return senders[b.ID], search
+}
 
-	found := senders[b.ID]
+// describeSender sets the fields of run that say whether a job has caused the event of b.
+func (t repoTokens) describeSender(run *jobspec.Run, b *fsm.Build) {
+	found, search := t.findSender(b)
 	run.SentByApp = found.isJob
 	run.Doubt = found.doubt
 	run.DoubtIfDeploys = found.effect == holdsPublishers || found.effect == refusesRepetition
+	run.DoubtedJobs = found.jobs
 	run.Repeats = found.repeats
 	run.Loops = found.loops()
 
@@ -233,7 +243,7 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 		case isLower && (!hasPushed && !isRecent || !q.hasWritingToken(j.Job, b)):
 		case isLower && !(hasPushed && hasTokenAccount(b)):
 			if hasPushed || hasTokenAccount(b) && q.mayWriteUnreported(j, c) {
-				sender.addDoubt(holdsPublishers, q.describeDoubt(b, j.ID, q.useOf(j.Job, c)))
+				sender.addDoubt(j.Job, holdsPublishers, q.describeDoubt(b, j.ID, q.useOf(j.Job, c)))
 			}
 		case c.Activity == nil && hasCreated && (bringsCommit || isRecent):
 			return eventSender{
@@ -250,6 +260,7 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 	if sender.isJob {
 		sender.doubt = ""
 		sender.effect = 0
+		sender.jobs = nil
 	}
 	return sender
 }
@@ -304,12 +315,15 @@ func (q *senderSearch) weigh(sender *eventSender, b *fsm.Build, j earlierJob) {
 		effect = refusesRepetition
 	case tagsOwnCommit: // a script file can push it with the credentials of the checkout
 		effect = holdsPublishers
+	case steps.MayCallAPI && isOfRef && j.sender.chain > 0 && c.Ref == j.build.Commit.Ref && j.hasEventLike(c):
+		// An action can commit with its default token. Only the repetition sets that apart from the owner's pushes.
+		effect = holdsPublishers
 	default:
 		return
 	}
 
 	sender.repeats = sender.repeats || isOfRef && j.isRepeatedBy(c)
-	sender.addDoubt(effect, q.describeDoubt(b, j.ID, use))
+	sender.addDoubt(j.Job, effect, q.describeDoubt(b, j.ID, use))
 }
 
 // hasTaggedCommit reports whether c is a tag of a commit that j was started for, or has created.
@@ -323,11 +337,16 @@ func (q *senderSearch) mayWriteUnreported(j earlierJob, c *fsm.Commit) bool {
 	return j.hasTaggedCommit(c) || steps.NamesToken || steps.MayCallAPI && q.useOf(j.Job, c) == declaresWrite
 }
 
-// isRepeatedBy reports whether the event of j was in doubt, and that of c differs from it only in numbers. Before its
-// plan, a commit that a poll has found has no message. That of a pull request is its title, which every push repeats.
+// isRepeatedBy reports whether the event of j was in doubt, and that of c is like it.
 func (j earlierJob) isRepeatedBy(c *fsm.Commit) bool {
+	return j.sender.effect >= refusesRepetition && j.hasEventLike(c)
+}
+
+// hasEventLike reports whether the event of j differs from that of c only in numbers. Before its plan, a commit that a
+// poll has found has no message. That of a pull request is its title, which every push repeats.
+func (j earlierJob) hasEventLike(c *fsm.Commit) bool {
 	own := &j.build.Commit
-	if j.sender.effect < refusesRepetition || c.Event == fsm.EventPullRequest || c.Event != own.Event || c.Pusher != own.Pusher {
+	if c.Event == fsm.EventPullRequest || c.Event != own.Event || c.Pusher != own.Pusher {
 		return false
 	}
 	if c.Message == "" {
@@ -355,11 +374,15 @@ func (q *senderSearch) describeDoubt(b *fsm.Build, job fsm.JobID, use tokenUse) 
 
 // inheritDoubt tells a follow-up plan that the first plan has marked its placeholder, because the sender was in doubt. A
 // workflow's file cannot make a job manual.
-func inheritDoubt(run *jobspec.Run, plan *fsm.Job) {
-	if plan.Placeholder.Workflow != nil && plan.Placeholder.When.Manual {
-		run.Doubt = "a job may have caused this event with " + credential.ForgeTokenName
-		run.DoubtIfDeploys = true
+func inheritDoubt(run *jobspec.Run, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
+	if plan.Placeholder.Workflow == nil || !plan.Placeholder.When.Manual {
+		return
 	}
+
+	found, _ := tokensOf(s, plan.Repo).findSender(b)
+	run.Doubt = "a job may have caused this event with " + credential.ForgeTokenName
+	run.DoubtIfDeploys = true
+	run.DoubtedJobs = found.jobs
 }
 
 // senderWait returns why the plan of a push waits for a running job that may have created its commit, or "".

@@ -362,6 +362,33 @@ func TestLoopThroughTheAPIEnds(t *testing.T) {
 	}
 }
 
+// Without permissions, a job that writes through a script file or an unknown action looks like a test.
+func TestJobThatMayHaveCausedAnEventIsInDoubt(t *testing.T) {
+	release := []string{".github/workflows/release.yml#release"}
+
+	c := senderCase{account: "ann", login: "ann", step: `{"run":"./release.sh"}`}
+	r := newSenderRepo(t, c.account)
+	tag := c.commit(1)
+	r.startWorkflow(c, r.addPush(tag, false))
+	tag.Event = fsm.EventTag
+	tag.Ref = "refs/tags/v1"
+	if run := Work(r.state, r.assign(r.addPush(tag, false))).Workflow.Run; !slices.Equal(run.DoubtedJobs, release) {
+		t.Errorf("a script's tag: got %+v", run)
+	}
+
+	c.step = `{"uses":"acme/stamp@v1"}`
+	r = newSenderRepo(t, c.account)
+	for n, message := range []string{"Add a page", "Fix a link", "Stamp 41", "Stamp 42"} {
+		commit := c.commit(n)
+		commit.Message = message
+		plan := r.assign(r.addPush(commit, false))
+		if run := Work(r.state, plan).Workflow.Run; slices.Equal(run.DoubtedJobs, release) != (n == 3) {
+			t.Errorf("%s: got %+v", message, run)
+		}
+		r.finish(r.finishPlan(c, plan))
+	}
+}
+
 // A user may push the tags v1.2 and v1 while the commit is tested.
 func TestSecondTagOfACommitIsNoRepetition(t *testing.T) {
 	c := senderCase{account: "ann", login: "ann"}

@@ -25,7 +25,7 @@ func addWorkflow(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	a.OwnRef = s.OwnRefRule(b, j)
 	if j.IsFollowUp() {
 		a.Placeholder = j.Placeholder.Workflow
-		inheritDoubt(&a.Run, j)
+		inheritDoubt(&a.Run, s, b, j)
 	}
 	w.Workflow = a
 }

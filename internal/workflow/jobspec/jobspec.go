@@ -104,6 +104,9 @@ type Port struct {
 	UDP     bool   `json:"udp,omitempty"`
 }
 
+// Path identifies the job in all builds of its repository. The jobs of a matrix share it.
+func (s *Spec) Path() string { return s.File + "#" + s.Key }
+
 // SameRun reports whether two jobs of a build belong to the same workflow, or are both nil and so belong to narwhal.yml.
 func (s *Spec) SameRun(other *Spec) bool {
 	if s == nil || other == nil {

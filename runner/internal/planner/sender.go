@@ -116,6 +116,8 @@ func (p *Planner) mayPublish(j *pipeline.Job) bool {
 		return true
 	case j.Workflow == nil || j.Workflow.Failure != "" || j.Workflow.NotRun != "":
 		return false
+	case slices.Contains(p.work.Workflow.Run.DoubtedJobs, j.Workflow.Path()):
+		return true
 	}
 
 	// Every job gets the token, for its checkout and the defaults of actions. Tests would be held if that counted.

@@ -158,6 +158,20 @@ func TestDoubtHoldsTheJobsThatCanPublish(t *testing.T) {
 	}
 }
 
+func TestDoubtHoldsTheJobThatMayHaveCausedTheEvent(t *testing.T) {
+	const script = "{runs-on: ubuntu-latest, steps: [{run: ./script.sh}]}"
+	git := &graphCheckout{}
+	git.content = map[string]string{ciPath: "on: push\njobs:\n  test: " + script + "\n  tag: " + script}
+	work := &link.Work{Commit: commit(), StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{
+		Run: jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true, DoubtedJobs: []string{ciPath + "#tag"}},
+	}}
+
+	o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+	if o.Plan == nil || o.Plan.Jobs[0].When.Manual || !o.Plan.Jobs[1].When.Manual || !o.Plan.Jobs[1].Blocking {
+		t.Errorf("got %s %q, %+v", o.Status, o.Message, o.Plan)
+	}
+}
+
 func TestFollowUpPlanHoldsTheJobsThatCanPublish(t *testing.T) {
 	for permission, want := range map[string]bool{"read": false, "write": true} {
 		git := &graphCheckout{}

@@ -242,7 +242,7 @@ func (q *senderSearch) classify(b *fsm.Build) (sender eventSender) {
 		switch {
 		case isLower && (!hasPushed && !isRecent || !q.hasWritingToken(j.Job, b)):
 		case isLower && !(hasPushed && hasTokenAccount(b)):
-			if hasPushed || hasTokenAccount(b) && q.mayWriteUnreported(j, c) {
+			if hasPushed || hasTokenAccount(b) && q.mayWriteUnreported(j, b) {
 				sender.addDoubt(j.Job, holdsPublishers, q.describeDoubt(b, j.ID, q.useOf(j.Job, c)))
 			}
 		case c.Activity == nil && hasCreated && (bringsCommit || isRecent):
@@ -331,10 +331,18 @@ func (j earlierJob) hasTaggedCommit(c *fsm.Commit) bool {
 	return c.Tag() != "" && (c.SHA == j.build.Commit.SHA || slices.Contains(j.Commits, c.SHA))
 }
 
-// mayWriteUnreported reports whether j may have pushed c in a way that a job does not report: as a tag, or through the API.
-func (q *senderSearch) mayWriteUnreported(j earlierJob, c *fsm.Commit) bool {
-	steps := q.programOf(j.Job)
-	return j.hasTaggedCommit(c) || steps.NamesToken || steps.MayCallAPI && q.useOf(j.Job, c) == declaresWrite
+// mayWriteUnreported reports whether j, of an unprotected ref, may have made the push of b in a way that a job does not
+// report: as a tag, or through the API.
+func (q *senderSearch) mayWriteUnreported(j earlierJob, b *fsm.Build) bool {
+	steps, use := q.programOf(j.Job), q.useOf(j.Job, &b.Commit)
+	mayCallAPI := steps.NamesToken || steps.MayCallAPI && use == declaresWrite
+	return j.hasTaggedCommit(&b.Commit) || mayCallAPI && !isBranchTest(use, j.build, b)
+}
+
+// isBranchTest reports whether a job of own, the build of an unprotected ref, counts as a test for the push of b to a
+// protected ref. Such jobs must not delay or hold every merge.
+func isBranchTest(use tokenUse, own, b *fsm.Build) bool {
+	return use == mayWrite && own.Commit.Tag() == "" && !hasBotAccount(b)
 }
 
 // isRepeatedBy reports whether the event of j was in doubt, and that of c is like it.
@@ -420,8 +428,7 @@ func (t repoTokens) mayHaveCreated(j *fsm.Job, b *fsm.Build) bool {
 
 	use := t.useOf(j, c)
 	if trust != fsm.TrustProtected && t.state.OnProtectedRef(*c) {
-		isBranchTest := use == mayWrite && own.Commit.Tag() == "" && !hasBotAccount(b) // it must not delay every merge
-		if c.Event != fsm.EventPush || isBranchTest || !t.hasWritingToken(j, b) {
+		if c.Event != fsm.EventPush || isBranchTest(use, own, b) || !t.hasWritingToken(j, b) {
 			return false
 		}
 	}

@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -38,7 +41,11 @@ func (p policy) publishesInherited(b *Build, j *Job, nodes iter.Seq[*Node]) bool
 	}
 
 	j = j.declared()
-	return !j.SkipsAllSteps() && (j.Environment() != "" || j.IsTrigger() || p.mayPublish(b, j, nodes))
+	secrets := p.existingSecrets(j)
+	if w := j.workflow(); w != nil && w.IgnoresToken {
+		secrets = slices.DeleteFunc(secrets, func(name string) bool { return strings.EqualFold(name, credential.ForgeTokenName) })
+	}
+	return !j.SkipsAllSteps() && (j.Environment() != "" || j.IsTrigger() || p.mayPublishWith(b, j, secrets, nodes))
 }
 
 // mayPublishOlder reports whether an inherited job may replace files that its commit lacks. In an environment, the commit
@@ -80,10 +87,18 @@ func (j *Job) ensureApproval() {
 	}
 }
 
-// refuseIfInherited ends a queued job if its environment has since got a deployment that the job's commit lacks.
-func (tx *txn) refuseIfInherited(j *Job) (ended bool) {
+// holdIfInherited holds a queued job if its environment has since got a deployment that the job's commit lacks. A job that
+// is between two attempts ends instead, because it may have changed the environment, and a hold would hide that.
+func (tx *txn) holdIfInherited(j *Job) (changed bool) {
 	if j.Status != Queued || j.Kind != KindRun || tx.buildOf(j).Source != nil || !tx.mayPublishOlder(j) {
 		return false
+	}
+
+	if len(j.runAttempts()) == 0 {
+		j.QueuedAt = time.Time{}
+		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
+		tx.holdForApproval(j)
+		return true
 	}
 
 	message := fmt.Sprintf("%sthis branch has not changed the job's files, and lacks a commit that %s has got since; "+

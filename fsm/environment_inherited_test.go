@@ -38,10 +38,25 @@ func TestQueuedInheritedDeploymentIsOvertaken(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	id := env.push("hotfix", "ax", inherited(deploys))
 	env.deploy("main", "ab")
-	env.wantStatus(id, Errored)
+	env.wantStatus(id, Held)
 
-	env.must(env.retryJob(id, false))
-	env.wantJobs(env.newest().ID, Held)
+	env.must(Command{DecideJob: &DecideJob{Job: id, Approve: true, By: "ann"}})
+	env.wantStatus(id, Queued)
+}
+
+func TestInheritedTestRunsWithAStoredToken(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.storeSecrets("GITHUB_TOKEN", "KEY")
+	env.planAsking(pushOfCommit("", "ab"), "", runsTests)
+
+	job := func(name string, ignoresToken bool, secrets ...string) pipeline.Job {
+		return inherited(workflowJob(name, func(j *pipeline.Job) {
+			j.Workflow.Secrets = append(secrets, "GITHUB_TOKEN")
+			j.Workflow.IgnoresToken = ignoresToken
+		}))
+	}
+	id := env.push("hotfix", "ax", job("ci/test", true), job("ci/release", false), job("ci/upload", true, "KEY"))
+	env.wantJobs(id.Build, Queued, Held, Held)
 }
 
 func TestInheritedJobWithASecretIsHeld(t *testing.T) {

@@ -247,7 +247,7 @@ func (tx *txn) checkDeployments() {
 // checkDeployment refuses a queued job that has become older, and stops a running job at the moment a newer one passes.
 // A running job that only a forced push has made older continues, because it is the last to change the environment.
 func (tx *txn) checkDeployment(j Job) {
-	if j.Status != Queued && !j.Status.Placed() || j.Overtaken != "" || tx.refuseIfInherited(&j) {
+	if j.Status != Queued && !j.Status.Placed() || j.Overtaken != "" || tx.holdIfInherited(&j) {
 		return
 	}
 	c, ok := tx.findConflict(&j)

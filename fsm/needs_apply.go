@@ -29,15 +29,19 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case r == runnable && tx.needsConfirmation(j):
 		tx.holdInterrupted(j)
 	case r == runnable && (j.RequiresApproval() || tx.mayPublishOlder(j)):
-		j.ensureApproval()
-		j.Status = Held
-		tx.putJob(j)
-		tx.emitJob(tx.buildOf(j), j)
-		tx.recordJob(j, TimelineHeld)
-		tx.endOlderHeld(j)
+		tx.holdForApproval(j)
 	case r == runnable:
 		tx.queue(j)
 	}
+}
+
+func (tx *txn) holdForApproval(j *Job) {
+	j.ensureApproval()
+	j.Status = Held
+	tx.putJob(j)
+	tx.emitJob(tx.buildOf(j), j)
+	tx.recordJob(j, TimelineHeld)
+	tx.endOlderHeld(j)
 }
 
 // wakeDependents advances the jobs that were blocked on a job that has ended.

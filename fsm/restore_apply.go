@@ -157,12 +157,17 @@ func (tx *txn) mayPublish(j *Job) bool {
 
 // mayPublish reports whether a job of b has a means to change another system: its own, or that of one of the nodes.
 func (p policy) mayPublish(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
+	return p.mayPublishWith(b, j, p.existingSecrets(j), nodes)
+}
+
+// mayPublishWith is mayPublish if only the given secrets count.
+func (p policy) mayPublishWith(b *Build, j *Job, secrets []string, nodes iter.Seq[*Node]) bool {
 	if p.version < stateversion.SafeDefaults || p.trust(b) == TrustFork {
 		return false
 	}
 
 	request, _ := p.tokenRequest(b, j)
-	return grant.MayPublish(j.Spec, request, p.existingSecrets(j)) || p.mayUseHost(b, j, nodes)
+	return grant.MayPublish(j.Spec, request, secrets) || p.mayUseHost(b, j, nodes)
 }
 
 // existingSecrets returns the names of the stored secrets that a job reads.

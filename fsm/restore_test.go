@@ -172,6 +172,7 @@ func TestRestoreHoldsAJobThatCanPublish(t *testing.T) {
 	reads := func(secret string, permissions credential.Permissions) pipeline.Job {
 		return workflowJob("ci/job", func(j *pipeline.Job) {
 			j.Workflow.Secrets = []string{secret}
+			j.Workflow.IgnoresToken = true // a script file can still write with it
 			j.Credentials = &credential.Spec{Permissions: permissions}
 		})
 	}

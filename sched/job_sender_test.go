@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/activity"
@@ -229,6 +230,52 @@ func TestPushOfALessTrustedJob(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Ann merges a pull request while a job of another branch has her token.
+func TestLinterOfABranchDoesNotHoldAMerge(t *testing.T) {
+	const lints = `{"uses":"acme/lint@v1","with":{"github-token":"${{ secrets.GITHUB_TOKEN }}"}}`
+	for name, c := range map[string]senderCase{
+		"a linter":           {"ann", "", lints, "commit", "ann", "run"},
+		"write permissions":  {"ann", "write", lints, "commit", "ann", "hold"},
+		"a bot's push":       {"ci-bot", "", lints, "commit", "ci-bot", "hold"},
+		"its commit, polled": {"", "", lints, "git", "", "hold"},
+	} {
+		r := newSenderRepo(t, c.account)
+		job := r.startWorkflow(c, r.addPush(c.branchCommit(1), false))
+		id := r.addPush(c.commit(2), false)
+
+		var created []string
+		if c.event == "git" {
+			created = []string{c.commit(2).SHA}
+		}
+		r.finish(job, created...)
+
+		if run := Work(r.state, r.assign(id)).Workflow.Run; run.SentByApp || (run.Doubt != "") != (c.want == "hold") {
+			t.Errorf("%s: got %+v, want %s", name, run, c.want)
+		}
+	}
+}
+
+func TestWhyNamesADoubtedSender(t *testing.T) {
+	for _, tt := range []struct{ doubted, inherited bool }{{true, false}, {true, true}, {false, true}} {
+		c := senderCase{account: "ann", login: "ann"}
+		r := newSenderRepo(t, c.account)
+		plan := r.assign(r.addPush(c.commit(1), false))
+
+		job := pipeline.Job{
+			Name: "publish", When: pipeline.When{Manual: true}, Inherited: tt.inherited,
+			Workflow: &jobspec.Spec{File: ".github/workflows/release.yml", Key: "publish", RunsIf: jobspec.Succeeded, Doubted: tt.doubted},
+		}
+		o := fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{job}}}
+		r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: plan, Outcome: o}})
+
+		held, _ := r.state.Job(fsm.JobID{Build: plan.Job.Build, Seq: 1})
+		got := Why(r.state, nil, time.Time{}, held)[0][0].Message
+		if strings.Contains(got, credential.ForgeTokenName) != tt.doubted || strings.Contains(got, "branch") != tt.inherited {
+			t.Errorf("%+v: got %q", tt, got)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/credential"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
 
@@ -111,12 +112,24 @@ func heldMessage(s *fsm.State, j *fsm.Job) string {
 	if env, ok := s.Environment(j.Repo, j.Environment()); ok && len(env.Approvers) > 0 {
 		by = fmt.Sprintf(" for environment %s by %s", env.Name, strings.Join(env.Approvers, " or "))
 	}
-	if j.Interrupted {
-		by += ", because the cluster was restored or recovered and the job may have run already"
-	} else if j.Spec != nil && j.Spec.Inherited {
-		by += ", because the branch has not changed the job's files, and the job may publish older ones"
+	if causes := holdCauses(j); len(causes) > 0 {
+		by += ", because " + strings.Join(causes, "; and because ")
 	}
 	return fmt.Sprintf("awaiting approval%s: narwhal approve %s", by, j.ID)
+}
+
+// holdCauses returns what the approver of j must check. One approval overrides all of it.
+func holdCauses(j *fsm.Job) (causes []string) {
+	if j.Interrupted {
+		causes = append(causes, "the cluster was restored or recovered and the job may have run already")
+	}
+	if j.Spec != nil && j.Spec.Workflow != nil && j.Spec.Workflow.Doubted {
+		causes = append(causes, "a job may have caused this event with "+credential.ForgeTokenName+", so it could repeat a deployment")
+	}
+	if j.Spec != nil && j.Spec.Inherited {
+		causes = append(causes, "the branch has not changed the job's files, and the job may publish older ones")
+	}
+	return causes
 }
 
 // placedMessage describes an attempt's status, and how to approve each step that awaits approval.

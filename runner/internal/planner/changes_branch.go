@@ -37,7 +37,8 @@ func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) er
 		return nil
 	}
 
-	own, err := p.planOnly(ctx, append(unmerged, pushed...))
+	changed := slices.Concat(unmerged, pushed)
+	own, err := p.planOnly(ctx, changed, nil)
 	if err != nil {
 		return err
 	}
@@ -48,17 +49,22 @@ func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) er
 		// If the branch's changes are unknown, a skip could omit one. The state machine holds the job instead.
 		return hasMergeBase && slices.ContainsFunc(p.baseDeployments(j), isNotOlder)
 	})
-	return nil
+	return p.unmarkBranchJobs(ctx, plan, changed)
 }
 
-// planOnly plans the commit's files again for the given changes, and without the pending ones.
-func (p *Planner) planOnly(ctx context.Context, changed []string) (pipeline.Pipeline, error) {
+// withChanges returns a planner that logs nothing, and whose path filters see only the given changes.
+func (p *Planner) withChanges(changed []string, pending map[string]pipeline.Changes) *Planner {
 	other := *p
 	other.work = new(*p.work)
-	other.work.Pending = nil
+	other.work.Pending = pending
 	other.onlyChanged = &changed
 	other.logf = func(string, ...any) {}
+	return &other
+}
 
+// planOnly plans the commit's files again for only the given changes.
+func (p *Planner) planOnly(ctx context.Context, changed []string, pending map[string]pipeline.Changes) (pipeline.Pipeline, error) {
+	other := p.withChanges(changed, pending)
 	if other.work.FollowUp != nil {
 		_, file, err := other.loadFollowUp(ctx)
 		if err != nil {

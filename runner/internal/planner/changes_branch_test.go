@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/link"
@@ -131,6 +132,83 @@ func TestJobsForInheritedChangesAreMarked(t *testing.T) {
 		}
 		if got := strings.Join(marked, " "); got != want {
 			t.Errorf("with the changes %q, %q are marked, want %q", own, got, want)
+		}
+	}
+}
+
+var _ mergeBaseFinder = (*checkout.Mirrors)(nil)
+
+// forkedCheckout is a branchCheckout whose merge base has another pipeline file.
+type forkedCheckout struct {
+	branchCheckout
+	base string
+}
+
+func (*forkedCheckout) MergeBase(context.Context, fsm.Commit, string) (string, error) {
+	return "older", nil
+}
+
+func (f *forkedCheckout) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error) {
+	if c.SHA == "older" && path == "narwhal.yml" {
+		return []byte(f.base), nil
+	}
+	return f.branchCheckout.ReadFile(ctx, c, path)
+}
+
+func TestJobsThatOnlyTheBranchHasAreNotInherited(t *testing.T) {
+	const (
+		lint     = "jobs:\n  lint: {steps: [{command: x}]}\n"
+		test     = "  test: {when: {path: api/**}, steps: [{command: x}]}\n"
+		oldName  = "  check: {when: {path: api/**}, steps: [{command: x}]}\n"
+		excluded = "  test: {when: {branch: hotfix, path: api/**}, steps: [{command: x}]}\n"
+		report   = "  report: {needs: [test], steps: [{command: x}]}\n"
+		ship     = "  ship: {needs: [test], environment: staging, steps: [{command: x}]}\n"
+	)
+
+	for name, tt := range map[string]struct {
+		base, head string
+		moves      bool // the branch also changes a workflow
+		want       string
+	}{
+		"excluded from main":         {base: excluded + report, head: excluded + report},
+		"added by the branch":        {head: test},
+		"a deployment that needs it": {base: excluded + ship, head: excluded + ship, want: "ship"},
+		"renamed or removed on main": {base: test, head: test, want: "test"},
+		"renamed by the branch":      {base: oldName, head: test, want: "test"},
+		"moved from a workflow":      {head: test, moves: true, want: "test"},
+	} {
+		for before, pending := range map[string]map[string]pipeline.Changes{
+			"":         {"": {All: true}, "lint": {}},
+			"previous": {"": {All: true}, "lint": {}, "test": {All: true, Rerun: true}},
+		} {
+			work := &link.Work{
+				Commit: commit(), DefaultBranch: "main", BaseBranch: "main", Environments: true, StateVersion: fsm.StateVersion,
+				Pending: pending,
+			}
+			work.Commit.Ref = "refs/heads/hotfix"
+			work.Commit.Before = before
+
+			git := &forkedCheckout{base: lint + tt.base}
+			git.content = map[string]string{"narwhal.yml": lint + tt.head}
+			git.own = []string{"web/x", "narwhal.yml"}
+			if tt.moves {
+				git.own = append(git.own, ciPath)
+			}
+
+			o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
+			if o.Plan == nil {
+				t.Fatal(o.Message)
+			}
+
+			var marked []string
+			for _, j := range o.Plan.Jobs {
+				if j.Inherited || j.Skip != "" {
+					marked = append(marked, j.Name)
+				}
+			}
+			if got := strings.Join(marked, " "); got != tt.want {
+				t.Errorf("%s, after %q: %q are marked or skipped, want %q", name, before, got, tt.want)
+			}
 		}
 	}
 }

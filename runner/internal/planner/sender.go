@@ -98,6 +98,9 @@ func (p *Planner) checkSender(ctx context.Context, plan *pipeline.Pipeline) erro
 
 	for _, j := range affected {
 		j.When.Manual = true
+		if j.Workflow != nil {
+			j.Workflow.Doubted = true
+		}
 		j.Blocking = j.Environment == "" || j.Deferred != nil // it may be a test, whose result is required
 	}
 
@@ -120,9 +123,7 @@ func (p *Planner) mayPublish(j *pipeline.Job) bool {
 		return true
 	}
 
-	// Every job gets the token, for its checkout and the defaults of actions. Tests would be held if that counted.
-	steps := tokenuse.Read(j.Workflow.Program)
-	usesToken := steps.NamesToken || steps.Writes(p.work.Commit.Tag())
+	usesToken := p.usesToken(j)
 	named := slices.Concat(j.Workflow.Secrets, j.SecretNames())
 
 	var secrets []string
@@ -133,6 +134,31 @@ func (p *Planner) mayPublish(j *pipeline.Job) bool {
 		}
 	}
 	return grant.MayPublish(j, j.Credentials.ForgePermissions(), secrets)
+}
+
+// usesToken reports whether a step of a workflow's job names GITHUB_TOKEN, or is known to write. Every job gets the token,
+// for its checkout and the defaults of actions. Tests would be held if that counted.
+func (p *Planner) usesToken(j *pipeline.Job) bool {
+	steps := tokenuse.Read(j.Workflow.Program)
+	return steps.NamesToken || steps.Writes(p.work.Commit.Tag())
+}
+
+// markTokenUse sets jobspec.Spec.IgnoresToken in a plan of workflows. The state machine does not read their steps.
+func (p *Planner) markTokenUse(plan *pipeline.Pipeline) {
+	if p.work.Workflow == nil || clusterVersion(p.work) < stateversion.SafeDefaults {
+		return
+	}
+
+	isStored := false
+	for name := range p.secretNames() {
+		isStored = isStored || strings.EqualFold(name, credential.ForgeTokenName)
+	}
+
+	for i := range plan.Jobs {
+		if j := &plan.Jobs[i]; isStored && j.Workflow != nil && j.Deferred == nil {
+			j.Workflow.IgnoresToken = !p.usesToken(j)
+		}
+	}
 }
 
 // replacesPrevious reports whether it is certain that the previous commit of the ref is no parent of the build's commit.

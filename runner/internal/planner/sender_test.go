@@ -155,6 +155,11 @@ func TestDoubtHoldsTheJobsThatCanPublish(t *testing.T) {
 		if test, j := o.Plan.Jobs[0], o.Plan.Jobs[1]; test.When.Manual || j.When.Manual != want || j.Blocking != want {
 			t.Errorf("%s: manual %t, blocking %t; the test is manual: %t", job, j.When.Manual, j.Blocking, test.When.Manual)
 		}
+
+		usesToken := strings.Contains(job, passesToken) || strings.Contains(job, "git push") || o.Plan.Jobs[1].Deferred != nil
+		if w := o.Plan.Jobs[1].Workflow; w.Doubted != want || w.IgnoresToken == usesToken {
+			t.Errorf("%s: doubted %t, ignores the token %t", job, w.Doubted, w.IgnoresToken)
+		}
 	}
 }
 

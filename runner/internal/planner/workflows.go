@@ -44,6 +44,7 @@ func (p *Planner) planWithWorkflows(ctx context.Context) fsm.Outcome {
 		return failure.Outcome(err, fsm.CauseConfig)
 	}
 
+	p.markTokenUse(&found.Pipeline)
 	p.actions.Finish(&found.Pipeline)
 	plan, err := combine(own, found.Pipeline)
 	if err == nil {
@@ -232,6 +233,7 @@ func (p *Planner) planWorkflowFollowUp(ctx context.Context) fsm.Outcome {
 		err = p.checkSender(ctx, &plan)
 	}
 	if err == nil {
+		p.markTokenUse(&plan)
 		p.actions.Finish(&plan)
 		plan.Warnings = firstWarnings(plan.Warnings)
 		plan, err = p.finishPlan(ctx, plan)

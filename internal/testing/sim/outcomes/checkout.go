@@ -67,6 +67,13 @@ func (co *checkout) Changed(_ context.Context, c fsm.Commit) (paths []string, kn
 	return paths, base != nil, nil
 }
 
+func (co *checkout) MergeBase(_ context.Context, c fsm.Commit, branch string) (string, error) {
+	if base := co.commit(c).mergeBase(co.git.heads[ref{c.Repo, branchPrefix + branch}]); base != nil && base.sha != c.SHA {
+		return base.sha, nil
+	}
+	return "", nil
+}
+
 func (co *checkout) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
 	message, err = co.Message(ctx, c)
 	return message, "author", err

@@ -49,7 +49,7 @@
 //   - A deployment that a branch would skip for the lack of own changes remains if another one needs it that the
 //     default branch has not made last.
 //   - Such a job cancels no other job of its group, unless it is approved. If it is queued when its environment gets a
-//     commit that it lacks, it errors.
+//     commit that it lacks, it is held, or errors if it has had an attempt.
 //   - The copies of a parallel job share their changes.
 //   - If "if" has skipped a job for a change, its dependencies or its workflow run again once that condition holds.
 //     That push skips the deployments that have no changes, and what requires them, except in the chain of "needs" of a

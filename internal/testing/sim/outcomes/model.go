@@ -79,7 +79,8 @@ type build struct {
 	needed   []string    // see neededJobs
 	reruns   []string    // see withPostponed
 
-	branchChanges *dirSet // see skipInherited
+	branchChanges  *dirSet // see skipInherited
+	runsBranchJobs bool    // with branchChanges: the filters of the jobs that are not for main match
 
 	push           *build // the build of the push that this is or retries
 	previous       *build // of the push before that

@@ -66,7 +66,7 @@ func (m *model) refuseOlder() {
 		if j.status == queued && m.needsRollback(j) {
 			m.refuse(j)
 		} else if j.status == queued && j.def.Environment != "" && j.source == nil && m.mayPublishOlder(j) {
-			m.end(j, errored, 0)
+			m.holdInherited(j)
 		}
 		m.stopWorkBefore(j)
 	}

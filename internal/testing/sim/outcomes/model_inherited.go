@@ -14,7 +14,9 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 	pushed, _ := m.changesSince(m.branch(b.ref).plans[planner.planName()], b.push)
 	b.branchChanges = new(pushed | b.commit.diff(b.commit.mergeBase(m.git.heads[b.ref.main()])))
 	own := plan()
-	b.branchChanges = nil
+	b.runsBranchJobs = planner == nil && !b.commit.mergeBase(m.git.heads[b.ref.main()]).broken
+	withBranchJobs := plan()
+	b.branchChanges, b.runsBranchJobs = nil, false
 
 	var inherited, needed []*job
 	for i, j := range jobs {
@@ -39,7 +41,11 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 			j.changes, j.stepChanges = own[i].changes, own[i].stepChanges
 		}
 
-		j.inherited = j.inherited || !own[i].canRun() || j.kind == runsSteps && j.works && !own[i].works
+		selected := own[i]
+		if j.kind == runsSteps && j.def.Environment == "" && !j.def.Trigger && len(j.def.Generate) == 0 {
+			selected = withBranchJobs[i]
+		}
+		j.inherited = j.inherited || !selected.canRun() || j.kind == runsSteps && j.works && !selected.works
 	}
 
 	for _, j := range inherited {
@@ -48,6 +54,28 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 			j.changes, j.stepChanges = 0, 0
 		}
 	}
+}
+
+// isForMain reports whether the "when" of j and that of its pipeline allow a push to main.
+func (j *job) isForMain() bool {
+	allows := func(c condition) bool {
+		return (c.Event == "" || c.Event == doPush) && (c.Branch == "" || c.Branch == "main") && !c.Tag
+	}
+	allowsAny := func(all []condition) bool { return all == nil || slices.ContainsFunc(all, allows) }
+
+	hasGate := j.pipeline.Name != "" || j.def.When == nil
+	return allowsAny(j.def.When) && (!hasGate || allowsAny(j.pipeline.When))
+}
+
+// holdInherited holds a queued job, or ends it if it has had an attempt.
+func (m *model) holdInherited(j *job) {
+	if j.began {
+		m.end(j, errored, 0)
+		return
+	}
+
+	j.hold()
+	j.manual, j.blocking = true, true
 }
 
 // publishesInherited reports whether j is inherited, has no approval, and can change another system.

@@ -160,6 +160,9 @@ func (m *model) decideOn(j, planner *job, jobs []*job) {
 	if j.branchChanges != nil {
 		own = pending{job: *j.branchChanges}
 	}
+	if j.runsBranchJobs && !j.isForMain() {
+		own = pending{job: allDirs}
+	}
 
 	own.rerun = own.rerun || slices.Contains(j.reruns, j.name)
 	j.hasNewWork = own.rerun

@@ -29,7 +29,8 @@ func newFilteredBranch(t *testing.T, jobs string) *filteredBranch {
 	return f
 }
 
-const jobsHeader = "jobs:\n  .x: {steps: [{command: x}]}\n"
+// A condition that reads MESSAGE, which is empty, depends on the push.
+const jobsHeader = "jobs:\n  .x: {env: {MESSAGE: '${NARWHAL_COMMIT_MESSAGE}'}, steps: [{command: x}]}\n"
 
 func (f *filteredBranch) setJobs(jobs string) {
 	var err error
@@ -298,7 +299,14 @@ func TestFailedJobRunsAfterItsDefinitionChanges(t *testing.T) {
 
 func TestSkippingAFailedJobKeepsTheBranchRed(t *testing.T) {
 	const jobs = "  lint: {extends: .x}\n  api: {extends: .x, when: {path: api}, if: %q}"
-	for condition, want := range map[string]fsm.Status{"1 == 2": fsm.Failed, "${{ false }}": fsm.Passed, "false && 1 == 1": fsm.Passed} {
+	for condition, want := range map[string]fsm.Status{
+		"env.MESSAGE == 'full'": fsm.Failed,
+
+		// No push can run these again.
+		"1 == 2":          fsm.Passed,
+		"${{ false }}":    fsm.Passed,
+		"false && 1 == 1": fsm.Passed,
+	} {
 		f := newFilteredBranch(t, fmt.Sprintf(jobs, "true"))
 		f.planFile(f.commit("api"))
 		f.run(1, "api")

@@ -69,9 +69,9 @@ func TestJobsWithOppositeConditionsDoNotStartEachOther(t *testing.T) {
 func TestPostponedJobs(t *testing.T) {
 	const (
 		test   = "  lint: {extends: .x}\n  test: {extends: .x, when: {path: api}}\n"
-		direct = test + "  deploy: {extends: .x, needs: [test], if: true == %t}"
-		gated  = test + "  gate: {extends: .x, if: true == %t}\n  deploy: {extends: .x, needs: [test, gate]}"
-		both   = test + "  web: {extends: .x, when: {path: web}}\n  deploy: {extends: .x, needs: [test, web], if: true == %t}"
+		direct = test + "  deploy: {extends: .x, needs: [test], if: (env.MESSAGE == '') == %t}"
+		gated  = test + "  gate: {extends: .x, if: (env.MESSAGE == '') == %t}\n  deploy: {extends: .x, needs: [test, gate]}"
+		both   = test + "  web: {extends: .x, when: {path: web}}\n  deploy: {extends: .x, needs: [test, web], if: (env.MESSAGE == '') == %t}"
 	)
 	type push struct {
 		holds               bool

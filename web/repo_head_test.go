@@ -60,6 +60,27 @@ func TestHeadlineIsOfTheDefaultBranch(t *testing.T) {
 	wantHeadline("with another default branch", "passed</span> #3</a> on fix", api.Headline{Branch: "fix", Status: fsm.Passed, Build: 3})
 }
 
+func TestPageExplainsAFailureThatALaterPushSkips(t *testing.T) {
+	const hint = `main stays red until the failed jobs of <a href="/builds/1">#1</a> pass or are removed`
+	u := adminOfRepository(t)
+	w := u.node.World
+	push := func(status fsm.Status, jobs ...pipeline.Job) string {
+		c := fsm.Commit{Repo: "acme/api", SHA: fmt.Sprintf("%040d", w.Index), Ref: "refs/heads/main", Event: fsm.EventPush}
+		id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
+		w.Assign(job(id, 0), "a")
+		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}, Ref: &fsm.RefCheck{Head: c.SHA}})
+
+		w.Assign(job(id, 1), "a")
+		w.Finish(job(id, 1), fsm.Outcome{Status: status})
+		return u.page("/repos/acme/api")
+	}
+
+	test, skipped := pipeline.Job{Name: "test"}, pipeline.Job{Name: "test", Skip: "if"}
+	wantText(t, "after the failure", push(fsm.Failed, test), nil, []string{"stays red"})
+	wantText(t, "after a skip", push(fsm.Passed, pipeline.Job{Name: "lint"}, skipped), []string{hint}, nil)
+	wantText(t, "after a pass", push(fsm.Passed, test), nil, []string{"stays red"})
+}
+
 func TestRepositoryTabs(t *testing.T) {
 	u := adminOfRepository(t)
 	reader := u.withToken(`{"name":"r","role":"reader"}`)

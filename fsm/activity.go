@@ -238,6 +238,9 @@ func (tx *txn) recordSubscriptions(b *Build, o *Outcome) {
 	if o.Plan != nil {
 		list = o.Plan.Subscriptions
 	}
+	if tx.version >= stateversion.SafeDefaults {
+		list = list.WithoutIdleWorkflows()
+	}
 	own := list.Of(activity.Release)
 	if c.Event == EventPullRequest {
 		own = list.Of(activity.PullRequest)

@@ -57,6 +57,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		planned.Merge = o.Merge
 		planned.Commit.SentByJob = o.SentByJob && tx.version >= stateversion.SafeDefaults
 		tx.addJobs(&planned, o.Plan)
+		tx.recordIdleWorkflows(tx.buildOf(j), o.Plan)
 		tx.endJob(j, o)
 		tx.enterGroups(j.ID.Build)
 	default:

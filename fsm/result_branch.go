@@ -84,6 +84,13 @@ type rerun struct {
 	Refused  bool             `json:"refused,omitempty"`  // it never started, so a condition that excludes it is a fix
 	Gated    bool             `json:"gated,omitempty"`    // it or a dependency may have needed an approval
 	Step     string           `json:"step,omitempty"`     // the stepDigest of the step that has failed, if that is known
+
+	// Dormant is set once a condition has skipped the job in spite of the rerun. The failure then starts no jobs.
+	Dormant bool `json:"dormant,omitempty"`
+	// SkippedIn is the workflow that has the skipped job, if its file was renamed.
+	SkippedIn string `json:"skipped_in,omitempty"`
+	// IdleAt is the last push in which only a path filter has kept that workflow from starting.
+	IdleAt BuildID `json:"idle_at,omitempty"`
 }
 
 func (r *branchRecord) key() []byte { return recordKey(r.Repo, r.Host, r.Ref) }
@@ -184,6 +191,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 		bases[0], isNew = first.SHA, first.SHA == ""
 	}
 	bases[0] = r.JobPushes.advance(bases[0], own)
+	changes.addDormantWorkflows(r)
 
 	switch {
 	case planned && !b.retriesOlderCommit():
@@ -320,7 +328,7 @@ func (p pendingChanges) addRecord(r *branchRecord, own position, isKnown func(*b
 			add(j, pipeline.Changes{})
 		}
 
-		if j.Rerun != nil && !own.precedes(j.Rerun.At) {
+		if j.Rerun.startsJobs() && !own.precedes(j.Rerun.At) {
 			add(j, j.Rerun.Changes.Union(pipeline.Changes{Rerun: true}))
 			for _, name := range j.Rerun.Needs {
 				add(r.job(name), pipeline.Changes{Rerun: true})

@@ -42,7 +42,7 @@ func (j *branchJob) hasWorkflowChanges() bool {
 // isSettledByPass reports whether a pass at a commit would leave no job of a workflow with a reason to run.
 func (r *branchRecord) isSettledByPass(workflow string, at position) bool {
 	return !slices.ContainsFunc(r.Jobs, func(j *branchJob) bool {
-		return j.Workflow == workflow && (j.Rerun != nil || j.hasWorkflowChanges() && j.Until > at.Build)
+		return j.Workflow == workflow && (j.Rerun.startsJobs() || j.hasWorkflowChanges() && j.Until > at.Build)
 	})
 }
 

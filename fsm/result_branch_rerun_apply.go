@@ -31,7 +31,7 @@ func (u branchUpdate) recordResult(j *Job) {
 	switch {
 	case old != nil && u.hasOtherInputsThan(old.Rerun):
 	case old != nil && u.at.precedes(old.Ran):
-		if deploys := j.Environment() != "" || j.IsTrigger(); deploys && old.Rerun == nil && j.Cause != CauseDenied {
+		if deploys := j.Environment() != "" || j.IsTrigger(); deploys && !old.Rerun.startsJobs() && j.Cause != CauseDenied {
 			u.recordOlderDeployment(old, j)
 		}
 	case j.hasFailed():
@@ -158,6 +158,11 @@ func (u branchUpdate) isOrNeeds(j *Job, matches func(*Job) bool) bool {
 }
 
 func (u branchUpdate) recordOlderDeployment(old *branchJob, j *Job) {
+	if old.Rerun != nil { // the failure stays
+		u.resumeRerun(old)
+		return
+	}
+
 	successor := *j
 	successor.Name = old.Name
 
@@ -221,6 +226,8 @@ func (u branchUpdate) dropReruns() {
 		case decides && r.At.precedes(u.at) && !u.stillAwaits(r),
 			result == Passed && r.At == u.at && r.Result.hasFailed() && hasNoJobFor(r.Result, u.jobs):
 			u.modify(entry.Name).Rerun = nil
+		case u.isPush() && r.At.precedes(u.at):
+			u.suspendIfSkipped(entry)
 		}
 	}
 }
@@ -228,9 +235,8 @@ func (u branchUpdate) dropReruns() {
 // stillAwaits reports whether the build, which is of a newer commit, has not settled a failure. An approval that is
 // missing counts only with a path filter, because any commit changes the files of other jobs.
 func (u branchUpdate) stillAwaits(r *rerun) bool {
-	plan, _ := u.jobs[0].Current()
-	if r.Filtered && (r.Result.end().followsAssignment(plan) || u.build.retriesOlderCommit()) {
-		return true // the plan did not know about it
+	if u.planLacks(r) || u.leavesIdle(r) {
+		return true
 	}
 
 	isFailureOfPush := !r.Refused && r.Result.hasFailed() && r.Result.Event == EventPush
@@ -253,6 +259,12 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 	})
 }
 
+// planLacks reports whether the path filters of the build's plan did not know about r.
+func (u branchUpdate) planLacks(r *rerun) bool {
+	plan, _ := u.jobs[0].Current()
+	return r.Filtered && (r.Result.end().followsAssignment(plan) || u.build.retriesOlderCommit())
+}
+
 // isPostponed reports whether a condition that can hold for a later push keeps j from running for a change.
 func (u branchUpdate) isPostponed(j *Job) bool {
 	spec := j.declared().Spec
@@ -273,7 +285,7 @@ func (tx *txn) rerunAfterRollback(env *Environment, j *Job) {
 
 		u := tx.newBranchUpdate(b)
 		u.branchRecord = tx.branchOf(&c)
-		if entry := u.job(old.JobName); entry != nil && entry.Rerun == nil {
+		if entry := u.job(old.JobName); entry != nil && !entry.Rerun.startsJobs() {
 			u.recordOlderDeployment(entry, j)
 			u.store()
 		}

@@ -98,7 +98,8 @@ type Facts struct {
 	// ChangedKnown is false if Changed could not be computed. Every path then counts as changed.
 	ChangedKnown bool
 	// Pending holds the changes of earlier pushes for which a job has not passed, by the name of the job. The entry with
-	// an empty name applies to the jobs that have none.
+	// an empty name applies to the jobs that have none. An entry with the path of a workflow means that the branch keeps
+	// the failure of one of its jobs, which a later push has skipped.
 	Pending map[string]Changes
 	// Expressions holds the contexts github, vars, secrets and needs. If it is nil, an "if" that depends on them skips
 	// nothing.

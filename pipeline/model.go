@@ -19,7 +19,8 @@ type Pipeline struct {
 	Warnings Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// FollowUp is true for the result of Facts.FollowUp, which may have no jobs.
 	FollowUp bool `json:"follow_up,omitempty" since:"9"`
-	// Subscriptions lists the events, besides pushes, that the commit's files ask for.
+	// Subscriptions lists the events, besides pushes, that the commit's files ask for. It also has an
+	// activity.IdleWorkflow for each file in Facts.Pending that only its path filter has kept from starting.
 	Subscriptions activity.Subscriptions `json:"subscriptions,omitempty" since:"11" optional:"true"`
 }
 

@@ -21,7 +21,8 @@ type Subscriptions []Subscription
 // maxSize limits the subjects and branches of Subscriptions, in bytes. Every node keeps them in memory.
 const maxSize = 2 << 10
 
-// With returns all and more, without duplicates. If that is too large, it keeps only the events and their actions.
+// With returns all and more, without duplicates. If that is too large, it keeps only the events and their actions,
+// and the idle workflows.
 func (all Subscriptions) With(more ...Subscription) Subscriptions {
 	all = slices.Clip(all)
 	for _, s := range more {
@@ -30,13 +31,13 @@ func (all Subscriptions) With(more ...Subscription) Subscriptions {
 		}
 	}
 	size := 0
-	for _, s := range all {
+	for _, s := range all.WithoutIdleWorkflows() {
 		size += len(s.Event) + len(strings.Join(slices.Concat(s.Subjects, s.Branches), " "))
 	}
 	if size <= maxSize {
 		return all
 	}
-	var wide Subscriptions
+	wide := all.Of(push)
 	for _, kind := range Kinds {
 		unused := func(action string) bool { return !all.Match(kind.Event, action, nil, "") }
 		if actions := slices.DeleteFunc(slices.Clone(kind.Actions), unused); len(actions) > 0 {
@@ -55,6 +56,33 @@ func (s Subscription) equal(other Subscription) bool {
 func (all Subscriptions) Of(event string) (found Subscriptions) {
 	for _, s := range all {
 		if s.Event == event {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// push is the event of an IdleWorkflow. It is not an activity.
+const push = "push"
+
+// IdleWorkflow returns the subscription of a workflow file that asks for pushes to the build's branch, but not for the
+// changes of this one.
+func IdleWorkflow(file string) Subscription {
+	return Subscription{Event: push, Subjects: []string{file}}
+}
+
+// IdleWorkflows returns the file of each IdleWorkflow.
+func (all Subscriptions) IdleWorkflows() (files []string) {
+	for _, s := range all.Of(push) {
+		files = append(files, s.Subjects...)
+	}
+	return files
+}
+
+// WithoutIdleWorkflows returns the subscriptions to activities.
+func (all Subscriptions) WithoutIdleWorkflows() (found Subscriptions) {
+	for _, s := range all {
+		if s.Event != push {
 			found = append(found, s)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // changedPaths returns the commit's changes, after those for which a job of the workflow has not passed yet.
 //
 // As on GitHub, adding a workflow does not start it. It may be the new name of other jobs, so it gets their changes.
-func (p *planner) changedPaths() (paths []string, known bool, err error) {
+func (p *planner) changedPaths(w *workflow.Workflow) (paths []string, known bool, err error) {
 	if p.input.Changed == nil {
 		return nil, false, nil
 	}
@@ -25,6 +25,7 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 	isRecorded := false
 	for job, changes := range p.input.Work.Pending {
 		switch name, _, isNested := strings.Cut(job, "/"); {
+		case slices.Contains(p.input.files, job): // see hasDormantFailure
 		case changes.Postponed && !changes.Rerun:
 			isRecorded = isRecorded || name == p.pipeline
 		case isNested && name == p.pipeline:
@@ -39,6 +40,9 @@ func (p *planner) changedPaths() (paths []string, known bool, err error) {
 	}
 
 	changed, known, err := p.input.Changed()
+	if p.hasDormantFailure() && changesJobs(w, changed) {
+		return nil, false, err
+	}
 	if !isRecorded && slices.Contains(changed, p.base.File) {
 		own = others
 	}

@@ -51,6 +51,7 @@ type Input struct {
 	Preview *Preview
 
 	pipelines []string // of all workflows
+	files     []string // their paths
 }
 
 // Steps holds the unevaluated steps of a job.
@@ -85,6 +86,7 @@ func Workflows(in Input) (r Result, err error) {
 		r.Skipped = append(r.Skipped, c.Workflow+": the commit has no such workflow")
 	}
 	r.Found = len(paths)
+	in.files = paths
 	for _, file := range paths { // also if it is skipped, so that the setting renames no other workflow's jobs
 		in.pipelines = append(in.pipelines, pipelineName(file, slices.Concat(in.Reserved, in.pipelines)))
 	}
@@ -135,6 +137,9 @@ func (r *Result) add(p *planner) error {
 		r.Skipped = append(r.Skipped, p.base.File+": "+match.Skip)
 		r.Idle = append(r.Idle, p.idleJobs(w)...)
 		r.Warnings = append(r.Warnings, errs[:min(len(errs), 1)]...)
+		if p.hasDormantFailure() && p.startsForOtherChanges(w) {
+			r.Subscriptions = r.Subscriptions.With(activity.IdleWorkflow(p.base.File))
+		}
 		return nil
 	case len(errs) > 0:
 		match.Failure = errs.Error()
@@ -182,7 +187,7 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 		w = &workflow.Workflow{Path: p.base.File, On: on}
 	}
 
-	match, err := event.Match(w, p.input.Work, p.changedPaths)
+	match, err := event.Match(w, p.input.Work, func() ([]string, bool, error) { return p.changedPaths(w) })
 	if err != nil {
 		return match, err
 	}

@@ -54,11 +54,16 @@ func (co *checkout) FetchPinned(_ context.Context, c fsm.Commit, _ string) (fsm.
 	return c, fs.ErrNotExist // the remote has no repository to include
 }
 
-func (co *checkout) Changed(_ context.Context, c fsm.Commit) (paths []string, known bool, err error) {
-	head, base := co.commit(c), co.git.commits[c.Before]
+// baseOf returns the commit with which c is compared, or nil.
+func (co *checkout) baseOf(c fsm.Commit) *commit {
 	if c.Event == fsm.EventPullRequest {
-		base = head.mergeBase(co.git.heads[ref{c.Repo, branchPrefix + c.Base}])
+		return co.commit(c).mergeBase(co.git.heads[ref{c.Repo, branchPrefix + c.Base}])
 	}
+	return co.git.commits[c.Before]
+}
+
+func (co *checkout) Changed(_ context.Context, c fsm.Commit) (paths []string, known bool, err error) {
+	head, base := co.commit(c), co.baseOf(c)
 	for dir := range strings.SplitSeq(directories, "") {
 		if head.diff(base)&dirOf(dir) != 0 {
 			paths = append(paths, dir+"/file")

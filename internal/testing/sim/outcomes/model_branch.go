@@ -41,6 +41,7 @@ type rerun struct {
 	filtered, gated bool
 	refused         bool // it never started
 	hasStep         bool // a step has failed
+	dormant         bool // a condition has skipped the job since
 }
 
 const firstPlan = "plan "
@@ -92,7 +93,7 @@ func (s *branchState) pending(push *build, planner *job, isKnown func(*branchJob
 		if e.since <= push.id {
 			add(e, e.changes)
 		}
-		if e.rerun != nil && !push.precedes(e.rerun.at) {
+		if e.rerun != nil && !e.rerun.dormant && !push.precedes(e.rerun.at) {
 			add(e, e.rerun.changes.with(pending{rerun: true}))
 			for _, name := range e.rerun.needs {
 				add(s.jobs[name], pending{rerun: true})
@@ -233,7 +234,11 @@ func (m *model) newRerun(s *branchState, j *job) *rerun {
 }
 
 func (m *model) recordOlderDeployment(s *branchState, j *job) {
-	if e := s.jobs[j.name]; e != nil && e.rerun == nil {
+	switch e := s.jobs[j.name]; {
+	case e == nil:
+	case e.rerun != nil:
+		e.rerun.dormant = false
+	default:
 		e.rerun = m.newRerun(s, j)
 		e.rerun.at, e.rerun.status = cmp.Or(e.ran, &build{}), ""
 	}
@@ -270,6 +275,8 @@ func (m *model) updateBranch(b *build) {
 		case decides && r.at.precedes(b) && !s.stillAwaits(b, name, r) && !s.mayAwaitRenamed(b, name, r),
 			r.status != "" && r.at.origin() == b.origin() && b.passesWithout(name):
 			e.rerun = nil
+		case b.event == doPush && r.at.precedes(b) && s.onlySkips(b, name, r):
+			r.dormant = true
 		}
 	}
 }
@@ -282,11 +289,14 @@ func (s *branchState) stillAwaits(b *build, name string, r *rerun) bool {
 		return true
 	}
 
-	return r.filtered && (r.endedAt > b.plannedAt || b.old) || b.has(func(j *job) bool {
+	return b.planLacks(r) || b.has(func(j *job) bool {
 		isOpen := j.status.open() || j.status == canceled || j.status == skipped && (b.result == failed || b.result == errored)
 		return isOpen && (j.name == name || j.mayAdd(name)) && (r.filtered || !j.isBehindApproval() || s.followsFilter(j))
 	})
 }
+
+// planLacks reports whether the path filters of b did not know about r.
+func (b *build) planLacks(r *rerun) bool { return r.filtered && (r.endedAt > b.plannedAt || b.old) }
 
 // awaitsCondition reports whether a condition that can hold for a later push keeps j from running for a change.
 func (j *job) awaitsCondition() bool {

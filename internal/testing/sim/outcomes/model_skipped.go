@@ -33,6 +33,32 @@ func (s *branchState) leavesOut(b *build, name string, r *rerun) bool {
 	return s.skipsRenamed(b, r)
 }
 
+// onlySkips reports whether only a condition has kept the push b from running the job of a failure.
+func (s *branchState) onlySkips(b *build, name string, r *rerun) bool {
+	if b.planLacks(r) || !s.leavesOut(b, name, r) {
+		return false
+	}
+
+	isStopped := func(j *job) bool { return j.hasFailed() || j.status == canceled }
+	isOpen := func(j *job) bool { return j.status != passed && j.status != skipped || j.isOrNeeds(isStopped) }
+	if j := b.closestJob(name); j != nil {
+		return !isOpen(j)
+	}
+
+	return !b.has(func(j *job) bool {
+		e := s.jobs[j.firstPlanned().name]
+		return e != nil && e.added > r.at.origin().id && isOpen(j)
+	})
+}
+
+// firstPlanned returns the job of the first plan that is j or has led to it.
+func (j *job) firstPlanned() *job {
+	for j.parent != nil {
+		j = j.parent
+	}
+	return j
+}
+
 // isUndecided reports whether j is a placeholder that has not been reached.
 func (j *job) isUndecided() bool {
 	return j.kind == placeholder && (j.status == blocked || j.status == canceled && !j.released)
@@ -114,11 +140,7 @@ func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
 
 	var left, ran []int
 	for _, j := range b.jobs {
-		first := j
-		for first.parent != nil {
-			first = first.parent
-		}
-
+		first := j.firstPlanned()
 		e := s.jobs[first.name]
 		if e == nil || e.added <= r.at.origin().id || r.at.has(func(old *job) bool { return first.standsFor(old.name) }) {
 			continue

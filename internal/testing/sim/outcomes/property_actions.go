@@ -72,6 +72,7 @@ func (w *propertyWorld) moveRef(r ref, e *propertyEvent) *webhook {
 		head = w.git.commitOn(parent, &event{Touch: e.Touch})
 		w.seen.revisions[head] = w.scenario.revise(w.seen.revisions[parent], e)
 		w.seen.broken[head.id] = e.Break
+		w.seen.smokeFails[head] = e.BreakSmoke
 	}
 	if head == nil || head == before || before != nil && !head.contains(before) {
 		return nil

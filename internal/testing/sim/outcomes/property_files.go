@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -284,6 +285,22 @@ func (co *revisionCheckout) ReadFile(_ context.Context, c fsm.Commit, path strin
 		return []byte(text), nil
 	}
 	return nil, fs.ErrNotExist
+}
+
+// Changed also lists the CI files that the commit has added or edited.
+func (co *revisionCheckout) Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error) {
+	paths, known, err = co.checkout.Changed(ctx, c)
+	if !known {
+		return paths, known, err
+	}
+
+	files, old := co.revisions[co.commit(c)].files, co.revisions[co.baseOf(c)].files
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		if files[path] != old[path] {
+			paths = append(paths, path)
+		}
+	}
+	return paths, known, err
 }
 
 func (co *revisionCheckout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {

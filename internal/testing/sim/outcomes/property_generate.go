@@ -26,15 +26,19 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 	if selection := newGenerator(seed << 32); selection.chance(0.25) {
 		s.Jobs = selection.withDetectors(s.Jobs)
 	}
+	opening := newGenerator(seed + 2<<32).addSmokeTest(s)
 	hotfixes := newGenerator(seed + 1<<32)
 	hasHotfixes := hotfixes.deployFromBranches(s)
 	w := newPropertyWorld(ctx, s)
 
 	e := propertyEvent{Do: doPush, Touch: serviceDirs}
-	for i := range 8 + g.IntN(16) {
+	for i := range len(opening) + 8 + g.IntN(16) {
 		e = variation.vary(e, w)
 		if hasHotfixes && i > 0 {
 			e = hotfixes.varyHotfix(e, w)
+		}
+		if i < len(opening) {
+			e = opening[i]
 		}
 		e.ID = i + 1
 		s.Events = append(s.Events, e)
@@ -109,6 +113,29 @@ func (g *generator) withDetectors(jobs []propertyJob) (all []propertyJob) {
 		all = append(all, j)
 	}
 	return all
+}
+
+// addSmokeTest sometimes adds a job that follows a deployment, and that a condition can skip. It returns the first events
+// of the history, in which that job fails and is then skipped. Random events rarely do that.
+func (g *generator) addSmokeTest(s *propertyScenario) (opening []propertyEvent) {
+	jobs := propertyJobs(s.Jobs)
+	deploy := jobs.find(roleDeploy + "-a")
+	if deploy == nil || deploy.For != "" || !g.chance(0.15) {
+		return nil
+	}
+
+	smoke := propertyJob{Name: roleSmoke + "-a", Needs: []string{deploy.Name}, Slow: g.chance(0.3)}
+	if !smoke.Slow {
+		smoke.Selected = true
+		smoke.Needs = append(smoke.Needs, smoke.detector())
+		if jobs.find(smoke.detector()) == nil {
+			s.Jobs = append(s.Jobs, propertyJob{Name: smoke.detector()})
+		}
+	}
+	s.Jobs = append(s.Jobs, smoke)
+
+	run, unrelated := propertyEvent{Do: doRun}, propertyEvent{Do: doPush, Touch: "c", Quick: smoke.Slow}
+	return []propertyEvent{{Do: doPush, Touch: serviceDirs, BreakSmoke: true}, run, unrelated, run, unrelated, run}
 }
 
 // serviceJobs returns a chain of jobs that test, package and deploy one directory.

@@ -10,9 +10,10 @@ import (
 )
 
 type observer struct {
-	git       *remote
-	revisions map[*commit]*revision
-	broken    map[int]bool // the versions of directories whose tests fail
+	git        *remote
+	revisions  map[*commit]*revision
+	broken     map[int]bool // the versions of directories whose tests fail
+	smokeFails map[*commit]bool
 
 	now       int    // counts the actions
 	unrelated string // set if the current action does not concern main
@@ -117,7 +118,7 @@ func (c *commit) version(dir string) int {
 func newObserver(git *remote) *observer {
 	return &observer{
 		git: git, now: 1, revisions: map[*commit]*revision{}, broken: map[int]bool{},
-		badges: map[ref]*indicator{}, live: map[string]*execution{},
+		badges: map[ref]*indicator{}, live: map[string]*execution{}, smokeFails: map[*commit]bool{},
 	}
 }
 
@@ -240,6 +241,7 @@ func (o *observer) start(b *seenBuild, key jobKey) *execution {
 	o.checkApproval(x)
 	o.checkStopped(x)
 	o.checkLabels(x)
+	o.checkRepetition(x)
 	o.checkCommitAfterRun(x)
 	return x
 }

@@ -14,6 +14,8 @@ package outcomes
 //  6. After a pull request is closed and all is quiet, its clean-up ran last.
 //  7. Renaming a job, adding an unrelated job, label or branch, archiving, or writing the file in the other syntax
 //     changes none of this.
+//  8. If a push has deployed a service that has a path filter, and its other jobs have passed or were skipped, the next
+//     push does not deploy the same files again.
 //
 // Most of property 7 needs no check of its own: the histories have those changes, and no other check allows for them.
 

@@ -45,6 +45,7 @@ type propertyJob struct {
 const (
 	roleTest    = "test"    // fails if its directory is broken
 	roleDeploy  = "deploy"  // writes its directory to production
+	roleSmoke   = "smoke"   // fails if its commit has BreakSmoke
 	rolePreview = "preview" // creates a pull request's preview
 	roleCleanup = "cleanup" // removes it
 	roleDetect  = "detect"  // its outputs say whether the commit changes its directory
@@ -106,6 +107,8 @@ type propertyEvent struct {
 	Invalid bool   `yaml:"invalid,omitempty"` // its CI files have a syntax error, which the next commit corrects
 	Back    int    `yaml:"back,omitempty"`    // a tag names this ancestor of main, or a new branch starts there
 	Label   string `yaml:"label,omitempty"`   // is added or removed; labelOther by default
+
+	BreakSmoke bool `yaml:"break_smoke,omitempty"` // the smoke tests of the commit fail
 
 	Of       int    `yaml:"of,omitempty"`   // the ID of the build's event; by default the newest build that fits
 	Job      string `yaml:"job,omitempty"`  // as jobKey prints it

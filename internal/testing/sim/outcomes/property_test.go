@@ -165,3 +165,44 @@ func TestBranchDoesNotPassWithoutAFailedTestThatHasASecret(t *testing.T) {
 		}
 	}
 }
+
+// The properties would also accept a badge that stays red for ever, and a run without a deployment.
+func TestFailureThatPushesSkip(t *testing.T) {
+	docs, run := propertyEvent{Do: doPush, Touch: "c"}, propertyEvent{Do: doRun}
+	for name, tt := range map[string]struct {
+		next []propertyEvent
+		want color
+	}{
+		"unrelated push": {[]propertyEvent{docs}, red},
+		"new branch":     {[]propertyEvent{{Do: doPush, Ref: "dev", Touch: "c"}}, red},
+		"renamed":        {[]propertyEvent{{Do: doPush, Touch: "c", Rename: "smoke-a"}, run, docs, run, docs}, red},
+		"removed":        {[]propertyEvent{{Do: doPush, Touch: "c", Remove: "smoke-a"}}, green},
+		"repaired":       {[]propertyEvent{{Do: doPush, Touch: "a"}}, green},
+	} {
+		for _, workflows := range []bool{false, true} {
+			seen := checkProperties(t.Context(), &propertyScenario{
+				Workflows: workflows,
+				Jobs: []propertyJob{
+					{Name: "lint"}, {Name: "detect-a"}, {Name: "deploy-a", For: forPushes, Filter: true},
+					{Name: "smoke-a", Needs: []string{"deploy-a", "detect-a"}, Selected: true},
+				},
+				Events: append([]propertyEvent{{Do: doPush, Touch: "a", BreakSmoke: true}, run, docs, run, docs, run}, tt.next...),
+			})
+
+			isNeedless := func(x *execution) bool {
+				isFiltered := x.key.name == "deploy-a" || workflows && x.key.name == "detect-a"
+				hasSameFiles := x.build.commit.version("a") == seen.builds[0].commit.version("a")
+
+				// An edit starts the workflow, and a renamed job is new, so it gets its dependencies.
+				followsEdit := tt.next[0].Rename != "" || tt.next[0].Remove != "" && x.key.name != "deploy-a"
+				isExpected := x.build.id <= 2 || x.build.id == 4 && workflows && followsEdit
+				return isFiltered && hasSameFiles && !isExpected
+			}
+
+			got := seen.badges[refNamed("main")].color
+			if got != tt.want || len(seen.violations)+len(seen.held) > 0 || slices.ContainsFunc(seen.executions, isNeedless) {
+				t.Errorf("%s, workflows %t: want a %s badge, and no needless job:\n%s", name, workflows, tt.want, seen)
+			}
+		}
+	}
+}

@@ -285,6 +285,8 @@ func (w *propertyWorld) endCommand(j openJob, exit string) {
 		exit = ""
 	case exit == "" && x.job.role() == roleTest && w.seen.broken[x.build.commit.version(x.job.dir())]:
 		exit = exitFail
+	case exit == "" && x.job.role() == roleSmoke && w.seen.smokeFails[x.build.commit]:
+		exit = exitFail
 	}
 
 	e := &event{Exit: exit, Count: 1}

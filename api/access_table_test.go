@@ -69,7 +69,7 @@ func wantRowForEachRoute(t *testing.T, rows []accessRow, routes []string) {
 	}
 }
 
-// This is the part of TestAccessTable that is fast enough for the gate.
+// This is the quick part of TestAccessTable.
 func TestAccessTableIsComplete(t *testing.T) {
 	wantRowForEachRoute(t, readAccessTable(t), newWorld(t, nil, "a").Nodes["a"].Server.Routes())
 }

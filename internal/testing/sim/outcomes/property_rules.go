@@ -37,7 +37,7 @@ const (
 	exceptDeletedRef = "deleted ref"
 	// 1: a badge is not about a job that only a scheduled workflow runs, even while another job of that run makes it red.
 	exceptScheduled = "scheduled workflow"
-	// 2: a combination that an output omits cannot be told from one that is gone for good, so a rename must end its failure.
+	// 2: narwhal cannot know whether a later output will list a failed combination again, so a rename ends its failure.
 	exceptRenamedMatrix = "renamed dynamic matrix"
 	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"

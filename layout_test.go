@@ -297,7 +297,7 @@ var mayImport = map[string]string{
 	"runner/internal/planner": `fsm internal/workflow internal/workflow/actions
 		internal/workflow/event internal/workflow/plan link pipeline runner/internal/failure internal/workflow/expr internal/workflow/jobspec
 		internal/workflow/preview internal/lib/backoff internal/workflow/payload internal/forge/activity
-		internal/workflow/obstacles internal/workflow/tokenuse internal/job/credential internal/job/grant`,
+		internal/workflow/obstacles internal/workflow/tokenuse internal/job/credential`,
 	"runner/internal/reuse":     "archive link pipeline",
 	"internal/remoteexec":       "",
 	"internal/node/trigger":     "internal/settings fsm internal/lib/backoff",

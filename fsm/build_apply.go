@@ -161,7 +161,7 @@ func jobsOfPlan(b *Build, specs []pipeline.Job) []*Job {
 // in b.Jobs and b.Open.
 func (tx *txn) addJob(b *Build, j *Job) {
 	tx.dropPagesEnvironment(j)
-	tx.markInherited(b, j)
+	tx.copyMarks(b, j)
 	j.Status, j.NeedsApprover = Blocked, tx.policy().needsApprover(j)
 	tx.pinDurations(j)
 	tx.putJob(j)

@@ -152,7 +152,7 @@ type AddBuild struct {
 }
 
 // AssignJob places a queued job on a node. It fails with ErrNotQueued, ErrUnknownNode, ErrNodeChanged, ErrNoRoom or
-// ErrGroupFull.
+// ErrGroupFull. If the job needs an approval to run on that node, it is held instead.
 type AssignJob struct {
 	Job         JobID  `json:"job"`
 	N           int    `json:"n"` // number of the new attempt: the last one plus 1

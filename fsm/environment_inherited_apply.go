@@ -5,13 +5,7 @@ package fsm
 
 import (
 	"fmt"
-	"iter"
 	"slices"
-	"strings"
-	"time"
-
-	"github.com/codepr/narwhal/internal/job/credential"
-	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
 func (j *Job) isInherited() bool {
@@ -25,29 +19,6 @@ func isInheritedRun(run []*Job) bool {
 	return slices.ContainsFunc(run, (*Job).isInherited) && !slices.ContainsFunc(run, isOwn)
 }
 
-// markInherited marks a new job of b if an inherited job has added it, or b follows an inherited run.
-func (tx *txn) markInherited(b *Build, j *Job) {
-	parent, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: j.Parent}.key())
-	if ok && parent.isInherited() || b.Source != nil && b.Source.Inherited {
-		j.Spec = new(*j.Spec)
-		j.Spec.Inherited = true
-	}
-}
-
-// publishesInherited reports whether a job of b is inherited, has no approval, and has a means to change another system.
-func (p policy) publishesInherited(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
-	if p.version < stateversion.SafeDefaults || !j.isInherited() || j.ApprovedBy != "" {
-		return false
-	}
-
-	j = j.declared()
-	secrets := p.existingSecrets(j)
-	if w := j.workflow(); w != nil && w.IgnoresToken {
-		secrets = slices.DeleteFunc(secrets, func(name string) bool { return strings.EqualFold(name, credential.ForgeTokenName) })
-	}
-	return !j.SkipsAllSteps() && (j.Environment() != "" || j.IsTrigger() || p.mayPublishWith(b, j, secrets, nodes))
-}
-
 // mayPublishOlder reports whether an inherited job may replace files that its commit lacks. In an environment, the commit
 // must contain all current deployments. Elsewhere there is no record, so it must be the head of the default branch.
 func (tx *txn) mayPublishOlder(j *Job) bool {
@@ -56,7 +27,7 @@ func (tx *txn) mayPublishOlder(j *Job) bool {
 	}
 
 	b := tx.buildOf(j)
-	if !tx.policy().publishesInherited(b, j, tx.withPools(tx.Nodes())) || tx.rollbackOf(j) != nil {
+	if !tx.policy().publishesUnapproved(b, j, tx.withPools(tx.Nodes())) || tx.rollbackOf(j) != nil {
 		return false
 	}
 
@@ -77,16 +48,6 @@ func (tx *txn) mayPublishOlder(j *Job) bool {
 	return known && head.SHA != sha
 }
 
-// ensureApproval makes a job manual unless it requires an approval already. It then also blocks the commit, because it may be
-// a test that has failed on the default branch.
-func (j *Job) ensureApproval() {
-	if !j.RequiresApproval() {
-		j.Spec = new(*j.Spec)
-		j.Spec.When.Manual = true
-		j.Spec.Blocking = true
-	}
-}
-
 // holdIfInherited holds a queued job if its environment has since got a deployment that the job's commit lacks. A job that
 // is between two attempts ends instead, because it may have changed the environment, and a hold would hide that.
 func (tx *txn) holdIfInherited(j *Job) (changed bool) {
@@ -95,9 +56,7 @@ func (tx *txn) holdIfInherited(j *Job) (changed bool) {
 	}
 
 	if len(j.runAttempts()) == 0 {
-		j.QueuedAt = time.Time{}
-		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
-		tx.holdForApproval(j)
+		tx.holdQueued(j)
 		return true
 	}
 

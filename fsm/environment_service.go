@@ -39,6 +39,8 @@ type buildSource struct {
 	Chosen bool `json:"chosen,omitempty"`
 	// Inherited is true if the build follows a run, and isInheritedRun holds for that.
 	Inherited bool `json:"inherited,omitempty"`
+	// Doubted is true if the build follows a run, and isDoubtedRun holds for that.
+	Doubted bool `json:"doubted,omitempty"`
 
 	// Began and Rollback are those of the job or run that started the build. A retry has neither.
 	Began    moment    `json:"began,omitzero"`
@@ -69,6 +71,7 @@ func (tx *txn) sourceFor(b *Build, j *Job, isTrigger bool) *buildSource {
 	}
 	s.Chosen = b.followsChoice()
 	s.Inherited = false
+	s.Doubted = false
 	s.Began = tx.beginningOf(j)
 	s.Rollback = tx.rollbackOf(j)
 	return &s
@@ -83,6 +86,7 @@ func (tx *txn) sourceOfRun(b *Build, run []*Job) *buildSource {
 	}
 
 	s.Inherited = isInheritedRun(run)
+	s.Doubted = isDoubtedRun(run)
 	for _, j := range run[1:] {
 		if r := tx.rollbackOf(j); r != nil && (s.Rollback == nil || s.Rollback.At.Audit < r.At.Audit) {
 			s.Rollback = r

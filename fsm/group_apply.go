@@ -72,7 +72,7 @@ func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {
 // so it must not cancel jobs that do.
 func (p policy) competesForGroup(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
 	lacksApproval := j.RequiresApproval() && j.ApprovedBy == ""
-	if j.Status.Terminal() || lacksApproval || p.willHold(b, j, nodes) || p.publishesInherited(b, j, nodes) {
+	if j.Status.Terminal() || lacksApproval || p.willHold(b, j, nodes) || p.publishesUnapproved(b, j, nodes) {
 		return false
 	}
 	// It gives no verdict that could replace the older job's.

@@ -35,6 +35,10 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if tx.orderWait(j) != "" {
 		return ErrGroupFull
 	}
+	if tx.holdForHost(j, n) {
+		return nil
+	}
+
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}

@@ -28,7 +28,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case r == runnable && tx.refuseJob(j):
 	case r == runnable && tx.needsConfirmation(j):
 		tx.holdInterrupted(j)
-	case r == runnable && (j.RequiresApproval() || tx.mayPublishOlder(j)):
+	case r == runnable && (j.RequiresApproval() || tx.mayPublishByAccident(j)):
 		tx.holdForApproval(j)
 	case r == runnable:
 		tx.queue(j)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm/internal/radix"
-	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
@@ -149,55 +148,6 @@ func (tx *txn) needsConfirmation(j *Job) bool {
 
 	repeatsSteps := j.FromStep > 0 && len(j.Checkpoints) == 0
 	return j.deploysOrIsManual() || repeatsSteps || tx.startsMissedTag(j) || tx.mayPublish(j)
-}
-
-func (tx *txn) mayPublish(j *Job) bool {
-	return tx.policy().mayPublish(tx.buildOf(j), j, tx.withPools(tx.Nodes()))
-}
-
-// mayPublish reports whether a job of b has a means to change another system: its own, or that of one of the nodes.
-func (p policy) mayPublish(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
-	return p.mayPublishWith(b, j, p.existingSecrets(j), nodes)
-}
-
-// mayPublishWith is mayPublish if only the given secrets count.
-func (p policy) mayPublishWith(b *Build, j *Job, secrets []string, nodes iter.Seq[*Node]) bool {
-	if p.version < stateversion.SafeDefaults || p.trust(b) == TrustFork {
-		return false
-	}
-
-	request, _ := p.tokenRequest(b, j)
-	return grant.MayPublish(j.Spec, request, secrets) || p.mayUseHost(b, j, nodes)
-}
-
-// existingSecrets returns the names of the stored secrets that a job reads.
-func (p policy) existingSecrets(j *Job) (names []string) {
-	if j.workflow() != nil {
-		for _, s := range p.workflowSecrets(j, "") {
-			names = append(names, s.Name)
-		}
-		return names
-	}
-
-	return slices.DeleteFunc(j.Spec.SecretNames(), func(name string) bool {
-		_, exists := p.jobSecret(j, name)
-		return !exists
-	})
-}
-
-// mayUseHost reports whether a job of b can run on a node that gives it special access. The process executor gives it
-// the host's logins, and a node is reserved because of what it can reach.
-func (p policy) mayUseHost(b *Build, j *Job, nodes iter.Seq[*Node]) bool {
-	labels := j.Spec.Labels
-	return hasNode(nodes, func(n *Node) bool {
-		switch {
-		case !n.Matches(labels) || !p.isFor(n, b, j):
-			return false
-		case n.Executor == "process":
-			return !p.prefersDocker(nodes, labels, b, j, n.Worker != nil)
-		}
-		return len(n.ReservedFor) > 0
-	})
 }
 
 // startsMissedTag reports whether j is one of the first jobs for a tag that was found on the remote. The build of a tag

@@ -113,6 +113,8 @@ type Job struct {
 	// Inherited is true if the push of a branch selects the job, or one of its steps, only for changes that the branch
 	// has not made.
 	Inherited bool `json:"inherited,omitempty" since:"12" optional:"true"`
+	// Doubted is true if the GITHUB_TOKEN of a job may have caused the event. If the job can publish, it awaits approval.
+	Doubted bool `json:"doubted,omitempty" since:"12" optional:"true"`
 	// RunsRegardless lets a job of narwhal.yml follow a run that has a job that was not run here.
 	RunsRegardless bool `json:"runs_regardless,omitempty" since:"12" optional:"true"`
 	// Requires has the declared names of the dependencies whose skip makes "if" false, without a generator's prefix.

@@ -379,10 +379,9 @@ func (q *senderSearch) describeDoubt(b *fsm.Build, job fsm.JobID, use tokenUse) 
 		job, credential.ForgeTokenName, fix)
 }
 
-// inheritDoubt tells a follow-up plan that the first plan has marked its placeholder, because the sender was in doubt. A
-// workflow's file cannot make a job manual.
+// inheritDoubt tells a follow-up plan that the first plan has marked its placeholder, because the sender was in doubt.
 func inheritDoubt(run *jobspec.Run, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
-	if plan.Placeholder.Workflow == nil || !plan.Placeholder.When.Manual {
+	if !plan.Placeholder.Doubted {
 		return
 	}
 

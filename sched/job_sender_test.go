@@ -266,8 +266,8 @@ func TestWhyNamesADoubtedSender(t *testing.T) {
 		plan := r.assign(r.addPush(c.commit(1), false))
 
 		job := pipeline.Job{
-			Name: "publish", When: pipeline.When{Manual: true}, Inherited: tt.inherited,
-			Workflow: &jobspec.Spec{File: ".github/workflows/release.yml", Key: "publish", RunsIf: jobspec.Succeeded, Doubted: tt.doubted},
+			Name: "publish", When: pipeline.When{Manual: true}, Inherited: tt.inherited, Doubted: tt.doubted,
+			Workflow: &jobspec.Spec{File: ".github/workflows/release.yml", Key: "publish", RunsIf: jobspec.Succeeded},
 		}
 		o := fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{job}}}
 		r.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: plan, Outcome: o}})
@@ -462,7 +462,7 @@ func TestFollowUpPlanInheritsTheDoubt(t *testing.T) {
 		plan := r.assign(r.addPush(c.commit(1), false))
 
 		placeholder := pipeline.Job{
-			Name: "publish", Deferred: &pipeline.Deferred{Job: "publish"}, When: pipeline.When{Manual: marked}, Blocking: marked,
+			Name: "publish", Deferred: &pipeline.Deferred{Job: "publish"}, Doubted: marked,
 			Workflow: &jobspec.Spec{File: ".github/workflows/release.yml", Key: "publish", RunsIf: jobspec.Succeeded},
 		}
 		o := fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{placeholder}}}

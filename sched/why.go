@@ -123,7 +123,7 @@ func holdCauses(j *fsm.Job) (causes []string) {
 	if j.Interrupted {
 		causes = append(causes, "the cluster was restored or recovered and the job may have run already")
 	}
-	if j.Spec != nil && j.Spec.Workflow != nil && j.Spec.Workflow.Doubted {
+	if j.Spec != nil && j.Spec.Doubted {
 		causes = append(causes, "a job may have caused this event with "+credential.ForgeTokenName+", so it could repeat a deployment")
 	}
 	if j.Spec != nil && j.Spec.Inherited {

@@ -1,6 +1,5 @@
 // Package grant holds the result of fsm.State.JobGrant: everything that an attempt of a job may use. Package fsm
-// makes the decision. Other packages copy or display it, and decide nothing. MayPublish is the one rule that
-// the planner shares with fsm.
+// makes the decision. Other packages copy or display it, and decide nothing.
 package grant
 
 import (

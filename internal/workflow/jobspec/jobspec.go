@@ -42,8 +42,6 @@ type Spec struct {
 	AllSecrets bool     `json:"all_secrets,omitempty"`
 	// IgnoresToken is true if GITHUB_TOKEN is a stored secret, and no step names it or is known to write with it.
 	IgnoresToken bool `json:"ignores_token,omitempty" since:"12" optional:"true"`
-	// Doubted is true if the job is manual because of Run.Doubt.
-	Doubted bool `json:"doubted,omitempty" since:"12" optional:"true"`
 	// Failure, if set, is the reason why the job cannot run, such as an invalid file. If the job is reached, it ends as
 	// errored without being placed, and does not trigger fail-fast.
 	Failure string `json:"failure,omitempty"`

@@ -35,7 +35,7 @@ type Run struct {
 	// DoubtIfDeploys, the jobs that can publish await approval instead.
 	Doubt          string `json:"doubt,omitempty"`
 	DoubtIfDeploys bool   `json:"doubt_if_deploys,omitempty"`
-	// DoubtedJobs has the Spec.Path of the jobs that may have caused the event. They count as jobs that can publish.
+	// DoubtedJobs has the Spec.Path of the jobs that may have caused the event. They await approval too.
 	DoubtedJobs []string `json:"doubted_jobs,omitempty"`
 	// Repeats means that the event is like the previous one, which was also in doubt. The plan then fails if it starts any
 	// workflow, unless the commit amends that one.

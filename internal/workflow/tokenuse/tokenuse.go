@@ -38,7 +38,7 @@ var (
 	tokenSource = lazyregexp.New(`(?i)secrets\.\w+|outputs\.token`)
 	// tokenInURL matches an expression before the host of a URL.
 	tokenInURL = lazyregexp.New(`\{\{[^}]*\}\}@`)
-	ownToken   = lazyregexp.New(`(?i)\b(github\.token|secrets\.GITHUB_TOKEN)\b`)
+	ownToken   = lazyregexp.New(`(?i)\b(github(\.|\[ *')token|secrets(\.|\[ *')GITHUB_TOKEN)\b`)
 
 	writingAction = lazyregexp.New(`(?i)/[^@]*\b(release|tag|tagger|commit|bump|create-pull-request|git(hub)?-push)\b[^@]*@|^changesets/`)
 	writingScript = lazyregexp.New(`\bgit( -\S+( \S+)?)* push\b|\bgh (release create|pr (create|merge))\b|` +

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/job/credential"
-	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 	"github.com/codepr/narwhal/internal/workflow/tokenuse"
 	"github.com/codepr/narwhal/pipeline"
@@ -74,34 +73,30 @@ func (p *Planner) findOtherCommit(ctx context.Context) (string, error) {
 }
 
 // checkSender returns an error if the jobs of workflows must not start, because another job may have caused the event.
-// If a person may have caused it too, it makes the jobs that can publish manual instead.
+// If a person may have caused it too, it marks them instead, and the state machine holds those that can publish.
 func (p *Planner) checkSender(ctx context.Context, plan *pipeline.Pipeline) error {
 	if p.work.Workflow == nil || p.work.Workflow.Run.Doubt == "" {
 		return nil
 	}
 
 	run := &p.work.Workflow.Run
-	affectsAll := !run.DoubtIfDeploys || run.Repeats && !p.replacesPrevious(ctx)
-
-	var affected []*pipeline.Job
-	for i := range plan.Jobs {
-		if j := &plan.Jobs[i]; j.Skip == "" && (affectsAll || p.mayPublish(j)) {
-			affected = append(affected, j)
-		}
-	}
-	if len(affected) == 0 || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
+	startsJob := slices.ContainsFunc(plan.Jobs, func(j pipeline.Job) bool { return j.Skip == "" })
+	if !startsJob || run.DoubtedAuthor != "" && p.hasOtherAuthor(ctx, run.DoubtedAuthor) {
 		return nil
 	}
-	if affectsAll || clusterVersion(p.work) < stateversion.SafeDefaults { // an older state has no blocking jobs
+
+	canHold := run.DoubtIfDeploys && clusterVersion(p.work) >= stateversion.SafeDefaults
+	if !canHold || run.Repeats && !p.replacesPrevious(ctx) {
 		return errors.New(run.Doubt + "; to run it anyway, retry the build")
 	}
 
-	for _, j := range affected {
-		j.When.Manual = true
-		if j.Workflow != nil {
-			j.Workflow.Doubted = true
+	for i := range plan.Jobs {
+		j := &plan.Jobs[i]
+		j.Doubted = true
+		if j.Skip == "" && j.Deferred == nil && j.Workflow != nil && slices.Contains(run.DoubtedJobs, j.Workflow.Path()) {
+			j.When.Manual = true
+			j.Blocking = j.Environment == "" // it may be a test, whose result is required
 		}
-		j.Blocking = j.Environment == "" || j.Deferred != nil // it may be a test, whose result is required
 	}
 
 	if p.work.FollowUp == nil {
@@ -109,31 +104,6 @@ func (p *Planner) checkSender(ctx context.Context, plan *pipeline.Pipeline) erro
 		plan.Warnings = slices.Insert(plan.Warnings, 0, warning)
 	}
 	return nil
-}
-
-// mayPublish reports whether a workflow's job can change another system. That is so for every placeholder, whose
-// follow-up plan then decides on the real jobs.
-func (p *Planner) mayPublish(j *pipeline.Job) bool {
-	switch {
-	case j.Environment != "" || j.Deferred != nil:
-		return true
-	case j.Workflow == nil || j.Workflow.Failure != "" || j.Workflow.NotRun != "":
-		return false
-	case slices.Contains(p.work.Workflow.Run.DoubtedJobs, j.Workflow.Path()):
-		return true
-	}
-
-	usesToken := p.usesToken(j)
-	named := slices.Concat(j.Workflow.Secrets, j.SecretNames())
-
-	var secrets []string
-	for name, granted := range p.secretNames() {
-		isRead := slices.Contains(named, strings.ToUpper(name)) || j.Workflow.AllSecrets && !strings.Contains(name, "/")
-		if granted && isRead && (usesToken || !strings.EqualFold(name, credential.ForgeTokenName)) {
-			secrets = append(secrets, name)
-		}
-	}
-	return grant.MayPublish(j, j.Credentials.ForgePermissions(), secrets)
 }
 
 // usesToken reports whether a step of a workflow's job names GITHUB_TOKEN, or is known to write. Every job gets the token,

@@ -2,8 +2,8 @@ package planner
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
-	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -110,55 +110,36 @@ jobs:
 		switch p := o.Plan; {
 		case (p == nil) != tt.refused:
 			t.Errorf("%s: got %s %q", name, o.Status, o.Message)
-		case p != nil && (p.Jobs[0].When.Manual || !p.Jobs[1].When.Manual || len(p.Warnings) == 0):
+		case p != nil && (!p.Jobs[0].Doubted || !p.Jobs[1].Doubted || len(p.Warnings) == 0):
 			t.Errorf("%s: got %+v", name, p)
 		}
 	}
 }
 
-func TestDoubtHoldsTheJobsThatCanPublish(t *testing.T) {
-	const (
-		builds      = `steps: [{run: make}]`
-		passesToken = `steps: [{run: ./release.sh, env: {GH_TOKEN: "${{ github.token }}"}}]`
-		readsSecret = `steps: [{run: make, env: {TOKEN: "${{ secrets.NAME }}"}}]`
-	)
-	for job, want := range map[string]bool{
-		builds:      false,
-		passesToken: true,
+func TestPlanSaysWhetherAJobUsesTheStoredToken(t *testing.T) {
+	const passes = `[{run: ./release.sh, env: {GH_TOKEN: "${{ %s }}"}}]`
 
-		"permissions: {contents: read}, " + passesToken: false,
-		"permissions: {contents: write}, " + builds:     true,
-		"permissions: {id-token: write}, " + builds:     true,
-		"steps: [{run: git push --tags}]":               true,
+	for steps, uses := range map[string]bool{
+		"[{run: make}]":            false,
+		"[{run: git push --tags}]": true,
 
-		strings.Replace(readsSecret, "NAME", "npm", 1):        true,
-		strings.Replace(readsSecret, "NAME", "MISSING", 1):    false,
-		strings.Replace(readsSecret, "NAME", "RESTRICTED", 1): false,
-
-		// The follow-up plan decides on the jobs of a placeholder.
-		`needs: test, name: "${{ needs.test.outputs.name }}", ` + builds: true,
+		fmt.Sprintf(passes, "secrets.OTHER"):           false,
+		fmt.Sprintf(passes, "github.token"):            true,
+		fmt.Sprintf(passes, "github['token']"):         true,
+		fmt.Sprintf(passes, "secrets['GITHUB_TOKEN']"): true,
 	} {
 		git := &graphCheckout{}
-		git.content = map[string]string{ciPath: "on: push\njobs:\n  test: {runs-on: ubuntu-latest, " + builds + "}\n" +
-			"  job: {runs-on: ubuntu-latest, " + job + "}"}
+		git.content = map[string]string{ciPath: "on: push\njobs:\n  job: {runs-on: ubuntu-latest, steps: " + steps + "}"}
 		work := &link.Work{Commit: commit(), StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{
-			Run:     jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true},
-			Secrets: map[string]bool{"GITHUB_TOKEN": true, "Npm": true, "RESTRICTED": false},
+			Secrets: map[string]bool{"GITHUB_TOKEN": true},
 		}}
 
 		o := New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}).planCommit(t.Context())
 		if o.Plan == nil {
-			t.Fatalf("%s: got %s %q", job, o.Status, o.Message)
+			t.Fatalf("%s: got %s %q", steps, o.Status, o.Message)
 		}
-
-		// A held job may be a test, so the commit cannot pass without it.
-		if test, j := o.Plan.Jobs[0], o.Plan.Jobs[1]; test.When.Manual || j.When.Manual != want || j.Blocking != want {
-			t.Errorf("%s: manual %t, blocking %t; the test is manual: %t", job, j.When.Manual, j.Blocking, test.When.Manual)
-		}
-
-		usesToken := strings.Contains(job, passesToken) || strings.Contains(job, "git push") || o.Plan.Jobs[1].Deferred != nil
-		if w := o.Plan.Jobs[1].Workflow; w.Doubted != want || w.IgnoresToken == usesToken {
-			t.Errorf("%s: doubted %t, ignores the token %t", job, w.Doubted, w.IgnoresToken)
+		if j := o.Plan.Jobs[0]; j.Doubted || j.Workflow.IgnoresToken == uses {
+			t.Errorf("%s: doubted %t, ignores the token %t", steps, j.Doubted, j.Workflow.IgnoresToken)
 		}
 	}
 }
@@ -177,8 +158,8 @@ func TestDoubtHoldsTheJobThatMayHaveCausedTheEvent(t *testing.T) {
 	}
 }
 
-func TestFollowUpPlanHoldsTheJobsThatCanPublish(t *testing.T) {
-	for permission, want := range map[string]bool{"read": false, "write": true} {
+func TestFollowUpPlanHoldsTheJobThatMayHaveCausedTheEvent(t *testing.T) {
+	for cause, want := range map[string]bool{"#test": false, "#job": true} {
 		git := &graphCheckout{}
 		git.content = map[string]string{ciPath: `on: push
 jobs:
@@ -187,9 +168,8 @@ jobs:
     needs: test
     if: needs.test.outputs.skip != 'true'
     runs-on: ubuntu-latest
-    permissions: {contents: ` + permission + `}
     steps: [{run: make}]`}
-		assignment := &jobspec.Assignment{Run: jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true}}
+		assignment := &jobspec.Assignment{Run: jobspec.Run{Doubt: "unknown", DoubtIfDeploys: true, DoubtedJobs: []string{ciPath + cause}}}
 		work := &link.Work{Commit: commit(), StateVersion: fsm.StateVersion, Workflow: assignment}
 		planner := func() *Planner { return New(Config{Checkout: git}, Job{Work: work, Logf: t.Logf}) }
 
@@ -200,10 +180,10 @@ jobs:
 
 		o := planner().planFollowUp(t.Context())
 		if o.Plan == nil {
-			t.Fatalf("%s: got %s %q", permission, o.Status, o.Message)
+			t.Fatalf("%s: got %s %q", cause, o.Status, o.Message)
 		}
-		if j := o.Plan.Jobs[0]; j.Skip != "" || j.Deferred != nil || j.When.Manual != want || j.Blocking != want {
-			t.Errorf("%s: got %+v", permission, j)
+		if j := o.Plan.Jobs[0]; j.Skip != "" || j.Deferred != nil || !j.Doubted || j.When.Manual != want || j.Blocking != want {
+			t.Errorf("%s: got %+v", cause, j)
 		}
 	}
 }

@@ -88,6 +88,7 @@ func definition(spec *pipeline.Job) *pipeline.Job {
 	j.BuildCache = nil
 	j.ExplicitRerun = false
 	j.Inherited = false
+	j.Doubted = false
 	j.When, j.Needs = pipeline.When{}, nil // they only decide whether and when the job starts
 	if j.AutoCPU {                         // automatic values change from run to run
 		j.Resources.CPU = 0

@@ -45,8 +45,8 @@ func (tx *txn) mayRemovePreview(j *Job) bool {
 // followsMerge reports whether c is of a pull request that was merged.
 func (c *Commit) followsMerge() bool { return c.closesPullRequest() && !c.isPreview() }
 
-// earlierMerge returns the build of a merge for which the plan of b must wait, or nil. The plan waits instead of a job,
-// because it holds no concurrency group that the earlier build may need.
+// earlierMerge returns the build of a merge for which the plan of b must wait, or nil. That is a merge into either branch
+// of b's pull request. The plan waits instead of a job, because it holds no concurrency group that the earlier build may need.
 func (tx *txn) earlierMerge(b *Build) (earlier *Build) {
 	c := &b.Commit
 	r, ok := tx.repos.Get(nameKey(c.Repo))
@@ -55,9 +55,9 @@ func (tx *txn) earlierMerge(b *Build) (earlier *Build) {
 	}
 
 	tx.eachLive(func(other *Build) bool {
-		hasSameBase := other.Commit.Repo == c.Repo && other.Commit.Base == c.Base
+		isContained := other.Commit.Repo == c.Repo && (other.Commit.Base == c.Base || other.Commit.Base == c.SourceBranch)
 		isActive := other.ID < b.ID && other.Outcome() != AwaitingApproval
-		if hasSameBase && isActive && other.Commit.followsMerge() && !tx.policy().isFork(other) {
+		if isContained && isActive && other.Commit.followsMerge() && !tx.policy().isFork(other) {
 			earlier = other
 		}
 		return earlier == nil && other.ID < b.ID

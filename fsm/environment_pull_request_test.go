@@ -68,6 +68,28 @@ func TestCleanupsRunInTheOrderOfTheirMerges(t *testing.T) {
 	wantWait(false) // an approval can take weeks
 }
 
+func TestMergeWaitsForAMergeIntoItsOwnBranch(t *testing.T) {
+	for base, waits := range map[string]bool{"develop": true, "release": false} {
+		env := newRollbackEnv(t, StateVersion)
+		env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)
+		env.preview(1, "ax")
+		env.run(env.preview(2, "ay"), Passed)
+
+		first := env.mergeOf(1, "ab")
+		first.AddBuild.Commit.Base = base
+		env.must(first)
+
+		second := env.mergeOf(2, "abc")
+		second.AddBuild.Commit.Base = "main"
+		second.AddBuild.Commit.SourceBranch = "develop"
+		plan := env.job(JobID{Build: env.must(second).Build})
+
+		if reason := env.OrderWait(plan); (reason != "") != waits {
+			t.Errorf("after a merge into %s, the reason to wait is %q", base, reason)
+		}
+	}
+}
+
 func TestMergesWithoutPreviewsDoNotWait(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	env.planAsking(request(EventPush, mainRef, nil), "pull_request", runsTests)

@@ -21,11 +21,11 @@ func TestBuildCache(t *testing.T) {
 		t.Fatalf("%v; run scripts/images.sh toolchain", err)
 	}
 	s := newWorkflowSuite(t, tc)
-	s.runParallel(t, map[string]workflowScenario{
-		"pipeline": (*workflowSuite).testBuildCacheInPipeline,
-		"workflow": (*workflowSuite).testBuildCacheInWorkflow,
-		"views":    (*workflowSuite).testBuildCacheViews,
-	})
+
+	// The subtests compile parts of the standard library. In parallel, they would take each other's CPU time.
+	t.Run("pipeline", func(t *testing.T) { s.testBuildCacheInPipeline(t, s.addRepo(t)) })
+	t.Run("workflow", func(t *testing.T) { s.testBuildCacheInWorkflow(t, s.addRepo(t)) })
+	t.Run("views", func(t *testing.T) { s.testBuildCacheViews(t, s.addRepo(t)) })
 	t.Run("restart", func(t *testing.T) { s.testBuildCacheWhileDown(t, s.addRepo(t)) })
 }
 

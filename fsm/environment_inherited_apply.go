@@ -20,7 +20,8 @@ func isInheritedRun(run []*Job) bool {
 }
 
 // mayPublishOlder reports whether an inherited job may replace files that its commit lacks. In an environment, the commit
-// must contain all current deployments. Elsewhere there is no record, so it must be the head of the default branch.
+// must contain the current deployments of all other refs. Elsewhere there is no record, so it must be the head of the default
+// branch.
 func (tx *txn) mayPublishOlder(j *Job) bool {
 	if !j.isInherited() {
 		return false
@@ -39,13 +40,31 @@ func (tx *txn) mayPublishOlder(j *Job) bool {
 	if b.Source != nil { // the job may check out the commit of its run
 		sha = b.Source.SHA
 	} else if env, ok := tx.policy().environment(j.Repo, j.Environment()); ok {
-		return slices.ContainsFunc(env.active(), func(d *Deployment) bool { return d.SHA != sha && !b.History.hasAncestor(d.SHA) })
+		deletedAt := tx.branchOf(&b.Commit).DeletedAt
+		return slices.ContainsFunc(env.active(), func(d *Deployment) bool {
+			isOwn := d.Ref == b.Commit.Ref && d.Job.Build >= deletedAt // the branch may be reset, or far ahead of it
+			return !isOwn && d.SHA != sha && !b.History.hasAncestor(d.SHA)
+		})
 	}
 
-	base := b.Commit
-	base.Ref = tx.defaultRef(base.Repo)
-	head, known := tx.branchOf(&base).plan("")
-	return known && head.SHA != sha
+	head := tx.defaultHead(b.Commit)
+	return head != "" && head != sha
+}
+
+// defaultHead returns the last planned push of the default branch of c's repository, or "".
+func (tx *txn) defaultHead(c Commit) string {
+	c.Ref = tx.defaultRef(c.Repo)
+	head, _ := tx.branchOf(&c).plan("")
+	return head.SHA
+}
+
+// BaseHead returns the last planned push of the default branch, if b is for the push of another branch. Otherwise it returns "".
+func (s *State) BaseHead(b *Build) string {
+	tx := begin(s, s.index)
+	if b.Commit.Event != EventPush || b.Commit.Ref == tx.defaultRef(b.Commit.Repo) {
+		return ""
+	}
+	return tx.defaultHead(b.Commit)
 }
 
 // holdIfInherited holds a queued job if its environment has since got a deployment that the job's commit lacks. A job that

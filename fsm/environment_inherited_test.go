@@ -21,6 +21,7 @@ func TestInheritedDeploymentNeedsAllDeployedCommits(t *testing.T) {
 		"first deployment": {job: inherited(deploys), want: Queued},
 		"earlier release":  {"release", "a", inherited(deploys), Queued},
 		"another hotfix":   {"other", "ay", inherited(deploys), Held},
+		"reset branch":     {"hotfix", "ay", inherited(deploys), Queued},
 		"renamed":          {"main", "ab", inherited(renamed), Held},
 		"own change":       {"main", "ab", deploys, Queued},
 	} {
@@ -32,6 +33,13 @@ func TestInheritedDeploymentNeedsAllDeployedCommits(t *testing.T) {
 			env.wantStatus(env.push("hotfix", "ax", tt.job), tt.want)
 		})
 	}
+}
+
+func TestInheritedDeploymentNeedsTheCommitOfADeletedBranch(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.deploy("hotfix", "ay")
+	env.must(Command{DropSchedules: &DropSchedules{Repo: "acme/api", Branch: "hotfix", By: ByWebhook}})
+	env.wantStatus(env.push("hotfix", "ax", inherited(deploys)), Held)
 }
 
 func TestQueuedInheritedDeploymentIsOvertaken(t *testing.T) {

@@ -20,6 +20,8 @@ type branchRecord struct {
 	Host    string  `json:"host,omitempty"`
 	Ref     string  `json:"ref"`
 	Updated BuildID `json:"updated"` // State.nextBuild at the last change
+	// DeletedAt is State.nextBuild at the last deletion of the branch. Earlier builds are those of another branch.
+	DeletedAt BuildID `json:"deleted_at,omitempty"`
 	// Decided is the newest push that has a result.
 	Decided position `json:"decided,omitzero"`
 	// Repaired is the newest commit at which a job with a path filter has passed after failing at an earlier one.

@@ -112,7 +112,7 @@ func (u branchUpdate) recordPlan(plan *Job) {
 
 	name := plan.planName()
 	last, planned := u.plan(name)
-	if u.at.Build < last.Build || b.RetryOf == 0 && !b.IsPush() {
+	if u.at.Build < max(last.Build, u.DeletedAt) || b.RetryOf == 0 && !b.IsPush() {
 		return
 	}
 

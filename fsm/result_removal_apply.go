@@ -24,8 +24,9 @@ func (tx *txn) forgetRef(repo, ref string) {
 	}
 
 	c := &Commit{Repo: repo, CloneURL: remote.CloneURL, Ref: ref}
-	if r := tx.branchOf(c); r.Updated != 0 { // its deployments remain, so the next branch of that name is compared with it
-		r.Jobs = nil
+	if r := tx.branchOf(c); r.Updated != 0 {
+		r = &branchRecord{Repo: r.Repo, Host: r.Host, Ref: r.Ref, Updated: r.Updated, DeletedAt: tx.nextBuild}
+		r.Unplanned.Build = tx.nextBuild - 1 // the next push is a first one, even if the deletion was reported late
 		tx.branchRecords.Insert(r.key(), r)
 	}
 

@@ -160,6 +160,8 @@ type Work struct {
 	BaseBranch string `json:"base_branch,omitempty"`
 	// BaseRepair is the last commit that has ended a failure on BaseBranch. A branch without it is also compared with it.
 	BaseRepair string `json:"base_repair,omitempty"`
+	// BaseHead is the last planned push of the default branch, or empty. It is set only for the push of another branch.
+	BaseHead string `json:"base_head,omitempty"`
 	// BaseDeployed has the entries of Deployed for the jobs that the default branch has deployed last. It is set only for
 	// the push of another branch.
 	BaseDeployed map[string]string `json:"base_deployed,omitempty"`

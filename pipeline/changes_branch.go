@@ -5,9 +5,9 @@ package pipeline
 
 import "slices"
 
-// SkipInherited skips the deployments that own, the plan for only the branch's changes, does not run. isOfBase reports
-// whether the default branch has deployed a job last, and replacesBase whether that was no older commit. Other deployments
-// remain, and so do the jobs that those of another branch need. It sets Job.Inherited in each job that does more than in own.
+// SkipInherited skips the deployments that own, the plan for only the branch's changes, does not run, if replacesBase reports
+// that the default branch has deployed them last, from no older commit. It keeps the jobs that another one needs, unless
+// isOfBase reports that as the default branch's work. It sets Job.Inherited in each job that does more than in own.
 func (p *Pipeline) SkipInherited(own Pipeline, isOfBase, replacesBase func(*Job) bool) {
 	full, partial := filteredPlan{Pipeline: *p}, filteredPlan{Pipeline: own}
 
@@ -21,10 +21,9 @@ func (p *Pipeline) SkipInherited(own Pipeline, isOfBase, replacesBase func(*Job)
 		k := slices.IndexFunc(own.Jobs, func(other Job) bool { return other.Name == j.Name })
 		isOwn := k >= 0 && partial.canRun(k)
 		switch {
-		case !j.deploys():
 		case !isOwn && !isOfBase(j):
 			needed = append(needed, full.required(i)...)
-		case !replacesBase(j):
+		case !j.deploys(), !replacesBase(j):
 		case !isOwn:
 			inherited = append(inherited, i)
 		default:

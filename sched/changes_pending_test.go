@@ -321,14 +321,43 @@ func TestSkippingAFailedJobKeepsTheBranchRed(t *testing.T) {
 	}
 }
 
-func TestRecreatedBranchIsComparedWithItsLastCommit(t *testing.T) {
-	f := newFilteredBranch(t, "  api: {extends: .x, when: {path: api}}")
-	f.planFile(f.commit("api"))
-	f.run(1, "")
-	f.apply(fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: "acme/api", Branch: "main", By: fsm.ByWebhook}})
+func TestRecreatedBranchIsNew(t *testing.T) {
+	for name, order := range map[string][]string{
+		"deleted when idle":      {"plan", "delete"},
+		"deleted before a plan":  {"delete", "plan"},
+		"deletion reported late": {"plan", "create", "delete"},
+	} {
+		f := newFilteredBranch(t, "  api: {extends: .x, when: {path: api}}")
+		f.planFile(f.commit("api"))
+		f.run(1, "")
 
-	if w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.push("", "2")}}); w.Commit.Before != "1" {
-		t.Errorf("the base is %q, want the last commit of the deleted branch", w.Commit.Before)
+		push := func(before, sha string) fsm.BuildID {
+			first, _ := f.s.Build(1)
+			c := first.Commit
+			c.Ref, c.Before, c.SHA = "refs/heads/fix", before, sha
+			f.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+			b, _ := f.s.BuildByKey(c.Key())
+			return b.ID
+		}
+		f.plan(push("", "2"), pipeline.Job{Name: "api", Skip: "no change"})
+		last, before := push("2", "3"), ""
+
+		for _, action := range order {
+			switch action {
+			case "plan":
+				f.plan(last, pipeline.Job{Name: "api", Skip: "no change"})
+			case "create":
+				before = "4"
+				f.plan(push("", before), pipeline.Job{Name: "api", Skip: "no change"})
+			case "delete":
+				f.apply(fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: "acme/api", Branch: "fix", By: fsm.ByWebhook}})
+			}
+		}
+
+		w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: push(before, "5")}})
+		if _, isKnown := w.Pending["api"]; w.Commit.Before != "" || w.BaseBranch != "main" || w.BaseHead != "1" || !isKnown {
+			t.Errorf("%s: the bases are %q and %q at %q, with %v, want those of main", name, w.Commit.Before, w.BaseBranch, w.BaseHead, w.Pending)
+		}
 	}
 }
 

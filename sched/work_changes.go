@@ -14,5 +14,6 @@ func addChanges(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
 	bases, baseBranch, repair, pending := s.PathChanges(b, plan)
 	w.Commit.Before, w.OtherBases = bases[0], bases[1:]
 	w.BaseBranch, w.BaseRepair = baseBranch, repair
+	w.BaseHead = s.BaseHead(b)
 	w.Pending = nilIfEmpty(pending)
 }

@@ -5,7 +5,6 @@ package planner
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -23,33 +22,55 @@ func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) er
 		return nil
 	}
 
-	bases := slices.DeleteFunc(append([]string{w.Commit.Before}, w.OtherBases...), func(sha string) bool { return sha == "" })
-	pushed, known, err := p.pathsSince(ctx, bases)
-	var unmerged []string
-	var hasMergeBase bool
-	if err == nil && known {
-		unmerged, hasMergeBase, err = p.unmergedPaths(ctx)
-	}
+	changes, err := p.branchChanges(ctx)
 	if err != nil {
 		return checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
 	}
-	if !known {
+	if !changes.hasPushed && !changes.hasUnmerged {
 		return nil
 	}
 
-	changed := slices.Concat(unmerged, pushed)
-	own, err := p.planOnly(ctx, changed, nil)
+	own, err := p.planOnly(ctx, changes.own, nil)
+	if err != nil {
+		return err
+	}
+	following, err := p.followingJobs(ctx, plan, changes)
 	if err != nil {
 		return err
 	}
 
-	isOfBase := func(j *pipeline.Job) bool { return len(p.baseDeployments(j)) > 0 }
+	isOfBase := func(j *pipeline.Job) bool {
+		if j.Trigger == nil && len(environmentsOf(j)) == 0 {
+			return !slices.Contains(following, j.Name)
+		}
+		return len(p.baseDeployments(j)) > 0
+	}
 	isNotOlder := func(sha string) bool { return sha == w.Commit.SHA || p.lacks(ctx, sha) }
 	plan.SkipInherited(own, isOfBase, func(j *pipeline.Job) bool {
 		// If the branch's changes are unknown, a skip could omit one. The state machine holds the job instead.
-		return hasMergeBase && slices.ContainsFunc(p.baseDeployments(j), isNotOlder)
+		return changes.hasPushed && changes.hasUnmerged && slices.ContainsFunc(p.baseDeployments(j), isNotOlder)
 	})
-	return p.unmarkBranchJobs(ctx, plan, changed)
+
+	for i := range plan.Jobs {
+		j := &plan.Jobs[i]
+		j.Inherited = j.Inherited && !slices.Contains(following, j.Name)
+	}
+	return p.unmarkBranchJobs(ctx, plan, changes.own)
+}
+
+// markedJobs returns a copy of the jobs of plan, in which Inherited says whether a job does more than in own.
+func markedJobs(plan *pipeline.Pipeline, own pipeline.Pipeline) []pipeline.Job {
+	marked := pipeline.Pipeline{Jobs: slices.Clone(plan.Jobs)}
+	never := func(*pipeline.Job) bool { return false }
+	marked.SkipInherited(own, never, never) // it replaces nothing, so it skips nothing
+	return marked.Jobs
+}
+
+// onDefaultBranch returns a planner for a push of the same commit to the default branch. It logs nothing, and sees no changes.
+func (p *Planner) onDefaultBranch() *Planner {
+	other := p.withChanges(nil, nil)
+	other.work.Commit.Ref = "refs/heads/" + p.work.DefaultBranch
+	return other
 }
 
 // withChanges returns a planner that logs nothing, and whose path filters see only the given changes.
@@ -82,34 +103,34 @@ func (p *Planner) planOnly(ctx context.Context, changed []string, pending map[st
 	return pipeline.Pipeline{Jobs: slices.Concat(parts.own.Jobs, parts.found.Jobs)}, err
 }
 
-// baseDeployments returns the commits of the default branch that j, or the jobs that it adds, would replace.
+// baseDeployments returns the commits of the default branch that j, or the jobs that it adds, would replace. It returns none
+// if one of their environments has no such commit, because the branch may deploy to that one.
 func (p *Planner) baseDeployments(j *pipeline.Job) (commits []string) {
 	addsJobs := j.Deferred != nil || j.Generate != nil
-	for key, sha := range p.work.BaseDeployed {
-		environment, name, _ := strings.Cut(key, "\n")
-		isAdded := addsJobs && (strings.HasPrefix(name, j.Name+" (") || strings.HasPrefix(name, j.Name+"/"))
-		hasEnvironment := j.Environment == environment || j.Workflow != nil && slices.Contains(j.Workflow.Environments, environment)
-		if hasEnvironment && (name == j.Name || isAdded) {
-			commits = append(commits, sha)
+	for _, environment := range environmentsOf(j) {
+		found := len(commits)
+		for key, sha := range p.work.BaseDeployed {
+			name, isThere := strings.CutPrefix(key, environment+"\n")
+			isAdded := addsJobs && (strings.HasPrefix(name, j.Name+" (") || strings.HasPrefix(name, j.Name+"/"))
+			if isThere && (name == j.Name || isAdded) {
+				commits = append(commits, sha)
+			}
+		}
+
+		if len(commits) == found {
+			return nil
 		}
 	}
 	return commits
 }
 
-// unmergedPaths returns the paths that differ from the merge base with the default branch.
-func (p *Planner) unmergedPaths(ctx context.Context) (paths []string, known bool, err error) {
-	c := p.work.Commit
-	c.Before = ""
-	paths, known, err = p.cfg.Checkout.Changed(ctx, withBaseBranch(c, p.work.DefaultBranch))
-	return paths, known || err == nil && p.precedesBaseDeployment(ctx), err
-}
-
-// precedesBaseDeployment reports whether the default branch has deployed the job's commit or a descendant. The branch then
-// has no commits of its own.
-func (p *Planner) precedesBaseDeployment(ctx context.Context) bool {
-	git, ok := p.cfg.Checkout.(historyReader)
-	return ok && slices.ContainsFunc(slices.Compact(slices.Sorted(maps.Values(p.work.BaseDeployed))), func(sha string) bool {
-		isAncestor, err := git.IsAncestor(ctx, p.work.Commit, sha)
-		return isAncestor && err == nil // a forced push may have removed the deployed commit
-	})
+// environmentsOf returns the environments of j and of the jobs that it adds.
+func environmentsOf(j *pipeline.Job) (names []string) {
+	if j.Environment != "" {
+		names = append(names, j.Environment)
+	}
+	if j.Workflow != nil {
+		names = append(names, j.Workflow.Environments...)
+	}
+	return names
 }

@@ -2,7 +2,7 @@ package planner
 
 // A job without a record runs although its filter does not match. It inherits nothing if the default branch never had it for
 // pushes. The record cannot show that, because it also lacks a job that was renamed or removed, so this file reads the
-// pipeline of the merge base.
+// pipelines of the merge base and of that branch's head.
 
 import (
 	"cmp"
@@ -11,15 +11,11 @@ import (
 	"path"
 	"slices"
 
-	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// mergeBaseFinder is a Checkout that can compare a commit with a branch.
-type mergeBaseFinder interface {
-	MergeBase(ctx context.Context, c fsm.Commit, branch string) (string, error)
-}
+var errUnknownBaseHead = errors.New("the commit cannot be compared with the head of the default branch")
 
 // unmarkBranchJobs clears Inherited in the jobs that only this branch has, and in those that run only because of them.
 // changed holds the branch's own changes.
@@ -41,13 +37,9 @@ func (p *Planner) unmarkBranchJobs(ctx context.Context, plan *pipeline.Pipeline,
 		return err
 	}
 
-	marked := pipeline.Pipeline{Jobs: slices.Clone(plan.Jobs)}
-	never := func(*pipeline.Job) bool { return false }
-	marked.SkipInherited(own, never, never) // it replaces nothing, so it skips nothing
-
-	for i, j := range plan.Jobs {
-		if mayBeInheritedTest(j) {
-			plan.Jobs[i].Inherited = marked.Jobs[i].Inherited
+	for i, marked := range markedJobs(plan, own) {
+		if mayBeInheritedTest(plan.Jobs[i]) {
+			plan.Jobs[i].Inherited = marked.Inherited
 		}
 	}
 	return nil
@@ -59,10 +51,10 @@ func mayBeInheritedTest(j pipeline.Job) bool {
 	return j.Inherited && j.Workflow == nil && j.Environment == "" && j.Trigger == nil && !addsJobs
 }
 
-// branchJobs returns the names of the jobs that the merge base excludes from the default branch, or that the branch has added.
-// If the branch has removed a job or changed a workflow, a new name may be that of a moved job, so it does not count.
+// branchJobs returns the names of the jobs that the default branch excludes, or that only this branch has. If this branch lacks
+// one of its jobs, or differs in a workflow, a new name may be that of a moved job, so it does not count.
 func (p *Planner) branchJobs(ctx context.Context, plan *pipeline.Pipeline, changed []string) (names []string) {
-	base, err := p.planMergeBase(ctx)
+	baseJobs, differences, err := p.planBase(ctx)
 	if err != nil {
 		p.logf("cannot tell which jobs only this branch has, so they may await approval: %v", err)
 		return nil
@@ -74,9 +66,9 @@ func (p *Planner) branchJobs(ctx context.Context, plan *pipeline.Pipeline, chang
 	}
 
 	isWorkflow := func(file string) bool { return slices.Contains(workflow.Directories(""), path.Dir(file)) }
-	mayHaveMoved := slices.ContainsFunc(changed, isWorkflow)
+	mayHaveMoved := slices.ContainsFunc(slices.Concat(changed, differences), isWorkflow)
 	isForBase := make(map[string]bool)
-	for _, j := range base.Jobs {
+	for _, j := range baseJobs {
 		name := j.DeclaredName()
 		isForBase[name] = isForBase[name] || !j.Changes.Unchecked
 		mayHaveMoved = mayHaveMoved || isForBase[name] && !declared[name]
@@ -91,21 +83,29 @@ func (p *Planner) branchJobs(ctx context.Context, plan *pipeline.Pipeline, chang
 	return names
 }
 
-// planMergeBase plans the narwhal.yml of the merge base for a push to the default branch.
-func (p *Planner) planMergeBase(ctx context.Context) (pipeline.Pipeline, error) {
-	git, ok := p.cfg.Checkout.(mergeBaseFinder)
-	if !ok {
-		return pipeline.Pipeline{}, errors.ErrUnsupported
-	}
-
-	c := p.work.Commit
-	sha, err := git.MergeBase(ctx, c, p.work.DefaultBranch)
+// planBase plans the narwhal.yml of the merge base, and that of the default branch's head, for a push to that branch. It
+// also returns the paths that differ from that head.
+func (p *Planner) planBase(ctx context.Context) (jobs []pipeline.Job, differences []string, err error) {
+	base, err := p.mergeBase(ctx, p.work.Commit.SHA)
 	if err != nil {
-		return pipeline.Pipeline{}, err
+		return nil, nil, err
 	}
 
-	other := p.withChanges(nil, nil)
-	other.work.Commit.Ref = "refs/heads/" + p.work.DefaultBranch
-	_, plan, err := other.planFile(ctx, withSHA(c, cmp.Or(sha, c.SHA))) // a branch without commits is its own merge base
-	return plan, err
+	commits := []string{cmp.Or(base, p.work.Commit.SHA)}
+	if head := p.work.BaseHead; head != "" && head != commits[0] {
+		var known bool
+		if differences, known, err = p.pathsSince(ctx, []string{head}); err != nil || !known { // this fetches it
+			return nil, nil, cmp.Or(err, errUnknownBaseHead)
+		}
+		commits = append(commits, head)
+	}
+
+	for _, sha := range commits {
+		_, plan, err := p.onDefaultBranch().planFile(ctx, withSHA(p.work.Commit, sha))
+		if err != nil {
+			return nil, nil, err
+		}
+		jobs = append(jobs, plan.Jobs...)
+	}
+	return jobs, differences, nil
 }

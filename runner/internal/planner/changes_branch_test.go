@@ -65,8 +65,8 @@ jobs:
 	} {
 		for prefix, files := range map[string]map[string]string{"": {"narwhal.yml": ownFile}, "ci/": {ciPath: workflowFile}} {
 			work := &link.Work{
-				Commit: commit(), DefaultBranch: "main", BaseBranch: "main", BaseRepair: tt.repair, Environments: true,
-				StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{},
+				Commit: commit(), DefaultBranch: "main", BaseBranch: "main", BaseRepair: tt.repair, BaseHead: "newer",
+				Environments: true, StateVersion: fsm.StateVersion, Workflow: &jobspec.Assignment{},
 				BaseDeployed: map[string]string{"staging\n" + prefix + "stage": tt.staging},
 				Pending:      map[string]pipeline.Changes{prefix + "test": {Rerun: tt.failed}},
 			}

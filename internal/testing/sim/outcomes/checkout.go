@@ -114,7 +114,7 @@ func (co *checkout) Verify(_ context.Context, c fsm.Commit, head string, _ fsm.B
 
 func (co *checkout) History(ctx context.Context, c fsm.Commit) (*fsm.CommitHistory, error) {
 	var ancestors []string
-	for p := co.commit(c).parent; p != nil; p = p.parent {
+	for _, p := range co.commit(c).history()[1:] {
 		ancestors = append(ancestors, p.sha)
 	}
 

@@ -3,6 +3,7 @@ package outcomes
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -24,6 +25,7 @@ type commit struct {
 	id       int
 	sha      string
 	parent   *commit
+	merged   *commit               // the second parent, or nil
 	contents [len(directories)]int // of each directory: the id of the commit that last changed it
 	skipCI   bool
 	variant
@@ -44,14 +46,27 @@ func (c *commit) diff(base *commit) (changed dirSet) {
 
 // contains reports whether other is c or one of its ancestors.
 func (c *commit) contains(other *commit) bool {
-	return c != nil && (c == other || c.parent.contains(other))
+	return c != nil && other != nil && c.id >= other.id && (c == other || c.parent.contains(other) || c.merged.contains(other))
+}
+
+// history returns c and its ancestors, newest first.
+func (c *commit) history() []*commit {
+	all := []*commit{c}
+	for i := 0; i < len(all); i++ {
+		for _, parent := range []*commit{all[i].parent, all[i].merged} {
+			if parent != nil && !slices.Contains(all, parent) {
+				all = append(all, parent)
+			}
+		}
+	}
+
+	slices.SortFunc(all, func(a, b *commit) int { return b.id - a.id })
+	return all
 }
 
 func (c *commit) mergeBase(other *commit) *commit {
-	for !other.contains(c) {
-		c = c.parent
-	}
-	return c
+	all := c.history()
+	return all[slices.IndexFunc(all, other.contains)]
 }
 
 // ancestor goes back n commits, or to the first.
@@ -166,6 +181,24 @@ func (r *remote) commitOn(parent *commit, e *event) *commit {
 	}})
 	for _, dir := range e.Touch {
 		c.contents[strings.IndexRune(directories, dir)] = c.id
+	}
+	return c
+}
+
+// merge returns a commit that merges other into parent. A directory that both have changed gets a new version.
+func (r *remote) merge(parent, other *commit) *commit {
+	c := r.commitOn(parent, &event{})
+	c.merged = other
+
+	base := parent.mergeBase(other)
+	for i, version := range other.contents {
+		switch {
+		case version == base.contents[i]:
+		case c.contents[i] == base.contents[i]:
+			c.contents[i] = version
+		default:
+			c.contents[i] = c.id
+		}
 	}
 	return c
 }

@@ -75,14 +75,22 @@ func (b *build) seenEarlier(planner *job) (earlier []pendingOf) {
 	return earlier
 }
 
-// changesSince compares a push with the last one that was planned, which may be nil, and with the unfinished ones since.
-// isNew is true if it is compared with main instead.
+// changesSince compares a push with its basesOf. isNew is true if it is compared with main instead.
 func (m *model) changesSince(last, push *build) (changed dirSet, isNew bool) {
+	bases, isNew := m.basesOf(last, push)
+	for _, base := range bases {
+		changed |= push.commit.diff(base)
+	}
+	return changed, isNew
+}
+
+// basesOf returns the commit of the last push that was planned, which may be nil, and those of the unfinished ones since.
+func (m *model) basesOf(last, push *build) (bases []*commit, isNew bool) {
 	base := push.before
 	for p := push.previous; p != nil && (last == nil || p.id > last.id); p = p.previous {
 		base = p.before
 		if p.open() || last == nil && p.unplanned == "" {
-			changed |= push.commit.diff(p.commit)
+			bases = append(bases, p.commit)
 		}
 	}
 
@@ -90,9 +98,9 @@ func (m *model) changesSince(last, push *build) (changed dirSet, isNew bool) {
 		base = last.commit
 	}
 	if isNew = base == nil && push.ref.name != mainRef; isNew {
-		base = push.commit.mergeBase(m.git.heads[push.ref.main()])
+		base = m.mergeBase(push, push.commit)
 	}
-	return changed | push.commit.diff(base), isNew
+	return append(bases, base), isNew
 }
 
 // shareOf returns what j, one of jobs, gets from earlier jobs: its own changes, those of its parallel copies, and those

@@ -11,12 +11,17 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 		return
 	}
 
-	pushed, _ := m.changesSince(m.branch(b.ref).plans[planner.planName()], b.push)
-	b.branchChanges = new(pushed | b.commit.diff(b.commit.mergeBase(m.git.heads[b.ref.main()])))
+	changes, merged := m.changesOfBranch(b, planner)
+	b.branchChanges = &changes
 	own := plan()
-	b.runsBranchJobs = planner == nil && !b.commit.mergeBase(m.git.heads[b.ref.main()]).broken
+	b.runsBranchJobs = planner == nil && !m.mergeBase(b, b.commit).broken
 	withBranchJobs := plan()
-	b.branchChanges, b.runsBranchJobs = nil, false
+	b.branchChanges, b.runsBranchJobs = new(changes|merged), false
+	withMerged := plan()
+	b.branchChanges = nil
+
+	head := m.branch(b.ref.main()).plans[""]
+	hasHead := head == nil || b.commit.contains(head.commit)
 
 	var inherited, needed []*job
 	for i, j := range jobs {
@@ -29,7 +34,11 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 		})
 		isNotOlder := func(d *job) bool { return !b.commit.parent.contains(d.commit) }
 
+		follows := merged != 0 && j.def.Environment == "" && !j.exceeds(withMerged[i]) && (hasHead || !j.isForMain())
+
 		switch {
+		case planner == nil && follows && !own[i].canRun():
+			needed = append(needed, j.required()...)
 		case planner != nil, j.def.Environment == "" && !j.def.Trigger:
 		case !own[i].canRun() && len(ofMain) == 0:
 			needed = append(needed, j.required()...)
@@ -45,7 +54,7 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 		if j.kind == runsSteps && j.def.Environment == "" && !j.def.Trigger && len(j.def.Generate) == 0 {
 			selected = withBranchJobs[i]
 		}
-		j.inherited = j.inherited || !selected.canRun() || j.kind == runsSteps && j.works && !selected.works
+		j.inherited = j.inherited || j.exceeds(selected) && !follows
 	}
 
 	for _, j := range inherited {
@@ -54,6 +63,27 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 			j.changes, j.stepChanges = 0, 0
 		}
 	}
+}
+
+// exceeds reports whether j, which can run, does more than the same job in another plan.
+func (j *job) exceeds(other *job) bool {
+	return !other.canRun() || j.kind == runsSteps && j.works && !other.works
+}
+
+func (m *model) mergeBase(b *build, c *commit) *commit { return c.mergeBase(m.git.heads[b.ref.main()]) }
+
+// changesOfBranch returns the directories that b's branch has changed, and those that its push has taken from main.
+func (m *model) changesOfBranch(b *build, planner *job) (own, merged dirSet) {
+	mergeBase := m.mergeBase(b, b.commit)
+	own = b.commit.diff(mergeBase)
+
+	bases, _ := m.basesOf(m.branch(b.ref).plans[planner.planName()], b.push)
+	for _, base := range bases {
+		pushed, ofMain := b.commit.diff(base), mergeBase.diff(m.mergeBase(b, base))
+		own |= pushed &^ ofMain
+		merged |= pushed & ofMain
+	}
+	return own, merged
 }
 
 // isForMain reports whether the "when" of j and that of its pipeline allow a push to main.
@@ -94,7 +124,7 @@ func (m *model) mayPublishOlder(j *job) bool {
 	if j.source != nil {
 		own = j.source.build.commit
 	} else if env, deploys := j.environment(); deploys {
-		return slices.ContainsFunc(m.deployments(env), func(d *job) bool { return !own.contains(d.commit) })
+		return slices.ContainsFunc(m.deployments(env), func(d *job) bool { return d.ref != j.ref && !own.contains(d.commit) })
 	}
 
 	head := m.branch(j.ref.main()).plans[""]

@@ -67,7 +67,10 @@ func (w *propertyWorld) act(e *propertyEvent) {
 func (w *propertyWorld) moveRef(r ref, e *propertyEvent) *webhook {
 	before := w.git.reported[r]
 	head := w.git.reported[refNamed(e.From)]
-	if e.From == "" {
+	switch {
+	case e.Merge && before != nil:
+		head = w.mergeMain(before, e)
+	case e.From == "":
 		parent := cmp.Or(before, w.git.heads[r.main()].ancestor(e.Back))
 		head = w.git.commitOn(parent, &event{Touch: e.Touch})
 		w.seen.revisions[head] = w.scenario.revise(w.seen.revisions[parent], e)

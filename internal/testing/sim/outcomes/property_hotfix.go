@@ -19,6 +19,7 @@ func (g *generator) deployFromBranches(s *propertyScenario) (changed bool) {
 		case j.role() == roleDeploy && j.For == "":
 			j.For = forPushes
 			j.Secret = g.chance(0.4)
+			j.Late = g.chance(0.2)
 			changed = true
 		case j.role() == roleTest:
 			j.Filter = true
@@ -28,7 +29,8 @@ func (g *generator) deployFromBranches(s *propertyScenario) (changed bool) {
 	return changed
 }
 
-// varyHotfix sometimes replaces an event by a push to a branch, which may start at an older commit, or lets all jobs end.
+// varyHotfix sometimes replaces an event by a push to a branch, or lets all jobs end. The branch may start at an older commit
+// of main or merge one, and it may copy the late jobs from main.
 func (g *generator) varyHotfix(e propertyEvent, w *propertyWorld) propertyEvent {
 	switch {
 	case len(w.open) > 0 && g.chance(0.4):
@@ -38,19 +40,61 @@ func (g *generator) varyHotfix(e propertyEvent, w *propertyWorld) propertyEvent 
 		if e.Ref != "" {
 			e.Back = pick(g, 0, 1, 1, 2)
 		}
+		if e.Ref != "" && w.git.heads[refNamed(e.Ref)] != nil && g.chance(0.5) {
+			e = propertyEvent{Do: doPush, Ref: e.Ref, Back: e.Back, Merge: true}
+		}
+	}
+
+	if e.Do == doPush && slices.ContainsFunc(w.scenario.Jobs, func(j propertyJob) bool { return j.Late }) {
+		e.Add = g.chance(0.6) && (e.Ref == "" || w.seen.revisions[w.git.heads[refNamed("main")]].hasExtra)
 	}
 	return e
 }
 
-// changesOfRef returns the directories that the ref of a new build has changed, even if it has reverted them since.
+// mergeMain returns a commit that merges an ancestor of main into head, or nil if head contains it.
+func (w *propertyWorld) mergeMain(head *commit, e *propertyEvent) *commit {
+	other := w.git.heads[refNamed("main")].ancestor(e.Back)
+	if head.contains(other) {
+		return nil
+	}
+
+	old := w.seen.revisions[head]
+	if old == w.seen.revisions[head.mergeBase(other)] {
+		old = w.seen.revisions[other]
+	}
+
+	c := w.git.merge(head, other)
+	w.seen.revisions[c] = w.scenario.revise(old, &propertyEvent{Quick: e.Quick, Invalid: e.Invalid})
+	return c
+}
+
+// changesOfRef returns the directories in which the ref of a new build has differed from main at any time since its creation.
 func (o *observer) changesOfRef(b *seenBuild) dirSet {
 	changed := b.commit.diff(b.commit.mergeBase(o.git.heads[b.ref.main()]))
 	for _, earlier := range o.builds {
-		if earlier.ref == b.ref {
-			changed |= earlier.ownChanges | b.commit.diff(earlier.commit)
+		if earlier.ref == b.ref && earlier.refDeleted == b.refDeleted {
+			changed |= earlier.ownChanges
 		}
 	}
 	return changed
+}
+
+// followsMain reports whether b is at the head of main, or its push has taken a directory from that head.
+func (o *observer) followsMain(b *seenBuild, dir string) bool {
+	var head, before *commit
+	for _, other := range o.builds {
+		switch {
+		case other.id >= b.id:
+		case other.ref.name == mainRef && !other.revision.isInvalid && !head.contains(other.commit):
+			head = other.commit
+		case other.ref == b.ref && other.commit != b.commit && (before == nil || before.version(dir) == b.commit.version(dir)):
+			before = other.commit
+		}
+	}
+
+	isOfSameHead := func(other *seenBuild) bool { return other.ref.name == mainRef && other.commit == b.commit }
+	hasTaken := before != nil && before.version(dir) != b.commit.version(dir)
+	return b.commit.contains(head) && (hasTaken || slices.ContainsFunc(o.builds, isOfSameHead))
 }
 
 // checkHotfix checks property 4 when x, which every branch can run, replaces the deployment old.
@@ -62,15 +106,9 @@ func (o *observer) checkHotfix(old, x *execution) {
 		return
 	}
 
-	isOfSameHead := func(other *seenBuild) bool { return other.ref.name == mainRef && other.commit == b.commit }
-	isNewerHead := func(other *seenBuild) bool {
-		return other.ref.name == mainRef && other.id < b.id && other.commit.id > b.commit.id && !other.revision.isInvalid
-	}
-	wasHead := slices.ContainsFunc(o.builds, isOfSameHead) && !slices.ContainsFunc(o.builds, isNewerHead)
-
 	kind := "4-unchanged-service"
 	switch {
-	case x.job.environment() == "" && o.excuse(exceptHeadOfMain, wasHead):
+	case x.job.environment() == "" && o.excuse(exceptHeadOfMain, o.followsMain(b, dir)):
 		return
 	case x.job.environment() == "":
 		kind += "-without-environment"

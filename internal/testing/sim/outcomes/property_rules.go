@@ -45,7 +45,8 @@ const (
 	exceptReplaced = "replaced approval"
 	// 1: the labels of the pull request no longer ask for the job.
 	exceptWaived = "waived job"
-	// 4: without an environment, a branch at the head of main deploys what main would. It may be a new release.
+	// 4: without an environment, a branch that starts at the head of main, or merges it, deploys what main would. It may be a
+	// new release, or serve another site.
 	exceptHeadOfMain = "head of main"
 	// 6: after the closing, a user has canceled a build of the pull request, or has asked for a rollback.
 	exceptOverruled = "request after closing"

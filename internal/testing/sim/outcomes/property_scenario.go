@@ -36,6 +36,7 @@ type propertyJob struct {
 	// directory. If it has a matrix, the output removes only the second combination.
 	Selected bool `yaml:"selected,omitempty"`
 	Secret   bool `yaml:"secret,omitempty"` // it has a secret, and deploys without an environment
+	Late     bool `yaml:"late,omitempty"`   // it is in no file until a commit adds it
 
 	skipsPush   bool // its condition is false for its revision
 	skipsSecond bool // its matrix lacks the second combination in its revision
@@ -102,10 +103,11 @@ type propertyEvent struct {
 	Break   bool   `yaml:"break,omitempty"`   // their tests fail until they change again
 	Rename  string `yaml:"rename,omitempty"`  // the job that the commit renames
 	Remove  string `yaml:"remove,omitempty"`  // the job that it removes
-	Add     bool   `yaml:"add,omitempty"`     // it adds the job with roleExtra
+	Add     bool   `yaml:"add,omitempty"`     // it adds the job with roleExtra, and the late ones
 	Quick   bool   `yaml:"quick,omitempty"`   // its message has quickMark
 	Invalid bool   `yaml:"invalid,omitempty"` // its CI files have a syntax error, which the next commit corrects
-	Back    int    `yaml:"back,omitempty"`    // a tag names this ancestor of main, or a new branch starts there
+	Back    int    `yaml:"back,omitempty"`    // a tag names this ancestor of main, or a branch starts there or merges it
+	Merge   bool   `yaml:"merge,omitempty"`   // the commit of an existing branch only merges main
 	Label   string `yaml:"label,omitempty"`   // is added or removed; labelOther by default
 
 	BreakSmoke bool `yaml:"break_smoke,omitempty"` // the smoke tests of the commit fail
@@ -197,7 +199,7 @@ func (all propertyJobs) anyUpstream(j *propertyJob, match func(*propertyJob) boo
 // jobsOf returns the jobs of a revision, without the settings that the syntax does not have.
 func (s *propertyScenario) jobsOf(r *revision) (all propertyJobs) {
 	for _, j := range s.Jobs {
-		if slices.Contains(r.removed, j.Name) || j.role() == roleExtra && !r.hasExtra {
+		if slices.Contains(r.removed, j.Name) || (j.Late || j.role() == roleExtra) && !r.hasExtra {
 			continue
 		}
 

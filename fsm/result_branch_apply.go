@@ -59,10 +59,21 @@ func (tx *txn) newBranchUpdate(b *Build) branchUpdate {
 	return branchUpdate{tx.branchOf(&b.Commit), tx, b, tx.positionOf(b), collect(&tx.jobs, b.ID.key())}
 }
 
+// needsOf returns the direct dependencies of j. While a plan job adds its jobs, it omits those that are not stored yet.
+func (u branchUpdate) needsOf(j *Job) (needs []*Job) {
+	for _, seq := range j.Needs {
+		if int(seq) < len(u.jobs) {
+			needs = append(needs, u.jobs[seq])
+		}
+	}
+	return needs
+}
+
 // finish applies the build's result so far, and stores the record.
 func (u branchUpdate) finish() {
 	u.settleChanges()
 	u.postponeDeclined()
+	u.postponeWithheld()
 	u.dropReruns()
 	u.store()
 }
@@ -145,7 +156,8 @@ func (u branchUpdate) recordPlan(plan *Job) {
 			entry.Workflow = spec.Pipeline
 		}
 
-		entry.Filtered = entry.Filtered || j.hasChanges() || spec.Workflow != nil && plan.hasChanges()
+		isOfFilteredWorkflow := spec.Workflow != nil && (plan.hasChanges() || spec.Changes.Unrelated)
+		entry.Filtered = entry.Filtered || j.hasChanges() || isOfFilteredWorkflow
 		entry.OnPush = entry.OnPush || spec.Workflow == nil && (entry.Filtered || spec.Skip == "")
 		entry.Known = entry.Known || entry.OnPush || spec.Workflow != nil || !planned
 		if spec.Changes.Unchecked {

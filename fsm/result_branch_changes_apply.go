@@ -73,7 +73,8 @@ func (u branchUpdate) unsettledJobs() []bool {
 		switch parent := u.jobs[j.Parent]; {
 		case j.Status == Passed:
 		case j.Status == Skipped:
-			if j.hasChanges() && parent.IsFollowUp() && !plansGeneratedFile(parent.Placeholder) {
+			mayFollowFailure := j.workflow() != nil && u.isOrNeeds(j, (*Job).hasFailed)
+			if (j.hasChanges() || mayFollowFailure) && parent.IsFollowUp() && !plansGeneratedFile(parent.Placeholder) {
 				unsettled[j.Parent] = true // only its placeholder can add it again
 			}
 		case u.isSelectedByFilter(j) && !u.followsDeployment(j), !j.Allowed() && !isOptional(j):
@@ -107,7 +108,8 @@ func (u branchUpdate) optionalJobs() func(*Job) bool {
 // declaresApproval reports whether the job's file or environment asks for an approval.
 func (j *Job) declaresApproval() bool { return j.NeedsApprover || j.Spec != nil && j.Spec.When.Manual }
 
-// markRequired marks a job and those without which it cannot run.
+// markRequired marks a job and those without which it cannot run. The plan of a workflow adds the dependencies itself. It
+// also runs the dependents of a marked job, which would repeat the other users of a shared dependency.
 func markRequired(jobs []*Job, seq uint32, marked []bool) {
 	if seq == 0 || marked[seq] {
 		return
@@ -116,6 +118,10 @@ func markRequired(jobs []*Job, seq uint32, marked []bool) {
 	j := jobs[seq]
 	marked[seq] = true
 	markRequired(jobs, j.Parent, marked)
+	if j.workflow() != nil {
+		return
+	}
+
 	for _, need := range j.Needs {
 		if j.Spec.When.On == pipeline.OnSuccess || j.conditionRequires(jobs[need]) {
 			markRequired(jobs, need, marked)

@@ -148,9 +148,9 @@ func (u branchUpdate) isOrNeeds(j *Job, matches func(*Job) bool) bool {
 			return true
 		}
 
-		for _, seq := range queue[0].Needs {
-			if seen.add(seq) {
-				queue = append(queue, u.jobs[seq])
+		for _, need := range u.needsOf(queue[0]) {
+			if seen.add(need.ID.Seq) {
+				queue = append(queue, need)
 			}
 		}
 	}

@@ -146,8 +146,7 @@ func (u branchUpdate) requiredNeeds(j *Job) (matrices [][]*Job) {
 
 	needsSuccess := spec.When.On == pipeline.OnSuccess && spec.Skip == "" // a skipped job lacks its status functions
 	index := make(map[string]int)
-	for _, seq := range j.Needs {
-		need := u.jobs[seq]
+	for _, need := range u.needsOf(j) {
 		needed := need.declared().Spec
 		isRequired := needsSuccess && !spec.NeedOf(needed).Optional || j.conditionRequires(need)
 		if !isRequired || need.IsFollowUp() && need.Status == Passed {
@@ -206,50 +205,4 @@ func (u branchUpdate) hasPassedSince(name string) bool {
 		j := jobNamed(collect(&u.tx.jobs, push.ID.key()), name)
 		return j != nil && j.Status == Passed && !j.SkipsAllSteps()
 	})
-}
-
-// keptFailure starts the warnings of warnOfKeptFailures.
-const keptFailure = "the branch stays red: "
-
-// keptFailures returns the failures of earlier commits that remain after a push has got its result. It includes those of
-// the push itself if a later one already has a result.
-func (u branchUpdate) keptFailures() (failures []*jobRecord) {
-	if !u.isPush() || !isRealResult(u.build.Result()) && u.build.Result() != Skipped {
-		return nil
-	}
-
-	for _, entry := range u.Jobs {
-		r := entry.Rerun
-		if r != nil && r.Result.hasFailed() && (r.At.precedes(u.at) || r.At == u.at && u.at.precedes(u.Decided)) {
-			failures = append(failures, r.Result)
-		}
-	}
-	return failures
-}
-
-// warnOfKeptFailures tells the build's readers why the branch does not show the result of its last push.
-func (u branchUpdate) warnOfKeptFailures() {
-	const limit = 3 // the warnings of jobs need room too
-
-	failures := u.keptFailures()
-	var warnings pipeline.Errors
-	for _, r := range failures[:min(len(failures), limit)] {
-		warnings = append(warnings, warningf(keptFailure+"job %s %s in build %d, and has not passed since; "+
-			"push a change that runs it, or use `narwhal retry %s`; if it is obsolete, remove or rename it in the file",
-			r.Name, r.Status, r.Job.Build, r.Job))
-	}
-	if more := len(failures) - limit; more > 0 {
-		warnings = append(warnings, warningf(keptFailure+"the same holds for %d more", more))
-	}
-
-	b := *u.tx.buildOf(u.jobs[0])
-	old := b.Warnings
-	b.Warnings = slices.DeleteFunc(slices.Clone(old), func(w pipeline.Error) bool {
-		return w.File == "" && strings.HasPrefix(w.Message, keptFailure)
-	})
-
-	u.tx.addWarnings(&b, warnings)
-	if !slices.Equal(b.Warnings, old) {
-		u.tx.putBuild(&b)
-	}
 }

@@ -97,3 +97,14 @@ func TestKeptFailureIsNamedAndEndsWithAPass(t *testing.T) {
 		}
 	}
 }
+
+func TestKeptFailureNamesItsPresumedSuccessor(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.run(JobID{Build: env.planPush("", "a", pipeline.Job{Name: "api"}).ID, Seq: 1}, Failed)
+
+	head := env.planPush("a", "b", pipeline.Job{Name: "server", Skip: "if"}, runsTests).ID
+	env.passAll(head)
+	if b, _ := env.Build(head); len(b.Warnings) != 1 || !strings.Contains(b.Warnings[0].Message, "server") {
+		t.Errorf("the warnings are %v", b.Warnings)
+	}
+}

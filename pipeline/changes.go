@@ -28,6 +28,8 @@ type Changes struct {
 	Postponed bool `json:"postponed,omitempty" since:"12" optional:"true"`
 	// Unchecked means that the job is not for pushes to this branch, so its filters have not seen the changes.
 	Unchecked bool `json:"unchecked,omitempty" since:"12" optional:"true"`
+	// Unrelated means that no filter has matched a change of the push itself. Unlike Carried, it is also set for a rerun.
+	Unrelated bool `json:"unrelated,omitempty" since:"12" optional:"true"`
 	// Carried means that only the changes of earlier pushes have matched. A pass for one of those can then settle them.
 	Carried bool `json:"carried,omitempty" since:"12" optional:"true"`
 }
@@ -124,7 +126,8 @@ func (r *reader) filteredJob(f *File, decl *jobDecl, inst instance, base *scope,
 		job.Disabled = job.Disabled || r.filters.isDisabled
 		job.Changes = r.filters.matched
 		hasChanges := job.Changes.hasMatch() || len(job.Changes.Steps) > 0
-		job.Changes.Carried = hasChanges && !r.matchedOwnChange && !pending.Rerun && !pending.Postponed
+		job.Changes.Unrelated = hasChanges && !r.matchedOwnChange
+		job.Changes.Carried = job.Changes.Unrelated && !pending.Rerun && !pending.Postponed
 	}
 	return job
 }

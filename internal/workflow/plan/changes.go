@@ -66,6 +66,7 @@ func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (ev
 
 	match, err := event.Match(w, p.input.Work, func() ([]string, bool, error) { return due.Paths, !due.All, nil })
 	match.Changes.Postponed = true
+	match.Changes.Unrelated = true
 	return match, err
 }
 
@@ -127,13 +128,14 @@ func (p *planner) excludes(w *workflow.Workflow, id string) bool {
 func (p *planner) changesOf(w *workflow.Workflow, job *pipeline.Job, matched pipeline.Changes) pipeline.Changes {
 	hasFilter := matched.All || len(matched.Paths) > 0
 	id := strings.TrimPrefix(job.Name, p.pipeline+"/")
-	if p.repeated[id] && !matched.Postponed || p.deployed[job.Name] { // see settledJobs
-		return pipeline.Changes{}
+	declared, _ := p.jobID(job.Name)
+	if p.repeated[declared] && !matched.Postponed || p.deployed[job.Name] { // see settledJobs
+		return pipeline.Changes{Unrelated: true}
 	}
 
 	isPostponed := hasFilter && p.excludes(w, id)
-	if isPostponed && matched.Postponed { // otherwise two jobs with opposite conditions would start each other for ever
-		return p.pendingOf(w, id)
+	if p.repeated[declared] || isPostponed && matched.Postponed {
+		return p.pendingOf(w, declared) // otherwise two jobs with opposite conditions would start each other for ever
 	}
 
 	pending := p.input.Work.Pending[job.Name]

@@ -35,3 +35,20 @@ func TestWorkflowWithADormantFailure(t *testing.T) {
 		}
 	}
 }
+
+// The branch compares the names with that of the failed job, which the push may have removed from the called file.
+func TestEditListsTheCalledJobsAndRunsNone(t *testing.T) {
+	in := push(files{
+		"ci.yml":     file("{push: {paths: [api/**]}}", "call: {uses: ./"+dir+"/called.yml}", "publish: {RUNS}"),
+		"called.yml": file("workflow_call", "test: {RUNS}"),
+	})
+	in.Work.Pending = map[string]pipeline.Changes{"ci/call/test": {}, "ci/call/gone": {}, "ci/publish": {}, dir + "/ci.yml": {}}
+	in.Changed = func() ([]string, bool, error) { return []string{dir + "/called.yml"}, true, nil }
+
+	jobs := runnable(t, in)
+	equal(t, each(jobs, name), "ci/call/test; ci/publish")
+	for _, j := range jobs {
+		equal(t, j.Skip, noChange)
+		equal(t, j.Changes, pipeline.Changes{Unrelated: true})
+	}
+}

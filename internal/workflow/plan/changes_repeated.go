@@ -1,6 +1,7 @@
 package plan
 
-// This file keeps a workflow that starts only for postponed or failed jobs from repeating its deployments.
+// This file keeps a workflow that starts only for postponed or failed jobs from repeating its other jobs. Any of
+// those may publish.
 
 import (
 	"path"
@@ -10,13 +11,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
 
 const noChange = "no change applies to it"
 
-// repeatedJobs returns the deployments outside the chain of each due deployment, and their dependents outside the chain
-// of each due job.
+// repeatedJobs returns the jobs outside the chain of each due job, the deployments outside that of each due deployment,
+// and their dependents.
 func (p *planner) repeatedJobs(w *workflow.Workflow) map[string]bool {
 	if !slices.ContainsFunc(w.Jobs, func(j workflow.Job) bool { return p.isDue(w, j.ID) }) {
 		return nil
@@ -42,7 +44,7 @@ func (p *planner) repeatedJobs(w *workflow.Workflow) map[string]bool {
 	deployments = withoutChains(deployments, dueDeployments)
 	followers := withoutChains(reachable(deployments, dependents), slices.Concat(due, dueDeployments))
 
-	repeated := make(map[string]bool)
+	repeated := p.jobsOutsideChains(w, slices.Concat(due, dueDeployments))
 	for _, id := range slices.Concat(deployments, followers) {
 		repeated[id] = true
 	}
@@ -59,31 +61,50 @@ func (p *planner) startsForEarlierChanges(w *workflow.Workflow) (bool, error) {
 	return err == nil && own.Skip != "", err
 }
 
-// settledJobs returns the deployments of such a workflow that have no work, and their dependents. That requires that no
-// job in their chain of needs has pending changes.
+// settledJobs returns the jobs of such a workflow that are outside the chain of each job that has yet to pass.
 func (p *planner) settledJobs(w *workflow.Workflow) map[string]bool {
-	var pending, deployments []string
+	var pending []string
 	for _, j := range w.Jobs {
 		if !p.isSettled(w, j.ID) {
 			pending = append(pending, j.ID)
-		} else if p.mayDeploy(&j) {
-			deployments = append(deployments, j.ID)
 		}
 	}
+	return p.jobsOutsideChains(w, pending)
+}
 
+// jobsOutsideChains returns the jobs that need not run for the given ones. The chain of a job has its dependents, which may
+// clean up after it, all that those need, and the handlers of their failures.
+func (p *planner) jobsOutsideChains(w *workflow.Workflow, ids []string) map[string]bool {
 	needs, dependents := edgesOf(w)
-	running := reachable(reachable(pending, dependents), needs)
-	isRunning := func(id string) bool { return slices.Contains(running, id) }
+	chains := reachable(reachable(ids, dependents), needs)
+	isInChain := func(id string) bool { return slices.Contains(chains, id) }
 
-	settled := make(map[string]bool)
-	for _, id := range reachable(slices.DeleteFunc(deployments, isRunning), dependents) {
-		settled[id] = true
+	p.setBase(p.identify(baseOf(w, nil)))
+	outside := make(map[string]bool)
+	for _, j := range w.Jobs {
+		runsIf, _ := p.declare(level{}, w, &j).runsIf()
+		isHandler := runsIf&(jobspec.Succeeded|jobspec.Skipped) == 0 && slices.ContainsFunc(j.Needs, isInChain)
+		if !isInChain(j.ID) && !isHandler {
+			outside[j.ID] = true
+		}
 	}
-	return settled
+	return outside
+}
+
+// isRepeated reports whether the declaration is skipped because of repeatedJobs or settledJobs. A dormant failure may be
+// of a called job that the push has removed, so a call then lists its jobs, and each of those is skipped.
+func (d *decl) isRepeated() bool {
+	id, _, _ := strings.Cut(d.level.Key+d.job.ID, "/")
+	if !d.repeated[id] {
+		return false
+	}
+
+	listsJobs := d.hasDormantFailure() && strings.HasPrefix(d.job.Uses, "./") && !d.planReferences().Reads("needs")
+	return !listsJobs
 }
 
 // isSettled reports whether the branch has a record of a job, and none of its matrix or call has pending changes.
-// Those of a job that w lacks count for all, because it may have stood for an invalid file.
+// Those of an invalid file count for all jobs.
 func (p *planner) isSettled(w *workflow.Workflow, id string) (isRecorded bool) {
 	for name, c := range p.input.Work.Pending {
 		other, isOwn := p.jobID(name)
@@ -91,8 +112,7 @@ func (p *planner) isSettled(w *workflow.Workflow, id string) (isRecorded bool) {
 			continue
 		}
 
-		isGone := !slices.ContainsFunc(w.Jobs, func(j workflow.Job) bool { return j.ID == other })
-		if isPending(c) && (other == id || isGone) {
+		if isPending(c) && (other == id || standsForFile(w, other)) {
 			return false
 		}
 		isRecorded = isRecorded || other == id
@@ -100,13 +120,20 @@ func (p *planner) isSettled(w *workflow.Workflow, id string) (isRecorded bool) {
 	return isRecorded
 }
 
+// standsForFile reports whether id is that of the job which w had while it was invalid.
+func standsForFile(w *workflow.Workflow, id string) bool {
+	return id == invalidFileID && w.Job(id) == nil
+}
+
 func isPending(c pipeline.Changes) bool { return len(c.Paths) > 0 || c.All || c.Rerun || c.Postponed }
 
-// settledCombinations reports for each recorded combination of such a workflow whether it has deployed all changes. A later
-// deployment may need the artifacts of all combinations, so those of a matrix that it needs are never settled.
+// settledCombinations reports for each recorded combination of such a workflow whether it can be skipped. A later job may
+// need the artifacts of all combinations, so a matrix with dependents runs again unless it deploys, and those have passed
+// and do not deploy.
 func (p *planner) settledCombinations(w *workflow.Workflow) map[string]bool {
 	_, dependents := edgesOf(w)
 	deploys := func(id string) bool { return p.mayDeploy(w.Job(id)) }
+	needsAll := func(id string) bool { return deploys(id) || !p.isSettled(w, id) }
 
 	settled := make(map[string]bool)
 	for name, c := range p.input.Work.Pending {
@@ -114,7 +141,7 @@ func (p *planner) settledCombinations(w *workflow.Workflow) map[string]bool {
 		if !isOwn {
 			continue
 		}
-		if w.Job(id) == nil && isPending(c) { // see isSettled
+		if standsForFile(w, id) && isPending(c) {
 			return nil
 		}
 
@@ -125,7 +152,8 @@ func (p *planner) settledCombinations(w *workflow.Workflow) map[string]bool {
 
 		isSettled, isKnown := settled[combination]
 		if !isKnown {
-			isSettled = deploys(id) && !slices.ContainsFunc(reachable(dependents[id], dependents), deploys)
+			later := reachable(dependents[id], dependents)
+			isSettled = len(later) == 0 || deploys(id) && !slices.ContainsFunc(later, needsAll)
 		}
 		settled[combination] = isSettled && !isPending(c)
 	}

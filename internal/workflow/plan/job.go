@@ -63,7 +63,7 @@ func (p *planner) expand(d *decl) part {
 		return waived
 	case runsIf == 0:
 		return d.skipped(d.falseCondition())
-	case p.repeated[d.level.Key+d.job.ID]:
+	case d.isRepeated():
 		return d.skipped(noChange)
 	case p.rules.ForJob(p.ruleName(d.level, d.job.ID)) == runson.Skip:
 		return d.leftOut(runsIf)

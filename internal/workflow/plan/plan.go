@@ -198,6 +198,7 @@ func (p *planner) match(w *workflow.Workflow) (event.Result, error) {
 	p.repeated = nil
 	match.Changes.Carried, err = p.startsForEarlierChanges(w)
 	if match.Changes.Carried {
+		match.Changes.Unrelated = true
 		p.repeated = p.settledJobs(w)
 		p.deployed = p.settledCombinations(w)
 	}
@@ -259,10 +260,12 @@ func (p *planner) runName(w *workflow.Workflow, top level) (string, error) {
 	return display.Line(strings.TrimSpace(name), maxTitle), nil
 }
 
+// invalidFileID is the ID of the job that failedWorkflow returns.
+const invalidFileID = "workflow"
+
 // failedWorkflow returns the one job of a workflow that cannot start.
 func (p *planner) failedWorkflow(err error) []pipeline.Job {
-	const id = "workflow"
-	job := p.newJob(level{Name: p.pipeline + "/"}, id, p.base.File)
+	job := p.newJob(level{Name: p.pipeline + "/"}, invalidFileID, p.base.File)
 	job.Workflow.RunsIf = jobspec.Succeeded
 	fail(&job, err)
 	return []pipeline.Job{job}

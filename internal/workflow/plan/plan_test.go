@@ -252,7 +252,7 @@ func TestPathFilterSeesPendingChanges(t *testing.T) {
 	in.Work.Pending = map[string]pipeline.Changes{"ci/renamed (1)": pending}
 	jobs := runnable(t, in)
 	equal(t, each(jobs, name), "ci/a")
-	equal(t, jobs[0].Changes, pipeline.Changes{Paths: pending.Paths, Carried: true})
+	equal(t, jobs[0].Changes, pipeline.Changes{Paths: pending.Paths, Carried: true, Unrelated: true})
 
 	in.Changed = func() ([]string, bool, error) { return []string{"src/b.go"}, true, nil }
 	equal(t, runnable(t, in)[0].Changes, pending)
@@ -290,7 +290,7 @@ func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
 		"needs: test":                            "test late",
 		"needs: test, environment: production":   "test late undo",
 		"needs: deploy":                          "",
-		"needs: deploy, environment: production": "test deploy report late undo",
+		"needs: deploy, environment: production": "test deploy late undo",
 	} {
 		in := push(files{
 			"test.yml":   file("workflow_call", "test: {RUNS}"),
@@ -315,16 +315,20 @@ func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
 
 func TestRerunAfterAFailureRepeatsNoOtherDeployment(t *testing.T) {
 	for _, tt := range []struct{ failed, path, want string }{
-		{"ci/lint", "README.md", "lint test"},
-		{"ci/lint", "src/b.go", "lint test deploy report"},
-		{"ci/test", "README.md", "lint test deploy report"},
-		{"ci/report", "README.md", "lint test deploy report"},
-		{"ci/workflow", "README.md", "lint test deploy report"},
+		{"ci/lint", "README.md", "lint"},
+		{"ci/removed", "README.md", ""},
+		{"ci/lint", "src/b.go", "lint test deploy report smoke undo"},
+		{"ci/test", "README.md", "test deploy report smoke undo"},
+		{"ci/smoke", "README.md", "test deploy smoke undo"},
+		{"ci/workflow", "README.md", "lint test deploy report smoke undo"},
 	} {
 		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}", "lint: {RUNS}", "test: {RUNS}",
-			"deploy: {needs: test, environment: production, RUNS}", "report: {needs: deploy, if: always(), RUNS}")})
+			"deploy: {needs: test, environment: production, RUNS}", "report: {needs: deploy, if: always(), RUNS}",
+			"smoke: {needs: deploy, RUNS}", "undo: {needs: deploy, if: failure(), RUNS}")})
 		in.Changed = func() ([]string, bool, error) { return []string{tt.path}, true, nil }
-		in.Work.Pending = map[string]pipeline.Changes{"ci/lint": {}, "ci/test": {}, "ci/deploy": {}, "ci/report": {}}
+		in.Work.Pending = map[string]pipeline.Changes{
+			"ci/lint": {}, "ci/test": {}, "ci/deploy": {}, "ci/report": {}, "ci/smoke": {}, "ci/undo": {},
+		}
 		in.Work.Pending[tt.failed] = pipeline.Changes{Paths: []string{"src/a.go"}, Rerun: true}
 
 		var planned []string

@@ -129,6 +129,8 @@ func (m *model) advance(j *job) {
 		m.end(j, errored, 0)
 	case ready == canceled:
 		m.end(j, canceled, byNeeds)
+	case m.isWithheld(j):
+		m.end(j, skipped, 0)
 	case m.deadlocks(j), j.denied() && !j.manual:
 		m.end(j, errored, 0)
 	case j.kind == runsSteps && (j.needsApproval() || j.needsConfirmation()):

@@ -27,7 +27,8 @@ type definition struct {
 
 	stepChanges dirSet // those that the filter of its step matched
 	ownChanges  dirSet // the directories that its push has changed
-	hasNewWork  bool   // a filter has matched one of those, or it must run again
+	matchesOwn  bool   // a filter has matched one of those
+	hasNewWork  bool   // the same, or it must run again
 
 	inherited bool // only changes that its branch has not made have selected it
 	blocking  bool // it was held for that reason
@@ -165,6 +166,7 @@ func (m *model) decideOn(j, planner *job, jobs []*job) {
 	}
 
 	own.rerun = own.rerun || slices.Contains(j.reruns, j.name)
+	j.matchesOwn = false
 	j.hasNewWork = own.rerun
 	for _, changes := range []pending{own, {job: allDirs}} {
 		j.evaluate(changes)
@@ -222,7 +224,8 @@ func (j *job) matches(c condition, changed dirSet) bool {
 		return false
 	case c.Path != "" && (j.event == doPush || j.event == doPullRequest):
 		j.changes |= dirOf(c.Path)
-		j.hasNewWork = j.hasNewWork || j.ownChanges&dirOf(c.Path) != 0
+		j.matchesOwn = j.matchesOwn || j.ownChanges&dirOf(c.Path) != 0
+		j.hasNewWork = j.hasNewWork || j.matchesOwn
 	}
 	return (!c.Input || j.input) && (!c.Flag || j.kind == placeholder || j.reads == "true")
 }

@@ -27,6 +27,9 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 		s.Jobs = selection.withDetectors(s.Jobs)
 	}
 	opening := newGenerator(seed + 2<<32).addSmokeTest(s)
+	if opening == nil {
+		opening = newGenerator(seed + 5<<32).breakSkippedTest(s)
+	}
 	hotfixes := newGenerator(seed + 1<<32)
 	hasHotfixes := hotfixes.deployFromBranches(s)
 	w := newPropertyWorld(ctx, s)

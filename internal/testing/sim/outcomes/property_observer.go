@@ -242,6 +242,7 @@ func (o *observer) start(b *seenBuild, key jobKey) *execution {
 	o.checkStopped(x)
 	o.checkLabels(x)
 	o.checkRepetition(x)
+	o.checkFailedDependencies(x)
 	o.checkCommitAfterRun(x)
 	return x
 }

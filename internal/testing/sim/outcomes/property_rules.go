@@ -14,8 +14,10 @@ package outcomes
 //  6. After a pull request is closed and all is quiet, its clean-up ran last.
 //  7. Renaming a job, adding an unrelated job, label or branch, archiving, or writing the file in the other syntax
 //     changes none of this.
-//  8. If a push has deployed a service that has a path filter, and its other jobs have passed or were skipped, the next
-//     push does not deploy the same files again.
+//  8. If a push has deployed a service that has a path filter, and the other jobs in its chain of needs have passed or
+//     were skipped, later pushes do not deploy the same files again.
+//  9. If a failure has stopped the deployment of such a service, a push that does not change its files deploys them only
+//     after the failed job has passed.
 //
 // Most of property 7 needs no check of its own: the histories have those changes, and no other check allows for them.
 
@@ -37,7 +39,7 @@ const (
 	exceptDeletedRef = "deleted ref"
 	// 1: a badge is not about a job that only a scheduled workflow runs, even while another job of that run makes it red.
 	exceptScheduled = "scheduled workflow"
-	// 2: narwhal cannot know whether a later output will list a failed combination again, so a rename ends its failure.
+	// 2, 9: narwhal cannot know whether a later output will list a failed combination again, so a rename ends its failure.
 	exceptRenamedMatrix = "renamed dynamic matrix"
 	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"

@@ -193,7 +193,7 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 		bases[0], isNew = first.SHA, first.SHA == ""
 	}
 	bases[0] = r.JobPushes.advance(bases[0], own)
-	changes.addDormantWorkflows(r)
+	changes.addFailedWorkflows(r)
 
 	switch {
 	case planned && !b.retriesOlderCommit():

@@ -49,10 +49,7 @@ func (u branchUpdate) successorsOf(r *rerun) []*Job {
 		return []*Job{j}
 	}
 
-	return slices.DeleteFunc(slices.Clone(u.jobs[1:]), func(j *Job) bool {
-		entry := u.job(u.firstPlanned(j).recordName())
-		return entry == nil || entry.Added <= r.At.Build
-	})
+	return u.jobsAddedSince(r)
 }
 
 // resumeRerun makes the next push try a job again, even if its rerun is dormant.
@@ -64,11 +61,11 @@ func (u branchUpdate) resumeRerun(entry *branchJob) {
 	}
 }
 
-// addDormantWorkflows adds an entry for the file of each workflow that has a dormant rerun in r. The plan says which of
-// them it has not started; see recordIdleWorkflows.
-func (p pendingChanges) addDormantWorkflows(r *branchRecord) {
+// addFailedWorkflows adds an entry for the file of each workflow that has a failure in r. The plan says which of them it has
+// not started; see recordIdleWorkflows. Besides a dormant failure, the late one of a job that was renamed starts nothing.
+func (p pendingChanges) addFailedWorkflows(r *branchRecord) {
 	for _, j := range r.Jobs {
-		if j.Rerun != nil && j.Rerun.Dormant && j.Rerun.file() != "" && p.plan.ID.Seq == 0 {
+		if j.Rerun != nil && j.Rerun.Result.hasFailed() && j.Rerun.file() != "" && p.plan.ID.Seq == 0 {
 			p.add(j.Rerun.file(), pipeline.Changes{Paths: j.Rerun.Changes.Paths, All: j.Rerun.Changes.All})
 		}
 	}

@@ -171,23 +171,37 @@ func (u branchUpdate) skipsRenamed(r *rerun) bool {
 		return false
 	}
 
-	earlier := collect(&u.tx.jobs, r.Result.Job.Build.key())
 	var skipped, ran []BuildID // the pushes that have added such jobs
-	for _, j := range u.jobs[1:] {
-		first := u.firstPlanned(j)
-		entry := u.job(first.recordName())
-		if entry == nil || entry.Added <= r.At.Build || !j.mayHaveStep(r.Step) || hasDeclaration(earlier, first) {
+	for _, j := range u.jobsAddedSince(r) {
+		if !j.mayHaveStep(r.Step) {
 			continue
 		}
 
 		switch isOpen := j.Status == Skipped || j.Status != Passed && j.declared().Spec.Deferred != nil; {
 		case isOpen && !u.isDisabled(j):
-			skipped = append(skipped, entry.Added)
+			skipped = append(skipped, u.addedIn(j))
 		case j.Kind == KindRun && isRealResult(j.Status) && r.Step != "":
-			ran = append(ran, entry.Added)
+			ran = append(ran, u.addedIn(j))
 		}
 	}
 	return slices.ContainsFunc(skipped, func(push BuildID) bool { return !slices.Contains(ran, push) })
+}
+
+// jobsAddedSince returns the jobs that the files have gained since a failure.
+func (u branchUpdate) jobsAddedSince(r *rerun) []*Job {
+	earlier := collect(&u.tx.jobs, r.Result.Job.Build.key())
+	return slices.DeleteFunc(slices.Clone(u.jobs[1:]), func(j *Job) bool {
+		return u.addedIn(j) <= r.At.Build || hasDeclaration(earlier, u.firstPlanned(j))
+	})
+}
+
+// addedIn returns the first push that is known to have j. The record lacks j until its plan job has ended, and once a later
+// push has removed it.
+func (u branchUpdate) addedIn(j *Job) BuildID {
+	if entry := u.job(u.firstPlanned(j).recordName()); entry != nil {
+		return entry.Added
+	}
+	return u.tx.positionOf(u.tx.buildOf(j)).Build
 }
 
 // hasDeclaration reports whether the jobs of another build include j, or a job of its matrix or call.

@@ -34,9 +34,8 @@ func (u branchUpdate) keptFailureWarning(r *rerun) pipeline.Error {
 	old := r.Result
 
 	if closestJob(u.jobs[1:], old.Name) == nil {
-		earlier := collect(&u.tx.jobs, old.Job.Build.key())
-		for _, j := range u.successorsOf(r) {
-			if j.Status != Passed && j.mayHaveStep(r.Step) && !u.isDisabled(j) && !hasDeclaration(earlier, u.firstPlanned(j)) {
+		for _, j := range u.jobsAddedSince(r) {
+			if j.Status != Passed && j.mayHaveStep(r.Step) && !u.isDisabled(j) {
 				return warningf(failure+"the new job %s may be its new name, so push a change that runs that job, "+
 					"or use `narwhal retry %s`", old.Name, old.Status, old.Job.Build, j.declared().Name, old.Job)
 			}

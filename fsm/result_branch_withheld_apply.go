@@ -24,13 +24,7 @@ func (tx *txn) skipIfWithheld(j *Job) bool {
 		return false
 	}
 
-	u := tx.newBranchUpdate(b) // it is not stored
-	if plan := *u.jobs[0]; !plan.Status.Terminal() {
-		plan.Status = Passed // it is adding its jobs, and the record lacks the new ones
-		u.recordPlan(&plan)
-	}
-
-	need := u.missedDependency(j)
+	need := tx.newBranchUpdate(b).missedDependency(j)
 	if need != nil {
 		const format = "this push has none of its changes, and has not run %s, which has yet to pass for the earlier ones"
 		tx.endJob(j, Outcome{Status: Skipped, Message: fmt.Sprintf(format, need.declared().Name)})

@@ -25,7 +25,7 @@ func (p *planner) changedPaths(w *workflow.Workflow) (paths []string, known bool
 	isRecorded := false
 	for job, changes := range p.input.Work.Pending {
 		switch name, _, isNested := strings.Cut(job, "/"); {
-		case slices.Contains(p.input.files, job): // see hasDormantFailure
+		case slices.Contains(p.input.files, job): // see hasFailure
 		case changes.Postponed && !changes.Rerun:
 			isRecorded = isRecorded || name == p.pipeline
 		case isNested && name == p.pipeline:
@@ -40,7 +40,7 @@ func (p *planner) changedPaths(w *workflow.Workflow) (paths []string, known bool
 	}
 
 	changed, known, err := p.input.Changed()
-	if p.hasDormantFailure() && changesJobs(w, changed) {
+	if p.hasFailure() && changesJobs(w, changed) {
 		return nil, false, err
 	}
 	if !isRecorded && slices.Contains(changed, p.base.File) {

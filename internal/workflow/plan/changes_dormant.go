@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/internal/workflow/event"
 )
 
-// hasDormantFailure reports whether the branch keeps such a failure of the workflow.
-func (p *planner) hasDormantFailure() bool {
+// hasFailure reports whether the branch has a failure of the workflow, which may be dormant.
+func (p *planner) hasFailure() bool {
 	_, ok := p.input.Work.Pending[p.base.File]
 	return ok
 }

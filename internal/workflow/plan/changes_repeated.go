@@ -99,7 +99,7 @@ func (d *decl) isRepeated() bool {
 		return false
 	}
 
-	listsJobs := d.hasDormantFailure() && strings.HasPrefix(d.job.Uses, "./") && !d.planReferences().Reads("needs")
+	listsJobs := d.hasFailure() && strings.HasPrefix(d.job.Uses, "./") && !d.planReferences().Reads("needs")
 	return !listsJobs
 }
 

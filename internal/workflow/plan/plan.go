@@ -137,7 +137,7 @@ func (r *Result) add(p *planner) error {
 		r.Skipped = append(r.Skipped, p.base.File+": "+match.Skip)
 		r.Idle = append(r.Idle, p.idleJobs(w)...)
 		r.Warnings = append(r.Warnings, errs[:min(len(errs), 1)]...)
-		if p.hasDormantFailure() && p.startsForOtherChanges(w) {
+		if p.hasFailure() && p.startsForOtherChanges(w) {
 			r.Subscriptions = r.Subscriptions.With(activity.IdleWorkflow(p.base.File))
 		}
 		return nil

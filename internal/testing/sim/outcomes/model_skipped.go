@@ -45,10 +45,20 @@ func (s *branchState) onlySkips(b *build, name string, r *rerun) bool {
 		return !isOpen(j)
 	}
 
-	return !b.has(func(j *job) bool {
-		e := s.jobs[j.firstPlanned().name]
-		return e != nil && e.added > r.at.origin().id && isOpen(j)
-	})
+	return !b.has(func(j *job) bool { return s.isAddedSince(j, r) && isOpen(j) })
+}
+
+// addedIn returns the first push that is known to have j.
+func (s *branchState) addedIn(j *job) int {
+	if e := s.jobs[j.firstPlanned().name]; e != nil {
+		return e.added
+	}
+	return j.origin().id
+}
+
+// isAddedSince reports whether the files have gained j since a failure.
+func (s *branchState) isAddedSince(j *job, r *rerun) bool {
+	return s.addedIn(j) > r.at.origin().id && !r.at.has(func(old *job) bool { return j.firstPlanned().standsFor(old.name) })
 }
 
 // firstPlanned returns the job of the first plan that is j or has led to it.
@@ -140,17 +150,15 @@ func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
 
 	var left, ran []int
 	for _, j := range b.jobs {
-		first := j.firstPlanned()
-		e := s.jobs[first.name]
-		if e == nil || e.added <= r.at.origin().id || r.at.has(func(old *job) bool { return first.standsFor(old.name) }) {
+		if !s.isAddedSince(j, r) {
 			continue
 		}
 
 		switch isOpen := j.status == skipped || j.status != passed && j.isPlan(); {
 		case isOpen && !j.isDisabled():
-			left = append(left, e.added)
+			left = append(left, s.addedIn(j))
 		case !j.isPlan() && (j.status == passed || j.status == failed || j.status == errored) && r.hasStep:
-			ran = append(ran, e.added)
+			ran = append(ran, s.addedIn(j))
 		}
 	}
 	return slices.ContainsFunc(left, func(push int) bool { return !slices.Contains(ran, push) })

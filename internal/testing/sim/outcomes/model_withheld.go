@@ -41,8 +41,7 @@ func (s *branchState) keepsFailureOf(j *job) bool {
 			continue
 		}
 
-		closest, own := j.closestJob(name), s.jobs[j.firstPlanned().name]
-		if closest == j || closest == nil && own != nil && own.added > r.at.origin().id {
+		if closest := j.closestJob(name); closest == j || closest == nil && s.isAddedSince(j, r) {
 			return true
 		}
 	}

@@ -52,3 +52,16 @@ func TestEditListsTheCalledJobsAndRunsNone(t *testing.T) {
 		equal(t, j.Changes, pipeline.Changes{Unrelated: true})
 	}
 }
+
+func TestRerunRepeatsNoDependencyOfAJobThatCannotRun(t *testing.T) {
+	in := push(files{"ci.yml": file("{push: {paths: [api/**]}}",
+		"lint: {RUNS}", "deploy: {environment: staging, RUNS}", "release: {needs: deploy, if: github.ref_type == 'tag', RUNS}")})
+	in.Changed = func() ([]string, bool, error) { return []string{"README.md"}, true, nil }
+	in.Work.Pending = map[string]pipeline.Changes{
+		"ci/lint": {Rerun: true}, "ci/deploy": {}, "ci/release": {Paths: []string{"api/main.go"}, Postponed: true},
+	}
+
+	jobs := runnable(t, in)
+	equal(t, jobs[1].Skip, noChange)
+	equal(t, jobs[2].Changes.Postponed, true)
+}

@@ -61,15 +61,24 @@ func (p *planner) startsForEarlierChanges(w *workflow.Workflow) (bool, error) {
 	return err == nil && own.Skip != "", err
 }
 
-// settledJobs returns the jobs of such a workflow that are outside the chain of each job that has yet to pass.
+// settledJobs returns the jobs of such a workflow that are outside the chain of each job that has yet to pass. A job that
+// stays postponed needs no chain, and keeps its changes.
 func (p *planner) settledJobs(w *workflow.Workflow) map[string]bool {
-	var pending []string
+	var pending, postponed []string
 	for _, j := range w.Jobs {
-		if !p.isSettled(w, j.ID) {
+		switch c := p.pendingOf(w, j.ID); {
+		case c.Postponed && !c.Rerun && p.excludes(w, j.ID):
+			postponed = append(postponed, j.ID)
+		case !p.isSettled(w, j.ID):
 			pending = append(pending, j.ID)
 		}
 	}
-	return p.jobsOutsideChains(w, pending)
+
+	settled := p.jobsOutsideChains(w, pending)
+	for _, id := range postponed {
+		delete(settled, id)
+	}
+	return settled
 }
 
 // jobsOutsideChains returns the jobs that need not run for the given ones. The chain of a job has its dependents, which may

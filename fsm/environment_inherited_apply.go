@@ -53,8 +53,7 @@ func (tx *txn) mayPublishOlder(j *Job) bool {
 
 // defaultHead returns the last planned push of the default branch of c's repository, or "".
 func (tx *txn) defaultHead(c Commit) string {
-	c.Ref = tx.defaultRef(c.Repo)
-	head, _ := tx.branchOf(&c).plan("")
+	head, _ := tx.defaultBranchOf(c).plan("")
 	return head.SHA
 }
 

@@ -72,6 +72,8 @@ type branchJob struct {
 	SettledBy BuildID          `json:"settled_by,omitempty"`
 	// Until is the last push whose own changes are among Changes. A pass for that push or a later one settles them.
 	Until BuildID `json:"until,omitempty"`
+	// InheritedSince is set if all of Changes came from the default branch's record. It is their Since there.
+	InheritedSince BuildID `json:"inherited_since,omitempty"`
 	// Rerun is set if its last run has failed, or has deployed an older commit.
 	Rerun *rerun `json:"rerun,omitempty"`
 }
@@ -197,35 +199,20 @@ func (s *State) PathChanges(b *Build, plan *Job) (
 
 	switch {
 	case planned && !b.retriesOlderCommit():
-		changes.addRecord(tx.withoutHeldChanges(r, own), own, func(j *branchJob) bool { return j.Known })
+		changes.addRecord(tx.withoutHeldChanges(r.withoutPassedOn(tx.defaultBranchOf(c)), own), own, func(j *branchJob) bool { return j.Known })
 		if last.Build < own.Build {
 			changes.runUnknownJobs()
 		}
 	case !planned && isNew && c.Ref != tx.defaultRef(c.Repo):
-		c.Ref = tx.defaultRef(c.Repo)
-		base := tx.branchOf(&c)
+		base := tx.defaultBranchOf(c)
 		repair = base.Repaired.SHA
-		changes.addRecord(base.inherited(), own, func(j *branchJob) bool { return j.OnPush || j.Workflow != "" })
+		changes.addRecord(base.inherited(), own, (*branchJob).isKnownToNewBranches)
 		changes.runUnknownJobs()
 	}
 	if base := tx.defaultRef(c.Repo); isNew && b.Commit.Ref != base {
 		baseBranch = cutRef(base, "refs/heads/")
 	}
 	return bases, baseBranch, repair, changes.byName
-}
-
-// inherited makes r, a copy, the record from which a new branch starts. What was postponed starts no other jobs there.
-func (r *branchRecord) inherited() *branchRecord {
-	for _, j := range r.Jobs {
-		switch {
-		case !j.Changes.Postponed:
-		case j.Workflow != "":
-			r.modify(j.Name).Changes = pipeline.Changes{}
-		default:
-			r.modify(j.Name).Changes.Postponed = false
-		}
-	}
-	return r
 }
 
 // basesOf returns the last planned commit before b, and the later ones whose builds can still run jobs. isNew is true if

@@ -166,6 +166,7 @@ func (u branchUpdate) recordPlan(plan *Job) {
 		if !spec.Changes.Carried || entry.Since == 0 {
 			entry.Until = u.at.Build
 		}
+		u.recordInherited(entry, spec, name == "" && !planned)
 		entry.setChanges(spec.Changes, u.at.Build, 0)
 	}
 }

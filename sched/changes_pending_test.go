@@ -331,14 +331,7 @@ func TestRecreatedBranchIsNew(t *testing.T) {
 		f.planFile(f.commit("api"))
 		f.run(1, "")
 
-		push := func(before, sha string) fsm.BuildID {
-			first, _ := f.s.Build(1)
-			c := first.Commit
-			c.Ref, c.Before, c.SHA = "refs/heads/fix", before, sha
-			f.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
-			b, _ := f.s.BuildByKey(c.Key())
-			return b.ID
-		}
+		push := func(before, sha string) fsm.BuildID { return f.pushTo("fix", before, sha) }
 		f.plan(push("", "2"), pipeline.Job{Name: "api", Skip: "no change"})
 		last, before := push("2", "3"), ""
 

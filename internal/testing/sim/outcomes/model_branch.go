@@ -23,6 +23,7 @@ type branchJob struct {
 	changes      pending
 	added, since int
 	until        int // the last push that has added to changes
+	sinceOnMain  int // set if changes has only those for which main had not passed
 	settledBy    *build
 	postponed    bool
 
@@ -81,16 +82,16 @@ func (j *job) mayAdd(name string) bool {
 	return (j.kind != runsSteps || j.def.Generate != nil) && j.standsFor(name)
 }
 
-func (s *branchState) pending(push *build, planner *job, isKnown func(*branchJob) bool) (all []pendingOf) {
+func (s *branchState) pending(push *build, planner *job, main *branchState, isKnown func(*branchJob) bool) (all []pendingOf) {
 	add := func(e *branchJob, p pending) {
 		if e != nil && e.plan == planner.planName() && isKnown(e) {
 			all = append(all, pendingOf{e.job, p})
 		}
 	}
 
-	for _, e := range s.jobs {
+	for name, e := range s.jobs {
 		add(e, pending{})
-		if e.since <= push.id {
+		if e.since <= push.id && !main.hasPassedFor(name, e) {
 			add(e, e.changes)
 		}
 		if e.rerun != nil && !e.rerun.dormant && !push.precedes(e.rerun.at) {
@@ -138,6 +139,7 @@ func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
 		if j.hasNewWork || e.since == 0 {
 			e.until = b.push.id
 		}
+		m.recordInherited(e, j, planner == nil && last == nil)
 		e.setChanges(j.matched(), b, nil)
 	}
 }

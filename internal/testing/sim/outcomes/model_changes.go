@@ -40,10 +40,10 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 	runsUnknown := false
 	switch {
 	case last != nil && !j.old:
-		earlier = m.branch(j.ref).pending(j.push, planner, func(e *branchJob) bool { return e.known })
+		earlier = m.branch(j.ref).pending(j.push, planner, m.branch(j.ref.main()), func(e *branchJob) bool { return e.known })
 		runsUnknown = last.id < j.push.id
 	case last == nil && isNew:
-		earlier = m.branch(j.ref.main()).pending(j.push, planner, func(e *branchJob) bool { return e.onPush })
+		earlier = m.branch(j.ref.main()).pending(j.push, planner, m.branch(j.ref.main()), func(e *branchJob) bool { return e.onPush })
 		runsUnknown = true
 		if repair := m.branch(j.ref.main()).repaired; repair != nil && !j.commit.contains(repair.commit) {
 			changed |= j.commit.diff(repair.commit)

@@ -2,7 +2,10 @@ package outcomes
 
 // This file keeps a branch from replacing a deployment for changes that the branch has not made.
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // skipInherited changes the jobs that planner, which is nil for the first plan, adds to b. plan computes them again.
 func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() []*job) {
@@ -84,6 +87,25 @@ func (m *model) changesOfBranch(b *build, planner *job) (own, merged dirSet) {
 		merged |= pushed & ofMain
 	}
 	return own, merged
+}
+
+// recordInherited notes whether j, whose entry is e, runs only for changes that were pending on main when its branch began.
+func (m *model) recordInherited(e *branchJob, j *job, isFirst bool) {
+	switch base := m.branch(j.ref.main()).jobs[j.name]; {
+	case j.hasNewWork || j.matched() == pending{}:
+		e.sinceOnMain = 0
+	case isFirst && j.inherited && base != nil && base.onPush:
+		e.sinceOnMain = cmp.Or(base.since, j.push.id)
+	}
+}
+
+// hasPassedFor reports whether main has passed, without a repair, for the changes that e of another branch has inherited.
+func (s *branchState) hasPassedFor(name string, e *branchJob) bool {
+	base := s.jobs[name]
+	if base == nil || e.sinceOnMain == 0 || s.repaired != nil && s.repaired.origin().id >= e.sinceOnMain {
+		return false
+	}
+	return base.onPush && base.rerun == nil && (base.since == 0 || base.since > e.since)
 }
 
 // isForMain reports whether the "when" of j and that of its pipeline allow a push to main.

@@ -30,6 +30,10 @@ func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) er
 		return nil
 	}
 
+	if err := p.skipDeployed(ctx, plan, changes.own); err != nil {
+		return err
+	}
+
 	own, err := p.planOnly(ctx, changes.own, nil)
 	if err != nil {
 		return err
@@ -40,7 +44,7 @@ func (p *Planner) skipInherited(ctx context.Context, plan *pipeline.Pipeline) er
 	}
 
 	isOfBase := func(j *pipeline.Job) bool {
-		if j.Trigger == nil && len(environmentsOf(j)) == 0 {
+		if !deploys(j) {
 			return !slices.Contains(following, j.Name)
 		}
 		return len(p.baseDeployments(j)) > 0
@@ -123,6 +127,8 @@ func (p *Planner) baseDeployments(j *pipeline.Job) (commits []string) {
 	}
 	return commits
 }
+
+func deploys(j *pipeline.Job) bool { return j.Trigger != nil || len(environmentsOf(j)) > 0 }
 
 // environmentsOf returns the environments of j and of the jobs that it adds.
 func environmentsOf(j *pipeline.Job) (names []string) {

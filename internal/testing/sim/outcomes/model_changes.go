@@ -51,7 +51,10 @@ func (m *model) changesFor(j, planner *job, jobs []*job) pending {
 	}
 
 	j.ownChanges = changed
-	own, isKnown := j.shareOf(append(earlier, j.seenEarlier(planner)...), jobs)
+	earlier = append(earlier, j.seenEarlier(planner)...)
+	j.lacksRecord = isNew && !slices.ContainsFunc(earlier, func(p pendingOf) bool { return p.of.declared == j.declared })
+
+	own, isKnown := j.shareOf(earlier, jobs)
 	if runsUnknown && !isKnown && (planner == nil || planner.kind != placeholder) {
 		changed = allDirs
 	}

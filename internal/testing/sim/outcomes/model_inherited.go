@@ -15,6 +15,10 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 	}
 
 	changes, merged := m.changesOfBranch(b, planner)
+	if planner == nil && changes != 0 {
+		m.skipDeployed(b, jobs, changes, plan)
+	}
+
 	b.branchChanges = &changes
 	own := plan()
 	b.runsBranchJobs = planner == nil && !m.mergeBase(b, b.commit).broken

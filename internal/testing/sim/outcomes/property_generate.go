@@ -32,6 +32,9 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 	}
 	hotfixes := newGenerator(seed + 1<<32)
 	hasHotfixes := hotfixes.deployFromBranches(s)
+	if hasHotfixes && opening == nil {
+		opening = hotfixes.openOldBranch(s)
+	}
 	w := newPropertyWorld(ctx, s)
 
 	e := propertyEvent{Do: doPush, Touch: serviceDirs}

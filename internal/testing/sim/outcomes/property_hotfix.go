@@ -29,6 +29,30 @@ func (g *generator) deployFromBranches(s *propertyScenario) (changed bool) {
 	return changed
 }
 
+// openOldBranch sometimes returns the first events of a history, in which main deploys twice after a branch has left it. The
+// branch then merges the first of those commits, or copies the late jobs. Random events rarely do that.
+func (g *generator) openOldBranch(s *propertyScenario) (opening []propertyEvent) {
+	hasLateJob := slices.ContainsFunc(s.Jobs, isLate)
+	if !hasLateJob && !g.chance(0.2) {
+		return nil
+	}
+
+	last := propertyEvent{Ref: "dev", Merge: true, Back: 1}
+	if hasLateJob {
+		last = propertyEvent{Ref: "dev", Touch: "c", Add: true}
+	}
+
+	for _, e := range []propertyEvent{
+		{Touch: serviceDirs}, {Ref: "dev", Touch: "c"}, {Touch: serviceDirs, Add: hasLateJob}, {Touch: serviceDirs}, last,
+	} {
+		e.Do = doPush
+		opening = append(opening, e, propertyEvent{Do: doRun})
+	}
+	return opening
+}
+
+func isLate(j propertyJob) bool { return j.Late }
+
 // varyHotfix sometimes replaces an event by a push to a branch, or lets all jobs end. The branch may start at an older commit
 // of main or merge one, and it may copy the late jobs from main.
 func (g *generator) varyHotfix(e propertyEvent, w *propertyWorld) propertyEvent {
@@ -45,7 +69,7 @@ func (g *generator) varyHotfix(e propertyEvent, w *propertyWorld) propertyEvent 
 		}
 	}
 
-	if e.Do == doPush && slices.ContainsFunc(w.scenario.Jobs, func(j propertyJob) bool { return j.Late }) {
+	if e.Do == doPush && slices.ContainsFunc(w.scenario.Jobs, isLate) {
 		e.Add = g.chance(0.6) && (e.Ref == "" || w.seen.revisions[w.git.heads[refNamed("main")]].hasExtra)
 	}
 	return e

@@ -73,5 +73,7 @@ func (p *Planner) missingFrom(ctx context.Context, deployed string) (paths []str
 	if p.contains(ctx, deployed, base) {
 		return nil, true
 	}
-	return paths, true
+
+	base, err = p.mergeBase(ctx, deployed)
+	return paths, base != "" && err == nil
 }

@@ -18,6 +18,7 @@ func TestNewBranchIsComparedWithTheCurrentDeployment(t *testing.T) {
 		"a new release":           {"api", "web on 2", "inherited"},
 		"no deployment":           {"", "web", "inherited"},
 		"the commit is gone":      {"gone", "web", "inherited"},
+		"no common history":       {"orphan", "web", "inherited"},
 		"no commits":              {"3", "3", "inherited"},
 	} {
 		g := newServiceGraph(map[string]string{"narwhal.yml": file})

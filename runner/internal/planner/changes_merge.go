@@ -95,10 +95,16 @@ func (p *Planner) mergeBase(ctx context.Context, sha string) (string, error) {
 	}
 
 	base, err := git.MergeBase(ctx, withSHA(p.work.Commit, sha), p.work.DefaultBranch)
-	if base == "" && err == nil && p.contains(ctx, p.work.BaseHead, sha) {
+	if base != "" || err != nil {
+		return base, err
+	}
+
+	// The default branch either contains sha or shares no history with it. BaseHead lags if its later pushes have no plan.
+	own, err := git.MergeBase(ctx, p.work.Commit, p.work.DefaultBranch)
+	if p.contains(ctx, p.work.BaseHead, sha) || p.contains(ctx, own, sha) {
 		return sha, nil
 	}
-	return base, err
+	return "", err
 }
 
 // contains reports whether sha is head or one of its ancestors. head may be empty.

@@ -20,6 +20,10 @@ func (g *generator) deployFromBranches(s *propertyScenario) (changed bool) {
 			j.For = forPushes
 			j.Secret = g.chance(0.4)
 			j.Late = g.chance(0.2)
+			if j.Late { // it is selected without the jobs that main has passed
+				j.Filter = true
+				j.Needs = nil
+			}
 			changed = true
 		case j.role() == roleTest:
 			j.Filter = true

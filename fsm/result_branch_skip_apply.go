@@ -165,26 +165,16 @@ func (u branchUpdate) requiredNeeds(j *Job) (matrices [][]*Job) {
 }
 
 // skipsRenamed reports whether the push has skipped a job that was added since a failure, and may have the step that failed.
-// If another job of the same push has that step and has run, it is more likely the renamed one.
+// Another new job with that step proves nothing, because the same command can test other files.
 func (u branchUpdate) skipsRenamed(r *rerun) bool {
 	if r.Result.Event != EventPush || r.Refused { // an invalid workflow has only a job that stands for the file
 		return false
 	}
 
-	var skipped, ran []BuildID // the pushes that have added such jobs
-	for _, j := range u.jobsAddedSince(r) {
-		if !j.mayHaveStep(r.Step) {
-			continue
-		}
-
-		switch isOpen := j.Status == Skipped || j.Status != Passed && j.declared().Spec.Deferred != nil; {
-		case isOpen && !u.isDisabled(j):
-			skipped = append(skipped, u.addedIn(j))
-		case j.Kind == KindRun && isRealResult(j.Status) && r.Step != "":
-			ran = append(ran, u.addedIn(j))
-		}
-	}
-	return slices.ContainsFunc(skipped, func(push BuildID) bool { return !slices.Contains(ran, push) })
+	return slices.ContainsFunc(u.jobsAddedSince(r), func(j *Job) bool {
+		isOpen := j.Status == Skipped || j.Status != Passed && j.declared().Spec.Deferred != nil
+		return isOpen && j.mayHaveStep(r.Step) && !u.isDisabled(j)
+	})
 }
 
 // jobsAddedSince returns the jobs that the files have gained since a failure.

@@ -41,7 +41,6 @@ type rerun struct {
 	needs           []string
 	filtered, gated bool
 	refused         bool // it never started
-	hasStep         bool // a step has failed
 	dormant         bool // a condition has skipped the job since
 }
 
@@ -221,7 +220,6 @@ func (m *model) newRerun(s *branchState, j *job) *rerun {
 	isGate := func(j *job) bool { return !j.isPlan() && (j.needsApproval() || j.def.Trigger) }
 	r.gated = isGate(j) || j.dependsOn(isGate)
 	r.refused = j.status == errored && !j.isPlan() && !j.began
-	r.hasStep = j.status == failed && !j.isPlan() && !j.def.Trigger
 	if j.event == doPush {
 		r.changes = j.matched()
 	}

@@ -142,26 +142,16 @@ func (j *job) conditionsDisable() bool {
 	return isHandler || !c.holdsFor(j.build) || c.Second && j.isFirstCombination() && !j.def.Dynamic
 }
 
-// skipsRenamed reports whether b has skipped a job that was added since a failure, and has run no other job of that push.
+// skipsRenamed reports whether b has skipped a job that was added since a failure.
 func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
 	if r.job.event != doPush || r.refused {
 		return false
 	}
 
-	var left, ran []int
-	for _, j := range b.jobs {
-		if !s.isAddedSince(j, r) {
-			continue
-		}
-
-		switch isOpen := j.status == skipped || j.status != passed && j.isPlan(); {
-		case isOpen && !j.isDisabled():
-			left = append(left, s.addedIn(j))
-		case !j.isPlan() && (j.status == passed || j.status == failed || j.status == errored) && r.hasStep:
-			ran = append(ran, s.addedIn(j))
-		}
-	}
-	return slices.ContainsFunc(left, func(push int) bool { return !slices.Contains(ran, push) })
+	return slices.ContainsFunc(b.jobs, func(j *job) bool {
+		isOpen := j.status == skipped || j.status != passed && j.isPlan()
+		return isOpen && s.isAddedSince(j, r) && !j.isDisabled()
+	})
 }
 
 // hasPassedSince reports whether a later push than that of j has passed the job.

@@ -24,12 +24,27 @@ func (tx *txn) skipIfWithheld(j *Job) bool {
 		return false
 	}
 
-	need := tx.newBranchUpdate(b).missedDependency(j)
+	u := tx.newBranchUpdate(b) // it is not stored
+	u.jobs = withoutGaps(u.jobs)
+
+	need := u.missedDependency(j)
 	if need != nil {
 		const format = "this push has none of its changes, and has not run %s, which has yet to pass for the earlier ones"
 		tx.endJob(j, Outcome{Status: Skipped, Message: fmt.Sprintf(format, need.declared().Name)})
 	}
 	return need != nil
+}
+
+// withoutGaps returns a list in which the index of each job is its Seq. A retry stores the reused jobs before the open ones,
+// so blocked jobs without a name stand for those that are not stored yet.
+func withoutGaps(jobs []*Job) (all []*Job) {
+	for _, j := range jobs {
+		for seq := uint32(len(all)); seq < j.ID.Seq; seq++ {
+			all = append(all, &Job{ID: JobID{Build: j.ID.Build, Seq: seq}, Kind: KindRun, Status: Blocked, Spec: &pipeline.Job{}})
+		}
+		all = append(all, j)
+	}
+	return all
 }
 
 // missedDependency returns a dependency that the push has left out, although it has failed or has no result in an earlier

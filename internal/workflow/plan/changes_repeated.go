@@ -92,7 +92,9 @@ func (p *planner) jobsOutsideChains(w *workflow.Workflow, ids []string) map[stri
 	outside := make(map[string]bool)
 	for _, j := range w.Jobs {
 		runsIf, _ := p.declare(level{}, w, &j).runsIf()
-		isHandler := runsIf&(jobspec.Succeeded|jobspec.Skipped) == 0 && slices.ContainsFunc(j.Needs, isInChain)
+		onlyHandles := runsIf&(jobspec.Succeeded|jobspec.Skipped) == 0
+		mayHandle := runsIf&jobspec.Failed != 0 && !p.mayDeploy(&j) // such as always(), or a test of a result
+		isHandler := (onlyHandles || mayHandle) && slices.ContainsFunc(j.Needs, isInChain)
 		if !isInChain(j.ID) && !isHandler {
 			outside[j.ID] = true
 		}
@@ -138,11 +140,12 @@ func isPending(c pipeline.Changes) bool { return len(c.Paths) > 0 || c.All || c.
 
 // settledCombinations reports for each recorded combination of such a workflow whether it can be skipped. A later job may
 // need the artifacts of all combinations, so a matrix with dependents runs again unless it deploys, and those have passed
-// and do not deploy.
+// and do not deploy. A matrix that does not deploy also runs again if it follows the job that has yet to pass.
 func (p *planner) settledCombinations(w *workflow.Workflow) map[string]bool {
-	_, dependents := edgesOf(w)
+	needs, dependents := edgesOf(w)
+	isOpen := func(id string) bool { return !p.isSettled(w, id) }
 	deploys := func(id string) bool { return p.mayDeploy(w.Job(id)) }
-	needsAll := func(id string) bool { return deploys(id) || !p.isSettled(w, id) }
+	needsAll := func(id string) bool { return deploys(id) || isOpen(id) }
 
 	settled := make(map[string]bool)
 	for name, c := range p.input.Work.Pending {
@@ -162,7 +165,8 @@ func (p *planner) settledCombinations(w *workflow.Workflow) map[string]bool {
 		isSettled, isKnown := settled[combination]
 		if !isKnown {
 			later := reachable(dependents[id], dependents)
-			isSettled = len(later) == 0 || deploys(id) && !slices.ContainsFunc(later, needsAll)
+			follows := !isOpen(id) || slices.ContainsFunc(reachable(needs[id], needs), isOpen)
+			isSettled = len(later) == 0 && !follows || deploys(id) && !slices.ContainsFunc(later, needsAll)
 		}
 		settled[combination] = isSettled && !isPending(c)
 	}

@@ -290,7 +290,7 @@ func TestPostponedJobRepeatsNoDeployment(t *testing.T) {
 		"needs: test":                            "test late",
 		"needs: test, environment: production":   "test late undo",
 		"needs: deploy":                          "",
-		"needs: deploy, environment: production": "test deploy late undo",
+		"needs: deploy, environment: production": "test deploy report late undo",
 	} {
 		in := push(files{
 			"test.yml":   file("workflow_call", "test: {RUNS}"),
@@ -319,7 +319,7 @@ func TestRerunAfterAFailureRepeatsNoOtherDeployment(t *testing.T) {
 		{"ci/removed", "README.md", ""},
 		{"ci/lint", "src/b.go", "lint test deploy report smoke undo"},
 		{"ci/test", "README.md", "test deploy report smoke undo"},
-		{"ci/smoke", "README.md", "test deploy smoke undo"},
+		{"ci/smoke", "README.md", "test deploy report smoke undo"},
 		{"ci/workflow", "README.md", "lint test deploy report smoke undo"},
 	} {
 		in := push(files{"ci.yml": file("{push: {paths: [src/**]}}", "lint: {RUNS}", "test: {RUNS}",

@@ -64,9 +64,13 @@ func (c *commit) history() []*commit {
 	return all
 }
 
+// mergeBase returns the newest commit that both contain, or nil. other is nil for a branch that does not exist.
 func (c *commit) mergeBase(other *commit) *commit {
 	all := c.history()
-	return all[slices.IndexFunc(all, other.contains)]
+	if i := slices.IndexFunc(all, other.contains); i >= 0 {
+		return all[i]
+	}
+	return nil
 }
 
 // ancestor goes back n commits, or to the first.

@@ -295,7 +295,7 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 // conclude ends a job with the outcome of its last attempt, or as canceled if a cancellation was requested.
 func (tx *txn) conclude(j *Job, o Outcome) {
 	if j.Overtaken != "" && !j.CanceledAlone {
-		o = refusedOutcome(j.Overtaken)
+		o = j.overtakenOutcome()
 	} else if j.FailedSibling != "" {
 		o = failFastOutcome(j, o)
 	} else if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || o.Generated != nil || j.CanceledAlone) {

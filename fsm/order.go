@@ -6,6 +6,7 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/lib/refname"
 	"github.com/codepr/narwhal/internal/lib/stateversion"
@@ -198,9 +199,21 @@ func rolledBackMessage(j *Job, rollback JobID) string {
 		rollback, j.Environment(), j.ID)
 }
 
+// stoppedByRollback starts Job.Overtaken if that has a rolledBackMessage.
+const stoppedByRollback = "stopped: job "
+
+// overtakenOutcome returns the outcome of a job that was stopped for another deployment. A newer commit has done its work,
+// but a rollback has not, so that is a cancellation which keeps the commit from passing.
+func (j *Job) overtakenOutcome() Outcome {
+	if strings.HasPrefix(j.Overtaken, stoppedByRollback) {
+		return Outcome{Status: Canceled, Cause: CauseCanceled, Message: j.Overtaken}
+	}
+	return refusedOutcome(j.Overtaken)
+}
+
 // rolledBackOutcome returns the outcome of a job that began before a rollback, and has not started.
 func (tx *txn) rolledBackOutcome(j *Job, rollback *Deployment) Outcome {
-	o := refusedOutcome(notDeployed + rolledBackMessage(j, rollback.Job))
+	o := Outcome{Status: Canceled, Cause: CauseCanceled, Message: notDeployed + rolledBackMessage(j, rollback.Job)}
 	if rollback.mayBeOtherThan(tx.deploymentOf(j)) {
 		return uncertainOutcome(o, rollback)
 	}

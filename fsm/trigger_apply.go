@@ -152,7 +152,7 @@ func (tx *txn) endUpstream(b *Build) {
 		o = Outcome{Status: Failed, Cause: CauseDownstream}
 		o.Message = fmt.Sprintf("nothing ran in build %d of %s: its when conditions excluded every job", b.ID, b.Commit.Repo)
 	case b.Status == Canceled && b.Source != nil && tx.wasRefused(b):
-		o = refusedOutcome(notDeployed + fmt.Sprintf("build %d of %s has yielded to a newer deployment or a rollback; "+
+		o = refusedOutcome(notDeployed + fmt.Sprintf("build %d of %s has yielded to a newer deployment; "+
 			"to deploy this commit anyway, run `narwhal retry %s --rollback`", b.ID, b.Commit.Repo, j.ID))
 	case b.Status != Passed:
 		o.Cause, o.Message = CauseDownstream, fmt.Sprintf("build %d of %s ended as %s", b.ID, b.Commit.Repo, b.Status)

@@ -37,7 +37,8 @@ var (
 	failedSibling = lazyregexp.New(`^canceled by fail_fast, because (.+) failed$`)
 )
 
-// olderCommit matches the stored reason of a deployment that newer work has replaced. It has the same cause as a rejection.
+// olderCommit matches the stored reason of a deployment that newer work has replaced. It has the cause of a rejection or,
+// after a rollback, of a cancellation.
 var olderCommit = lazyregexp.New(`(?:^|: )((?:not deployed|stopped): (?:commit|job|build)) \S+ (?:is older than|is a later rollback|of) `)
 
 var olderCommitTexts = map[string]string{
@@ -81,10 +82,9 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 		return notRunHere
 	case cause == fsm.CauseSkipped:
 		return "skipped"
+	case (cause == fsm.CauseRejected || cause == fsm.CauseCanceled) && status == fsm.Canceled && olderCommit.MatchString(reason):
+		return olderCommitTexts[olderCommit.FindStringSubmatch(reason)[1]]
 	case cause == fsm.CauseRejected && status == fsm.Canceled:
-		if m := olderCommit.FindStringSubmatch(reason); m != nil {
-			return olderCommitTexts[m[1]]
-		}
 		return explanations[cause]
 	case cause == fsm.CauseReplaced && movedRef.MatchString(reason):
 		return "planned again for another commit"

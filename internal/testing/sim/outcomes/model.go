@@ -136,6 +136,7 @@ type run struct {
 	status         status
 	cause, stop    cause
 	overtaken      bool // a newer commit was deployed while it ran
+	rolledBack     bool // that was a rollback
 	approved       bool
 	released       bool // it was queued at some time
 	began          bool

@@ -109,6 +109,11 @@ func (m *model) refuse(j *job) {
 		return
 	}
 
+	if undoes {
+		m.end(j, canceled, byNewer)
+		return
+	}
+
 	j.refused = true
 	m.end(j, canceled, byRejection)
 }
@@ -372,10 +377,10 @@ func (m *model) stopWorkBefore(j *job) {
 			m.end(other, errored, 0)
 		case j.isVariantOf(other): // the rollback waits for it
 		case other.status == queued:
-			other.refused = true
-			m.end(other, canceled, byRejection)
+			m.end(other, canceled, byNewer)
 		default:
 			other.overtaken = true
+			other.rolledBack = true
 			m.stop(other, byNewer)
 		}
 	}

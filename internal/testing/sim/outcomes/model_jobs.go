@@ -253,7 +253,7 @@ func (m *model) conclude(j *job, st status) {
 	if st = j.conclusion(st); st == canceled {
 		why = j.stop
 	}
-	if j.overtaken && j.stop != byUser || j.refused && j.stop == 0 {
+	if j.overtaken && !j.rolledBack && j.stop != byUser || j.refused && j.stop == 0 {
 		why = byRejection
 	}
 	if st == passed && j.def.Generate != nil {

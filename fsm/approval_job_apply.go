@@ -29,6 +29,7 @@ func (tx *txn) decideJob(c *DecideJob) error {
 	}
 	j := *old
 	j.Comment = c.Comment
+	j.Message = "" // the reason of a hold
 	if j.Kind == KindPlan {
 		return tx.decideFork(j, c)
 	}

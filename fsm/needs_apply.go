@@ -22,7 +22,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case tx.endIfNotRunHere(j, r):
 	case r == unrunnable:
 		tx.endJob(j, tx.promotionOutcome(j, o))
-	case r == runnable && tx.skipIfWithheld(j):
+	case r == runnable && (tx.skipIfRepeated(j) || tx.withhold(j)):
 	case r == runnable && (tx.endIfDeadlocked(j) || tx.endIfInvalid(j)):
 	case r == runnable && j.Spec.Deferred != nil:
 		tx.queueFollowUp(j)

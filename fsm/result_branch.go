@@ -72,6 +72,10 @@ type branchJob struct {
 	SettledBy BuildID          `json:"settled_by,omitempty"`
 	// Until is the last push whose own changes are among Changes. A pass for that push or a later one settles them.
 	Until BuildID `json:"until,omitempty"`
+	// ChangedIn is the last push whose own changes its filters have matched, or for which it was new or postponed.
+	ChangedIn BuildID `json:"changed_in,omitempty"`
+	// PassedIn is, for a job without changes, the last push in which it and the jobs that require it have passed.
+	PassedIn BuildID `json:"passed_in,omitempty"`
 	// InheritedSince is set if all of Changes came from the default branch's record. It is their Since there.
 	InheritedSince BuildID `json:"inherited_since,omitempty"`
 	// Rerun is set if its last run has failed, or has deployed an older commit.

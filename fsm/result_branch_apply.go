@@ -72,6 +72,7 @@ func (u branchUpdate) needsOf(j *Job) (needs []*Job) {
 // finish applies the build's result so far, and stores the record.
 func (u branchUpdate) finish() {
 	u.settleChanges()
+	u.recordPasses()
 	u.postponeDeclined()
 	u.postponeWithheld()
 	u.dropReruns()
@@ -154,6 +155,11 @@ func (u branchUpdate) recordPlan(plan *Job) {
 		entry.Plan, entry.Added = name, cmp.Or(entry.Added, u.at.Build)
 		if spec.Workflow != nil {
 			entry.Workflow = spec.Pipeline
+		}
+
+		hasNewChanges := !isUnchanged(spec.Changes) && (!spec.Changes.Unrelated || !entry.Known)
+		if spec.Workflow == nil && (hasNewChanges || entry.Changes.Postponed) {
+			entry.ChangedIn = u.at.Build
 		}
 
 		isOfFilteredWorkflow := spec.Workflow != nil && (plan.hasChanges() || spec.Changes.Unrelated)

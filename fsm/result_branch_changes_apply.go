@@ -70,11 +70,11 @@ func (j *Job) isSkippedByWorkflow(jobs []*Job) bool {
 func (u branchUpdate) unsettledJobs() []bool {
 	unsettled, isOptional := make([]bool, len(u.jobs)), u.optionalJobs()
 	for _, j := range u.jobs[1:] {
-		switch parent := u.jobs[j.Parent]; {
+		switch {
 		case j.Status == Passed:
 		case j.Status == Skipped:
 			mayFollowFailure := j.workflow() != nil && u.isOrNeeds(j, (*Job).hasFailed)
-			if (j.hasChanges() || mayFollowFailure) && parent.IsFollowUp() && !plansGeneratedFile(parent.Placeholder) {
+			if (j.hasChanges() || mayFollowFailure) && j.replacesPlaceholder(u.jobs) {
 				unsettled[j.Parent] = true // only its placeholder can add it again
 			}
 		case u.isSelectedByFilter(j) && !u.followsDeployment(j), !j.Allowed() && !isOptional(j):

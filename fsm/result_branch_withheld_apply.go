@@ -12,8 +12,9 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// skipIfWithheld skips a runnable job that has a missedDependency, and reports whether it did.
-func (tx *txn) skipIfWithheld(j *Job) bool {
+// withhold skips a runnable job that has a missedDependency, and reports whether it did. If that dependency was canceled,
+// nothing else would show that the changes are not deployed, so it holds the job instead.
+func (tx *txn) withhold(j *Job) bool {
 	isLeftOut := func(need *Job) bool { return need.Status == Skipped || need.IsFollowUp() }
 	if tx.version < stateversion.SafeDefaults || findDependency(tx.jobs.Get, j, isLeftOut) == nil {
 		return false
@@ -27,12 +28,36 @@ func (tx *txn) skipIfWithheld(j *Job) bool {
 	u := tx.newBranchUpdate(b) // it is not stored
 	u.jobs = withoutGaps(u.jobs)
 
-	need := u.missedDependency(j)
-	if need != nil {
+	switch need, canceledIn := u.missedDependency(j); {
+	case need == nil:
+		return false
+	case canceledIn == 0:
 		const format = "this push has none of its changes, and has not run %s, which has yet to pass for the earlier ones"
 		tx.endJob(j, Outcome{Status: Skipped, Message: fmt.Sprintf(format, need.declared().Name)})
+	case j.Spec.Deferred != nil, j.SkipsAllSteps(): // the jobs that a placeholder adds are held
+		return false
+	case !tx.refuseJob(j):
+		const format = "%s has not run for the job's changes in build %d, and this push skips it; `narwhal retry %[2]d` runs it"
+		j.Message = fmt.Sprintf(format, need.declared().Name, canceledIn)
+		j.Spec = new(*j.Spec)
+		j.Spec.Blocking = j.Spec.Blocking || !j.RequiresApproval()
+		j.Spec.When.Manual = j.Spec.When.Manual || !j.RequiresApproval()
+		tx.holdForApproval(j)
 	}
-	return need != nil
+	return true
+}
+
+// mayOmitEarlierWork reports whether j is of a workflow that has started only for earlier changes, and whose outputs select
+// jobs. Such a run must not replace the one for those changes. GitHub would not have started it.
+func (tx *txn) mayOmitEarlierWork(j *Job) bool {
+	if tx.version < stateversion.SafeDefaults || j.workflow() == nil {
+		return false
+	}
+
+	return slices.ContainsFunc(collect(&tx.jobs, j.ID.Build.key()), func(other *Job) bool {
+		spec := other.declared().Spec
+		return spec != nil && spec.Deferred != nil && spec.Changes.Unrelated && other.pipeline() == j.pipeline()
+	})
 }
 
 // withoutGaps returns a list in which the index of each job is its Seq. A retry stores the reused jobs before the open ones,
@@ -48,10 +73,12 @@ func withoutGaps(jobs []*Job) (all []*Job) {
 }
 
 // missedDependency returns a dependency that the push has left out, although it has failed or has no result in an earlier
-// push. It returns nil if the push's own changes select j, or if a failure would not stop j.
-func (u branchUpdate) missedDependency(j *Job) *Job {
-	if j.ignoresFailures() || !u.isUnrelated(j) || anyFailed(u.tx.jobs.Get, j) {
-		return nil
+// push. It returns nil if the push's own changes select j, or if a failure would not stop j. canceledIn is that earlier
+// push if all such dependencies were canceled.
+func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID) {
+	ignoresFailures := j.ignoresFailures() && !j.replacesPlaceholder(u.jobs)
+	if ignoresFailures || !u.isUnrelated(j) || anyFailed(u.tx.jobs.Get, j) {
+		return nil, 0
 	}
 
 	var failed []*Job
@@ -65,13 +92,27 @@ func (u branchUpdate) missedDependency(j *Job) *Job {
 		if need == nil || need.Status != Skipped && !need.IsFollowUp() {
 			continue
 		}
+		if slices.ContainsFunc(failed, func(other *Job) bool { return other.ID == need.ID }) {
+			return need, 0
+		}
+		if need.Status != Skipped || u.isDisabled(need) {
+			continue
+		}
 
-		hasFailed := slices.ContainsFunc(failed, func(other *Job) bool { return other.ID == need.ID })
-		if hasFailed || need.Status == Skipped && !u.isDisabled(need) && u.lacksEarlierResult(need) {
-			return need
+		earlier := u.earlierRunsWithoutResult(need)
+		if slices.ContainsFunc(earlier, (*Job).mayYetRun) {
+			return need, 0
+		}
+		if len(earlier) > 0 && missed == nil {
+			missed, canceledIn = need, earlier[0].ID.Build
 		}
 	}
-	return nil
+	return missed, canceledIn
+}
+
+// mayYetRun reports whether j is open, and is not being stopped.
+func (j *Job) mayYetRun() bool {
+	return !j.Status.Terminal() && j.CanceledBy == "" && j.RunCanceled == nil
 }
 
 // ignoresFailures reports whether j is certain to run after a failure. The condition of a placeholder may test the results.
@@ -111,8 +152,9 @@ func (u branchUpdate) isUnrelated(j *Job) bool {
 	return isUnrelated(j)
 }
 
-// lacksEarlierResult reports whether j has neither passed nor failed since the last earlier push that did not skip it.
-func (u branchUpdate) lacksEarlierResult(j *Job) bool {
+// earlierRunsWithoutResult returns the jobs that stand for j in the last earlier push that did not skip it, if they have
+// neither passed nor failed since.
+func (u branchUpdate) earlierRunsWithoutResult(j *Job) []*Job {
 	var ran BuildID
 	if entry := u.job(j.recordName()); entry != nil && j.declared().Spec.Deferred == nil {
 		ran = entry.Ran.Build // possibly in a retry
@@ -129,15 +171,14 @@ func (u branchUpdate) lacksEarlierResult(j *Job) bool {
 		}
 
 		if earlier := slices.DeleteFunc(collect(&u.tx.jobs, push.ID.key()), isOther); len(earlier) > 0 {
-			return slices.ContainsFunc(earlier, func(old *Job) bool { return !isRealResult(old.Status) })
+			return slices.DeleteFunc(earlier, func(old *Job) bool { return isRealResult(old.Status) })
 		}
 	}
-	return false
+	return nil
 }
 
 // postponeWithheld keeps the changes of a withheld job if the first plan has skipped its missedDependency by a condition. A
-// later push can run that dependency without a change, and must then run the job too. An exception is a job that would
-// repeat a deployment in each push until then.
+// later push can run that dependency without a change, and must then run the job too.
 func (u branchUpdate) postponeWithheld() {
 	if last, _ := u.plan(""); last != u.at || !u.isPush() {
 		return
@@ -150,13 +191,15 @@ func (u branchUpdate) postponeWithheld() {
 			continue
 		}
 
-		need := u.missedDependency(j)
-		if need == nil || u.isOrNeeds(j, hasDeployed) {
+		// A plan cannot tell whether a generated job will run, so each push would repeat the deployment until then.
+		need, _ := u.missedDependency(j)
+		if need == nil || need.Parent != 0 && u.isOrNeeds(j, hasDeployed) {
 			continue
 		}
 
 		if u.isPostponed(need) || need.Parent == 0 && need.declared().Spec.Skip != "" && !u.followsFilter(need) {
-			u.modify(j.recordName()).setChanges(spec.Changes.Union(pipeline.Changes{Postponed: true}), u.at.Build, 0)
+			postponed := pipeline.Changes{Postponed: true, Awaits: need.declared().Name}
+			u.modify(j.recordName()).setChanges(postponed.Union(spec.Changes), u.at.Build, 0)
 		}
 	}
 }

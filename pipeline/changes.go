@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -26,6 +27,8 @@ type Changes struct {
 	// Postponed means that another condition has skipped the job. Once that holds, the changes also start its workflow or
 	// its dependencies.
 	Postponed bool `json:"postponed,omitempty" since:"12" optional:"true"`
+	// Awaits names a dependency of a postponed job. The job stays postponed while a condition skips that one.
+	Awaits string `json:"awaits,omitempty" since:"12" optional:"true"`
 	// Unchecked means that the job is not for pushes to this branch, so its filters have not seen the changes.
 	Unchecked bool `json:"unchecked,omitempty" since:"12" optional:"true"`
 	// Unrelated means that no filter has matched a change of the push itself. Unlike Carried, it is also set for a rerun.
@@ -67,7 +70,7 @@ func (c Changes) Union(other Changes) Changes {
 	}
 	return Changes{
 		Paths: slices.Compact(paths), All: c.All || other.All, Steps: steps,
-		Rerun: c.Rerun || other.Rerun, Postponed: c.Postponed || other.Postponed,
+		Rerun: c.Rerun || other.Rerun, Postponed: c.Postponed || other.Postponed, Awaits: cmp.Or(c.Awaits, other.Awaits),
 	}
 }
 
@@ -99,6 +102,7 @@ func (decl *jobDecl) pendingChanges(name string, shared Changes, pending map[str
 
 	shared.Rerun = shared.Rerun && decl.parallel > 0
 	shared.Postponed = false
+	shared.Awaits = ""
 	return shared.Union(own)
 }
 

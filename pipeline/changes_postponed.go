@@ -49,6 +49,12 @@ func (p filteredPlan) canRun(index int) bool {
 	return p.Jobs[index].Skip == "" && !slices.ContainsFunc(p.required(index), func(i int) bool { return p.Jobs[i].Skip != "" })
 }
 
+// lacksAwaited reports whether the plan cannot run the job that postponed changes await.
+func (p filteredPlan) lacksAwaited(c Changes) bool {
+	i := slices.IndexFunc(p.Jobs, func(j Job) bool { return j.Name == c.Awaits })
+	return i >= 0 && !p.canRun(i)
+}
+
 // isUnselected reports whether a path filter, the event or the ref has skipped the job at an index.
 func (p filteredPlan) isUnselected(index int) bool {
 	return p.filters[index].isForOtherRefs || p.filters[index].skips
@@ -67,8 +73,8 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 	p, pending := first, first.withRenamed(facts.Pending)
 	isDue := func(int) bool { return true }
 	for range 2 { // the first round shows which jobs could run
-		p = first
 		facts.Pending = first.withReruns(pending, isDue)
+		p = first
 		if facts.Pending == nil {
 			break
 		}
@@ -80,7 +86,7 @@ func (r *reader) withPostponed(first filteredPlan, f *File, facts Facts, inputs 
 		}
 
 		p.skipRepeatedDeployments(first, pending)
-		isDue = p.canRun
+		isDue = func(i int) bool { return p.canRun(i) && !p.lacksAwaited(pending[p.Jobs[i].Name]) }
 	}
 
 	for i := range p.Jobs {

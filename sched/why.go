@@ -123,6 +123,9 @@ func holdCauses(j *fsm.Job) (causes []string) {
 	if j.Interrupted {
 		causes = append(causes, "the cluster was restored or recovered and the job may have run already")
 	}
+	if j.Message != "" {
+		causes = append(causes, j.Message)
+	}
 	if j.Spec != nil && j.Spec.Doubted {
 		causes = append(causes, "a job may have caused this event with "+credential.ForgeTokenName+", so it could repeat a deployment")
 	}

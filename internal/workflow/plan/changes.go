@@ -72,7 +72,13 @@ func (p *planner) matchPostponed(w *workflow.Workflow, skipped event.Result) (ev
 
 // isDue reports whether a job of w is postponed, and can run now.
 func (p *planner) isDue(w *workflow.Workflow, id string) bool {
-	return p.pendingOf(w, id).Postponed && !p.excludes(w, id)
+	return p.pendingOf(w, id).Postponed && !p.staysPostponed(w, id)
+}
+
+// staysPostponed reports whether the push cannot run a postponed job, or the dependency that it awaits.
+func (p *planner) staysPostponed(w *workflow.Workflow, id string) bool {
+	awaited, isOwn := p.jobID(p.pendingOf(w, id).Awaits)
+	return p.excludes(w, id) || isOwn && p.excludes(w, awaited)
 }
 
 // pendingOf returns the changes for which a job of w has not passed. A new job may have been renamed, so it gets the

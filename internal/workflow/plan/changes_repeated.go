@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/workflow"
 	"github.com/codepr/narwhal/internal/workflow/event"
+	"github.com/codepr/narwhal/internal/workflow/expr"
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -67,7 +68,7 @@ func (p *planner) settledJobs(w *workflow.Workflow) map[string]bool {
 	var pending, postponed []string
 	for _, j := range w.Jobs {
 		switch c := p.pendingOf(w, j.ID); {
-		case c.Postponed && !c.Rerun && p.excludes(w, j.ID):
+		case c.Postponed && !c.Rerun && p.staysPostponed(w, j.ID):
 			postponed = append(postponed, j.ID)
 		case !p.isSettled(w, j.ID):
 			pending = append(pending, j.ID)
@@ -82,24 +83,34 @@ func (p *planner) settledJobs(w *workflow.Workflow) map[string]bool {
 }
 
 // jobsOutsideChains returns the jobs that need not run for the given ones. The chain of a job has its dependents, which may
-// clean up after it, all that those need, and the handlers of their failures.
+// clean up after it, all that those need, the handlers of their failures, and the jobs that always follow their deployments.
 func (p *planner) jobsOutsideChains(w *workflow.Workflow, ids []string) map[string]bool {
 	needs, dependents := edgesOf(w)
 	chains := reachable(reachable(ids, dependents), needs)
 	isInChain := func(id string) bool { return slices.Contains(chains, id) }
+	isDeploymentInChain := func(id string) bool { return isInChain(id) && p.mayDeploy(w.Job(id)) }
 
 	p.setBase(p.identify(baseOf(w, nil)))
 	outside := make(map[string]bool)
 	for _, j := range w.Jobs {
-		runsIf, _ := p.declare(level{}, w, &j).runsIf()
-		onlyHandles := runsIf&(jobspec.Succeeded|jobspec.Skipped) == 0
-		mayHandle := runsIf&jobspec.Failed != 0 && !p.mayDeploy(&j) // such as always(), or a test of a result
-		isHandler := (onlyHandles || mayHandle) && slices.ContainsFunc(j.Needs, isInChain)
-		if !isInChain(j.ID) && !isHandler {
+		d := p.declare(level{}, w, &j)
+		runsIf, _ := d.runsIf()
+		reports := runsIf&jobspec.Failed != 0 && !p.mayDeploy(&j) && slices.ContainsFunc(j.Needs, isDeploymentInChain)
+		isHandler := d.onlyHandles() && slices.ContainsFunc(j.Needs, isInChain)
+		if !isInChain(j.ID) && !isHandler && !reports {
 			outside[j.ID] = true
 		}
 	}
 	return outside
+}
+
+// onlyHandles reports whether the job's condition is false in any push if its dependencies pass.
+func (d *decl) onlyHandles() bool {
+	isDisabled := make(map[string]bool)
+	for _, need := range d.job.Needs {
+		isDisabled[need] = false
+	}
+	return d.scope.Disables(d.job.If, expr.Job{Needs: isDisabled, IsFixed: func(expr.Reference) bool { return false }})
 }
 
 // isRepeated reports whether the declaration is skipped because of repeatedJobs or settledJobs. A dormant failure may be

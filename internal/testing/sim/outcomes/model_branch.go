@@ -24,6 +24,8 @@ type branchJob struct {
 	added, since int
 	until        int // the last push that has added to changes
 	sinceOnMain  int // set if changes has only those for which main had not passed
+	changedIn    int // the last push that has changed its files, or for which it was new or postponed
+	passedIn     int // the last push in which it was complete without changes
 	settledBy    *build
 	postponed    bool
 
@@ -132,6 +134,10 @@ func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
 
 		e := s.jobs[j.name]
 		e.job, e.plan, e.added = j, plan, cmp.Or(e.added, b.push.id)
+		if j.matched() != (pending{}) && (j.matchesOwn || !e.known) || e.postponed {
+			e.changedIn = b.push.id
+		}
+
 		e.filtered = e.filtered || j.changes != 0
 		e.onPush = e.onPush || e.filtered || !j.excluded
 		e.known = e.known || e.onPush || last == nil
@@ -259,6 +265,7 @@ func (m *model) updateBranch(b *build) {
 			e.setChanges(j.matched(), b, nil)
 		}
 	}
+	s.recordPasses(b)
 	m.postponeDeclined(b)
 	if !b.isOfBranch() || b.result.open() || b.result == canceled || b.unplanned != "" {
 		return

@@ -129,8 +129,13 @@ func (m *model) advance(j *job) {
 		m.end(j, errored, 0)
 	case ready == canceled:
 		m.end(j, canceled, byNeeds)
-	case m.isWithheld(j):
+	case m.isRepeated(j), m.withholding(j) == skipped:
 		m.end(j, skipped, 0)
+	case m.withholding(j) == held && j.kind == runsSteps && j.works && !(j.denied() && !j.manual):
+		j.status, j.wasHeld = held, true
+		if !j.needsApproval() {
+			j.manual, j.blocking = true, true
+		}
 	case m.deadlocks(j), j.denied() && !j.manual:
 		m.end(j, errored, 0)
 	case j.kind == runsSteps && (j.needsApproval() || j.needsConfirmation()):

@@ -1,21 +1,39 @@
 package outcomes
 
-// This file skips a job that only earlier pushes select, if the push leaves out a dependency that has not passed for them.
+// This file withholds a job that only earlier pushes select, if the push leaves out a dependency that has not passed for them.
 
 import "slices"
 
-func (m *model) isWithheld(j *job) bool {
-	ignoresFailures := j.kind == runsSteps && j.after != ""
+// withholding returns skipped or held for such a job, and "" for another. It is held if those dependencies were canceled.
+func (m *model) withholding(j *job) (st status) {
+	ignoresFailures := j.kind == runsSteps && j.after != "" && !j.replacesPlaceholder()
 	if j.event != doPush || !j.isOfBranch() || ignoresFailures || !j.isUnrelated() || j.dependsOn((*job).hasFailed) {
-		return false
+		return ""
 	}
 
-	return j.has(func(need *job) bool {
+	for _, need := range j.jobs {
 		isSkipped := need.status == skipped
-		hasFailed := (isSkipped || need.isPlan()) && m.branch(j.ref).keepsFailureOf(need)
-		return j.waitsFor(need) && (hasFailed || isSkipped && !need.isDisabled() && m.lacksEarlierResult(need))
-	})
+		if !j.waitsFor(need) || !isSkipped && !need.isPlan() {
+			continue
+		}
+
+		var earlier []*job
+		if isSkipped && !need.isDisabled() {
+			earlier = m.earlierRunsWithoutResult(need)
+		}
+
+		mayYetRun := func(old *job) bool { return old.status.open() && old.stop == 0 }
+		if m.branch(j.ref).keepsFailureOf(need) || slices.ContainsFunc(earlier, mayYetRun) {
+			return skipped
+		}
+		if len(earlier) > 0 {
+			st = held
+		}
+	}
+	return st
 }
+
+func (j *job) replacesPlaceholder() bool { return j.parent != nil && j.parent.kind == placeholder }
 
 // isUnrelated reports whether j runs only because earlier pushes have selected it, or a job without which it cannot run.
 func (j *job) isUnrelated() bool {
@@ -41,15 +59,21 @@ func (s *branchState) keepsFailureOf(j *job) bool {
 			continue
 		}
 
-		if closest := j.closestJob(name); closest == j || closest == nil && s.isAddedSince(j, r) {
+		if s.succeeds(j, name, r) {
 			return true
 		}
 	}
 	return false
 }
 
-// lacksEarlierResult reports whether j has neither passed nor failed since the last earlier push that did not skip it.
-func (m *model) lacksEarlierResult(j *job) bool {
+// succeeds reports whether j stands for the job of a rerun.
+func (s *branchState) succeeds(j *job, name string, r *rerun) bool {
+	closest := j.closestJob(name)
+	return closest == j || closest == nil && s.isAddedSince(j, r)
+}
+
+// earlierRunsWithoutResult returns j of the last earlier push that did not skip it, if it has neither passed nor failed since.
+func (m *model) earlierRunsWithoutResult(j *job) []*job {
 	ran := 0
 	if e := m.branch(j.ref).jobs[j.name]; e != nil && e.ran != nil && j.kind == runsSteps {
 		ran = e.ran.origin().id
@@ -61,8 +85,10 @@ func (m *model) lacksEarlierResult(j *job) bool {
 	}
 	for push := j.push.previous; push != nil && push.id > ran; push = push.previous {
 		if push.has(isSame) {
-			return push.has(func(old *job) bool { return isSame(old) && (old.status.open() || old.status == canceled) })
+			return slices.DeleteFunc(slices.Clone(push.jobs), func(old *job) bool {
+				return !isSame(old) || !old.status.open() && old.status != canceled
+			})
 		}
 	}
-	return false
+	return nil
 }

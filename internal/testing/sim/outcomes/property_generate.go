@@ -30,6 +30,9 @@ func exploreProperties(ctx context.Context, seed uint64) (*propertyScenario, *ob
 	if opening == nil {
 		opening = newGenerator(seed + 5<<32).breakSkippedTest(s)
 	}
+	if opening == nil {
+		opening = newGenerator(seed + 6<<32).breakTestBesideDeployment(s)
+	}
 	hotfixes := newGenerator(seed + 1<<32)
 	hasHotfixes := hotfixes.deployFromBranches(s)
 	if hasHotfixes && opening == nil {

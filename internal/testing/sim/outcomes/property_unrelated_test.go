@@ -22,7 +22,51 @@ func TestUnrelatedPushDoesNotDeployAheadOfATest(t *testing.T) {
 			if seen.live["a"] != nil || len(seen.violations) > 0 {
 				t.Errorf("%s, workflows %t: want no deployment:\n%s", name, workflows, seen)
 			}
+			if wantsApproval := name == "canceled"; wantsApproval != (len(seen.held) > 0) {
+				t.Errorf("%s, workflows %t: want a request for approval %t:\n%s", name, workflows, wantsApproval, seen)
+			}
 		}
+	}
+}
+
+// On GitHub, the second push starts no run, so the first one deploys.
+func TestUnrelatedPushDoesNotReplaceARunThatItsOutputsOmit(t *testing.T) {
+	seen := checkProperties(t.Context(), &propertyScenario{
+		Workflows: true,
+		Jobs: []propertyJob{
+			{Name: "lint-a", Filter: true, Group: true, Cancel: true}, {Name: "detect-a"},
+			{Name: "deploy-a", Needs: []string{"lint-a", "detect-a"}, Selected: true},
+		},
+		Events: []propertyEvent{{Do: doPush, Touch: "a"}, {Do: doPush, Touch: "c"}},
+	})
+
+	if seen.live["a"] == nil || len(seen.violations) > 0 {
+		t.Errorf("want a deployment:\n%s", seen)
+	}
+}
+
+// The second deployment needs the first, and a failed test that the commit message skips.
+func TestWithheldDeploymentWaitsWithoutRepeatingAnother(t *testing.T) {
+	run, quick := propertyEvent{Do: doRun}, propertyEvent{Do: doPush, Touch: "c", Quick: true}
+	w := newPropertyWorld(t.Context(), &propertyScenario{Workflows: true, Jobs: []propertyJob{
+		{Name: "stage-a", Filter: true, Secret: true},
+		{Name: "test-a", Slow: true}, {Name: "deploy-a", Needs: []string{"stage-a", "test-a"}, If: ifNoProblem},
+	}})
+	for _, e := range []propertyEvent{{Do: doPush, Touch: "a"}, {Do: doFinish, Job: "test-a", Exit: exitFail}, run, quick, run} {
+		w.step(e)
+	}
+
+	before := len(w.seen.executions)
+	for _, e := range []propertyEvent{quick, run, quick, run} {
+		w.step(e)
+	}
+	if len(w.seen.executions) > before {
+		t.Errorf("want no job while the test is skipped:\n%s", w.seen)
+	}
+
+	w.step(propertyEvent{Do: doPush, Touch: "c"})
+	if seen := w.end(); seen.live["a"] == nil || len(seen.violations) > 0 {
+		t.Errorf("want a deployment after the test:\n%s", seen)
 	}
 }
 

@@ -108,3 +108,19 @@ func TestKeptFailureNamesItsPresumedSuccessor(t *testing.T) {
 		t.Errorf("the warnings are %v", b.Warnings)
 	}
 }
+
+// Two new jobs may each be the new name of the failed one, and no push runs both.
+func TestFailureEndsOnceEachPresumedSuccessorHasPassed(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.run(JobID{Build: env.planPush("", "a", pipeline.Job{Name: "api"}).ID, Seq: 1}, Failed)
+
+	head := env.planPush("a", "b", pipeline.Job{Name: "server", Skip: "if"}, pipeline.Job{Name: "client"}).ID
+	if got := env.passAll(head); got != Failed {
+		t.Errorf("after one has passed, the branch is %s", got)
+	}
+
+	head = env.planPush("b", "c", pipeline.Job{Name: "server"}, pipeline.Job{Name: "client", Skip: "if"}).ID
+	if got := env.passAll(head); got != Passed {
+		t.Errorf("after both have passed, the branch is %s", got)
+	}
+}

@@ -149,7 +149,9 @@ func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
 	}
 
 	return slices.ContainsFunc(b.jobs, func(j *job) bool {
-		isOpen := j.status == skipped || j.status != passed && j.isPlan()
+		e := s.jobs[j.name]
+		hasRun := e != nil && r.at.precedes(e.ran) && j.kind == runsSteps
+		isOpen := j.status == skipped && !hasRun || j.status != passed && j.isPlan()
 		return isOpen && s.isAddedSince(j, r) && !j.isDisabled()
 	})
 }

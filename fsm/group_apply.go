@@ -129,9 +129,9 @@ func (tx *txn) memoizedMayCancel() func(newer, older *Job) bool {
 }
 
 // mayStop reports whether the build n, with its job newer, has the privileges of the job older of the build o, and
-// need not spare it as a rollback, or as work that n may omit.
+// need not spare it as a rollback.
 func (tx *txn) mayStop(n *Build, newer *Job, o *Build, older *Job) bool {
-	if n.sparesRollback(tx.jobs.Get, o, older) || tx.mayOmitEarlierWork(newer) {
+	if n.sparesRollback(tx.jobs.Get, o, older) {
 		return false
 	}
 

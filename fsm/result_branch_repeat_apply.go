@@ -85,6 +85,12 @@ func (u branchUpdate) recordPasses() {
 
 	unsettled := u.unsettledJobs()
 	for _, j := range u.jobs[1:] {
+		if u.isDeclined(j) { // the next push asks again
+			markRequired(u.jobs, j.ID.Seq, unsettled)
+		}
+	}
+
+	for _, j := range u.jobs[1:] {
 		entry := u.job(j.recordName())
 		hasEnded := j.Status.Terminal() && j.Status != Skipped
 		if entry == nil || !hasEnded || entry.PassedIn > u.at.Build || j.workflow() != nil || j.hasChanges() {

@@ -13,7 +13,7 @@ import (
 )
 
 // withhold skips a runnable job that has a missedDependency, and reports whether it did. If that dependency was canceled,
-// nothing else would show that the changes are not deployed, so it holds the job instead.
+// nothing else would show that the changes are not deployed, so it makes the job a manual one instead.
 func (tx *txn) withhold(j *Job) bool {
 	isLeftOut := func(need *Job) bool { return need.Status == Skipped || need.IsFollowUp() }
 	if tx.version < stateversion.SafeDefaults || findDependency(tx.jobs.Get, j, isLeftOut) == nil {
@@ -37,11 +37,10 @@ func (tx *txn) withhold(j *Job) bool {
 	case j.Spec.Deferred != nil, j.SkipsAllSteps(): // the jobs that a placeholder adds are held
 		return false
 	case !tx.refuseJob(j):
-		const format = "%s has not run for the job's changes in build %d, and this push skips it; `narwhal retry %[2]d` runs it"
+		const format = "build %[2]d ended without a result of %[1]s for the job's changes, and this push has skipped it"
 		j.Message = fmt.Sprintf(format, need.declared().Name, canceledIn)
 		j.Spec = new(*j.Spec)
-		j.Spec.Blocking = j.Spec.Blocking || !j.RequiresApproval()
-		j.Spec.When.Manual = j.Spec.When.Manual || !j.RequiresApproval()
+		j.Spec.When.Manual = true
 		tx.holdForApproval(j)
 	}
 	return true
@@ -103,11 +102,28 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 		if slices.ContainsFunc(earlier, (*Job).mayYetRun) {
 			return need, 0
 		}
-		if len(earlier) > 0 && missed == nil {
+
+		if len(earlier) > 0 {
 			missed, canceledIn = need, earlier[0].ID.Build
+		} else if push := u.forgottenPush(j, need); push != 0 && missed == nil {
+			missed, canceledIn = need, push
 		}
 	}
 	return missed, canceledIn
+}
+
+// forgottenPush returns the first push with pending changes of j if that is no longer among the recent ones, and need has not
+// run since. Otherwise it returns 0.
+func (u branchUpdate) forgottenPush(j, need *Job) BuildID {
+	own, needed := u.job(u.firstPlanned(j).recordName()), u.job(need.recordName())
+	if own == nil || own.Since == 0 || own.Since >= u.at.Build || needed != nil && needed.Ran.Build >= own.Since {
+		return 0
+	}
+
+	if slices.ContainsFunc(u.tx.pushesOf(&u.build.Commit), func(push *Build) bool { return push.ID <= own.Since }) {
+		return 0
+	}
+	return own.Since
 }
 
 // mayYetRun reports whether j is open, and is not being stopped.

@@ -186,7 +186,7 @@ func (tx *txn) mayReplaceClaim(newer, older contender) bool {
 		isDue := j.Status == Queued || j.Status.Placed() || j.Status == Held && replacesApproval
 		return isDue && j.CanceledBy == "" && j.RunCanceled == nil
 	})
-	return i >= 0 && !slices.ContainsFunc(tx.members(older), func(j *Job) bool {
+	return i >= 0 && !tx.mayOmitEarlierWork(jobs[i]) && !slices.ContainsFunc(tx.members(older), func(j *Job) bool {
 		isOtherRun := n.ID == o.ID && j.workflow().File != jobs[i].workflow().File
 		return isOtherRun && tx.version >= stateversion.SafeDefaults || !tx.mayStop(n, jobs[i], o, j)
 	})

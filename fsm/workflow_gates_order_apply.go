@@ -87,6 +87,9 @@ func (tx *txn) yieldToEndedPush(j *Job, own contender) bool {
 		if !hasPassed || newer.Commit.SHA == b.Commit.SHA || !p.mayReplace(newer, b) || p.trust(b).outranks(p.trust(newer)) {
 			continue
 		}
+		if tx.mayOmitEarlierWork(same) {
+			continue
+		}
 
 		if !slices.ContainsFunc(tx.members(own), func(member *Job) bool { return !tx.mayStop(newer, same, b, member) }) {
 			tx.replaceClaim(own, contender{own.groupClaim, newer})

@@ -97,7 +97,10 @@ func (p *planner) jobsOutsideChains(w *workflow.Workflow, ids []string) map[stri
 		runsIf, _ := d.runsIf()
 		reports := runsIf&jobspec.Failed != 0 && !p.mayDeploy(&j) && slices.ContainsFunc(j.Needs, isDeploymentInChain)
 		isHandler := d.onlyHandles() && slices.ContainsFunc(j.Needs, isInChain)
-		if !isInChain(j.ID) && !isHandler && !reports {
+
+		// A test of a result could take a dependency that the plan skips for one that has failed.
+		mayMisread := runsIf&jobspec.Skipped != 0 && slices.ContainsFunc(j.Needs, func(id string) bool { return !isInChain(id) })
+		if !isInChain(j.ID) && (mayMisread || !isHandler && !reports) {
 			outside[j.ID] = true
 		}
 	}

@@ -341,6 +341,25 @@ func TestRerunAfterAFailureRepeatsNoOtherDeployment(t *testing.T) {
 	}
 }
 
+// The handler would take the skip of the deployment for a failure.
+func TestRerunStartsNoHandlerOfASkippedJob(t *testing.T) {
+	in := push(files{"ci.yml": file("{push: {paths: [src/**]}}", "build: {RUNS}", "test: {needs: build, RUNS}",
+		"deploy: {needs: build, environment: production, RUNS}",
+		`undo: {needs: [build, deploy], if: "always() && needs.deploy.result != 'success'", RUNS}`)})
+	in.Changed = func() ([]string, bool, error) { return []string{"README.md"}, true, nil }
+	in.Work.Pending = map[string]pipeline.Changes{
+		"ci/build": {}, "ci/deploy": {}, "ci/undo": {}, "ci/test": {Paths: []string{"src/a.go"}, Rerun: true},
+	}
+
+	var planned []string
+	for _, j := range mustPlan(t, in).Jobs {
+		if j.Skip == "" {
+			planned = append(planned, path.Base(j.Name))
+		}
+	}
+	equal(t, strings.Join(planned, " "), "build test")
+}
+
 func TestConditionsThatPostponeOrDisableAJob(t *testing.T) {
 	for keys, want := range map[string][2]bool{
 		"if: github.event_name == 'pull_request'":              {true, true},

@@ -133,9 +133,7 @@ func (m *model) advance(j *job) {
 		m.end(j, skipped, 0)
 	case m.withholding(j) == held && j.kind == runsSteps && j.works && !(j.denied() && !j.manual):
 		j.status, j.wasHeld = held, true
-		if !j.needsApproval() {
-			j.manual, j.blocking = true, true
-		}
+		j.manual = true
 	case m.deadlocks(j), j.denied() && !j.manual:
 		m.end(j, errored, 0)
 	case j.kind == runsSteps && (j.needsApproval() || j.needsConfirmation()):

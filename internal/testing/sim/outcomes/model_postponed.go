@@ -32,12 +32,17 @@ func (j *job) followsDeployment() bool {
 	})
 }
 
-// postponeDeclined marks the jobs of b that were canceled at or after an approval, and that no later push has selected.
+// isDeclined reports whether j was canceled at or after an approval, and the filters that have selected it may be settled.
+func (j *job) isDeclined() bool {
+	isFiltered := j.isOrNeeds(func(j *job) bool { return j.changes != 0 }) && (j.changes == 0 || j.followsDeployment())
+	return j.status == canceled && isFiltered && j.isOrNeeds((*job).isGate)
+}
+
+// postponeDeclined marks the declined jobs of b that no later push has selected.
 func (m *model) postponeDeclined(b *build) {
 	s := m.branch(b.ref)
 	for _, j := range b.jobs {
-		isFiltered := j.isOrNeeds(func(j *job) bool { return j.changes != 0 }) && (j.changes == 0 || j.followsDeployment())
-		if b.event != doPush || !b.isOfBranch() || j.status != canceled || !isFiltered || !j.isOrNeeds((*job).isGate) {
+		if b.event != doPush || !b.isOfBranch() || !j.isDeclined() {
 			continue
 		}
 		if own := s.jobs[j.name]; own != nil && own.ran != nil && !own.ran.precedes(b) {

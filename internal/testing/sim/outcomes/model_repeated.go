@@ -48,7 +48,7 @@ func (s *branchState) recordPasses(b *build) {
 		}
 
 		e.passedIn = 0
-		if j.complete() && j.works {
+		if j.complete() && j.works && !j.neededBy((*job).isDeclined) {
 			e.passedIn = b.push.id
 		}
 	}

@@ -29,6 +29,43 @@ func TestUnrelatedPushDoesNotDeployAheadOfATest(t *testing.T) {
 	}
 }
 
+func TestDeploymentStaysHeldManyPushesAfterItsTestWasCanceled(t *testing.T) {
+	w := newPropertyWorld(t.Context(), &propertyScenario{Jobs: []propertyJob{
+		{Name: "detect-a"}, {Name: "test-a", Needs: []string{"detect-a"}, Selected: true},
+		{Name: "deploy-a", Needs: []string{"test-a"}, Filter: true, If: ifNoProblem},
+	}})
+	for _, e := range []propertyEvent{{Do: doPush, Touch: "a", Break: true}, {Do: doFinish, Job: "detect-a"}, {Do: doCancel}} {
+		w.step(e)
+	}
+
+	for range 25 {
+		w.step(propertyEvent{Do: doPush, Touch: "c"})
+		w.step(propertyEvent{Do: doRun})
+	}
+	if seen := w.end(); seen.live["a"] != nil || !seen.isGreen(refNamed("main")) || len(seen.held) == 0 {
+		t.Errorf("want a green head, and a deployment that awaits approval:\n%s", seen)
+	}
+}
+
+// The second push would skip the first deployment, which has passed, but the second one needs it.
+func TestRejectedDeploymentIsOfferedAgainByARunningPush(t *testing.T) {
+	seen := checkProperties(t.Context(), &propertyScenario{
+		Jobs: []propertyJob{
+			{Name: "package-a", Filter: true}, {Name: "test-a", Needs: []string{"package-a"}},
+			{Name: "stage-a", Needs: []string{"package-a"}, Secret: true},
+			{Name: "deploy-a", Needs: []string{"stage-a"}, Gate: gateJob},
+		},
+		Events: []propertyEvent{
+			{Do: doPush, ID: 1, Touch: "a"}, {Do: doFinish, Job: "package-a"}, {Do: doFinish, Job: "stage-a"},
+			{Do: doPush, Touch: "c"}, {Do: doReject, Of: 1, Job: "deploy-a"},
+		},
+	})
+
+	if len(seen.held) != 1 || len(seen.violations) > 0 {
+		t.Errorf("want a new request for approval:\n%s", seen)
+	}
+}
+
 // On GitHub, the second push starts no run, so the first one deploys.
 func TestUnrelatedPushDoesNotReplaceARunThatItsOutputsOmit(t *testing.T) {
 	seen := checkProperties(t.Context(), &propertyScenario{

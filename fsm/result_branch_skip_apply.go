@@ -164,8 +164,8 @@ func (u branchUpdate) requiredNeeds(j *Job) (matrices [][]*Job) {
 	return matrices
 }
 
-// skipsRenamed reports whether the push has skipped a job that was added since a failure, has not run since, and may have
-// the step that failed. Another new job with that step proves nothing, because the same command can test other files.
+// skipsRenamed reports whether the push has skipped or canceled a job that was added since a failure, has not run since, and
+// may have the step that failed. Another new job with that step proves nothing, because the same command can test other files.
 func (u branchUpdate) skipsRenamed(r *rerun) bool {
 	if r.Result.Event != EventPush || r.Refused { // an invalid workflow has only a job that stands for the file
 		return false
@@ -175,7 +175,8 @@ func (u branchUpdate) skipsRenamed(r *rerun) bool {
 		entry, isPlaceholder := u.job(j.recordName()), j.declared().Spec.Deferred != nil
 		hasRun := entry != nil && r.At.precedes(entry.Ran)
 
-		isOpen := j.Status == Skipped && !hasRun || j.Status != Passed && isPlaceholder
+		isLeftOut := j.Status == Skipped || j.Status == Canceled && !j.unreleased()
+		isOpen := isLeftOut && !hasRun || j.Status != Passed && isPlaceholder
 		return isOpen && j.mayHaveStep(r.Step) && !u.isDisabled(j)
 	})
 }

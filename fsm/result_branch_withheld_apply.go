@@ -98,8 +98,8 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 			continue
 		}
 
-		earlier := u.earlierRunsWithoutResult(need)
-		if slices.ContainsFunc(earlier, (*Job).mayYetRun) {
+		earlier := u.unpassedRuns(need)
+		if slices.ContainsFunc(earlier, func(old *Job) bool { return old.mayYetRun() || old.hasFailed() }) {
 			return need, 0
 		}
 
@@ -168,13 +168,16 @@ func (u branchUpdate) isUnrelated(j *Job) bool {
 	return isUnrelated(j)
 }
 
-// earlierRunsWithoutResult returns the jobs that stand for j in the last earlier push that did not skip it, if they have
-// neither passed nor failed since.
-func (u branchUpdate) earlierRunsWithoutResult(j *Job) []*Job {
+// unpassedRuns returns the jobs that stand for j in the last earlier push that did not skip it, if they have
+// neither passed nor failed since. If a later push has replaced the record of j, it also returns those that have failed.
+func (u branchUpdate) unpassedRuns(j *Job) []*Job {
 	var ran BuildID
 	if entry := u.job(j.recordName()); entry != nil && j.declared().Spec.Deferred == nil {
 		ran = entry.Ran.Build // possibly in a retry
 	}
+
+	isOvertaken := ran > u.at.Build
+	hasResult := func(old *Job) bool { return isRealResult(old.Status) && !(isOvertaken && old.hasFailed()) }
 
 	isOther := func(old *Job) bool {
 		isReplaced := old.IsFollowUp() && old.Status == Passed
@@ -182,12 +185,12 @@ func (u branchUpdate) earlierRunsWithoutResult(j *Job) []*Job {
 		return old.ID.Seq == 0 || isReplaced || isSkipped || !j.standsFor(old.recordName()) && !old.standsFor(j.recordName())
 	}
 	for _, push := range u.tx.pushesOf(&u.build.Commit) {
-		if push.ID >= u.at.Build || push.ID <= ran {
+		if push.ID >= u.at.Build || push.ID <= ran && !isOvertaken {
 			continue
 		}
 
 		if earlier := slices.DeleteFunc(collect(&u.tx.jobs, push.ID.key()), isOther); len(earlier) > 0 {
-			return slices.DeleteFunc(earlier, func(old *Job) bool { return isRealResult(old.Status) })
+			return slices.DeleteFunc(earlier, hasResult)
 		}
 	}
 	return nil

@@ -6,6 +6,8 @@ package pipeline
 import (
 	"maps"
 	"slices"
+
+	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
 
 // filteredPlan is a plan with the path filters of each job.
@@ -34,7 +36,7 @@ func (p filteredPlan) required(index int) (needs []int) {
 			}
 
 			need := p.Jobs[i].DeclaredName()
-			if j.When.On == OnSuccess && !j.NeedOptions[need].Optional || slices.Contains(j.Requires, need) {
+			if j.requires(need) {
 				delete(unseen, name)
 				queue = append(queue, i)
 				needs = append(needs, i)
@@ -42,6 +44,14 @@ func (p filteredPlan) required(index int) (needs []int) {
 		}
 	}
 	return needs
+}
+
+// requires reports whether j is skipped if the dependency with a declared name is.
+func (j *Job) requires(need string) bool {
+	if j.Workflow != nil {
+		return j.Workflow.RunsIf&jobspec.Skipped == 0
+	}
+	return j.When.On == OnSuccess && !j.NeedOptions[need].Optional || slices.Contains(j.Requires, need)
 }
 
 // canRun reports whether the plan skips neither the job at an index nor one that it requires.

@@ -151,7 +151,8 @@ func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
 	return slices.ContainsFunc(b.jobs, func(j *job) bool {
 		e := s.jobs[j.name]
 		hasRun := e != nil && r.at.precedes(e.ran) && j.kind == runsSteps
-		isOpen := j.status == skipped && !hasRun || j.status != passed && j.isPlan()
+		isLeftOut := j.status == skipped || j.status == canceled && !j.unreleased()
+		isOpen := isLeftOut && !hasRun || j.status != passed && j.isPlan()
 		return isOpen && s.isAddedSince(j, r) && !j.isDisabled()
 	})
 }

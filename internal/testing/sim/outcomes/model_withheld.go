@@ -19,11 +19,11 @@ func (m *model) withholding(j *job) (st status) {
 
 		var earlier []*job
 		if isSkipped && !need.isDisabled() {
-			earlier = m.earlierRunsWithoutResult(need)
+			earlier = m.unpassedRuns(need)
 		}
 
-		mayYetRun := func(old *job) bool { return old.status.open() && old.stop == 0 }
-		if m.branch(j.ref).keepsFailureOf(need) || slices.ContainsFunc(earlier, mayYetRun) {
+		mayFail := func(old *job) bool { return old.status.open() && old.stop == 0 || old.hasFailed() }
+		if m.branch(j.ref).keepsFailureOf(need) || slices.ContainsFunc(earlier, mayFail) {
 			return skipped
 		}
 		if len(earlier) > 0 {
@@ -72,11 +72,17 @@ func (s *branchState) succeeds(j *job, name string, r *rerun) bool {
 	return closest == j || closest == nil && s.isAddedSince(j, r)
 }
 
-// earlierRunsWithoutResult returns j of the last earlier push that did not skip it, if it has neither passed nor failed since.
-func (m *model) earlierRunsWithoutResult(j *job) []*job {
+// unpassedRuns returns j of the last earlier push that did not skip it, if it has neither passed nor failed since.
+// If a later push has run j, a failure counts too.
+func (m *model) unpassedRuns(j *job) []*job {
 	ran := 0
 	if e := m.branch(j.ref).jobs[j.name]; e != nil && e.ran != nil && j.kind == runsSteps {
 		ran = e.ran.origin().id
+	}
+
+	isOvertaken := ran > j.push.id
+	if isOvertaken {
+		ran = 0
 	}
 
 	isSame := func(old *job) bool {
@@ -86,7 +92,7 @@ func (m *model) earlierRunsWithoutResult(j *job) []*job {
 	for push := j.push.previous; push != nil && push.id > ran; push = push.previous {
 		if push.has(isSame) {
 			return slices.DeleteFunc(slices.Clone(push.jobs), func(old *job) bool {
-				return !isSame(old) || !old.status.open() && old.status != canceled
+				return !isSame(old) || !old.status.open() && old.status != canceled && !(isOvertaken && old.hasFailed())
 			})
 		}
 	}

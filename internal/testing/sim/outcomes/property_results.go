@@ -214,6 +214,19 @@ func (o *observer) checkHasRun(j *propertyJob, r ref) {
 		return
 	}
 
+	skippedAfter := func(u *propertyJob) bool {
+		live := o.live[u.dir()]
+		if u.role() != roleDeploy || live == nil || live.build.commit.version(dir) != head.version(dir) {
+			return false
+		}
+
+		then := live.build.revision.jobs
+		return then.find(j.Name) != nil && then.isSkipped(then.find(j.Name))
+	}
+	if o.excuse(exceptSkippedAfterDeployment, jobs.anyUpstream(j, skippedAfter)) {
+		return
+	}
+
 	kind := "2-not-run"
 	if jobs.anyUpstream(j, func(u *propertyJob) bool { return u != j && u.Partial }) {
 		kind += "-after-matrix"

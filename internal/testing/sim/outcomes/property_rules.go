@@ -42,6 +42,8 @@ const (
 	exceptScheduled = "scheduled workflow"
 	// 2, 9: narwhal cannot know whether a later output will list a failed combination again, so a rename ends its failure.
 	exceptRenamedMatrix = "renamed dynamic matrix"
+	// 2: the push that deployed these files has skipped a job that needs the deployment. Running it would break property 8.
+	exceptSkippedAfterDeployment = "job skipped after its deployment"
 	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"
 	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.

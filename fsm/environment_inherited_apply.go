@@ -51,6 +51,17 @@ func (tx *txn) mayPublishOlder(j *Job) bool {
 	return head != "" && head != sha
 }
 
+// followsInherited reports whether j would deploy the service of other, an inherited job of another ref that no user has
+// approved. That job must not end last.
+func (tx *txn) followsInherited(j, other *Job) bool {
+	if !other.isInherited() || other.ApprovedBy != "" || other.Repo != j.Repo || other.Environment() != j.Environment() {
+		return false
+	}
+
+	own, theirs := tx.deploymentOf(j), tx.deploymentOf(other)
+	return own.Ref != theirs.Ref && !j.SkipsAllSteps() && !other.SkipsAllSteps() && theirs.competesWith(own)
+}
+
 // defaultHead returns the last planned push of the default branch of c's repository, or "".
 func (tx *txn) defaultHead(c Commit) string {
 	head, _ := tx.defaultBranchOf(c).plan("")

@@ -85,9 +85,14 @@ func (p policy) publishesUnapproved(b *Build, j *Job, nodes iter.Seq[*Node]) boo
 	}
 
 	j = j.declared()
+	return !j.SkipsAllSteps() && (j.Environment() != "" || j.IsTrigger() || p.mayPublishWith(b, j, p.usedSecrets(j), nodes))
+}
+
+// usedSecrets is existingSecrets without a GITHUB_TOKEN that the steps of a workflow's job ignore.
+func (p policy) usedSecrets(j *Job) []string {
 	secrets := p.existingSecrets(j)
 	if w := j.workflow(); w != nil && w.IgnoresToken {
 		secrets = slices.DeleteFunc(secrets, func(name string) bool { return strings.EqualFold(name, credential.ForgeTokenName) })
 	}
-	return !j.SkipsAllSteps() && (j.Environment() != "" || j.IsTrigger() || p.mayPublishWith(b, j, secrets, nodes))
+	return secrets
 }

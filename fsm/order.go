@@ -131,7 +131,7 @@ func (tx *txn) orderWait(j *Job) string {
 		isMerged := other.Repo == j.Repo && other.Environment() == env.Name && tx.mayBeMerged(other, tx.deploymentOf(j))
 
 		// Users approve the manual steps of several commits in any order, and each approval is checked.
-		if (isMerged || tx.areRivals(j, other)) && (other.Overtaken != "" || !other.awaitsStep()) {
+		if (isMerged || tx.areRivals(j, other) || tx.followsInherited(j, other)) && (other.Overtaken != "" || !other.awaitsStep()) {
 			return fmt.Sprintf("waiting for job %s, which is deploying another commit to %s", other.ID, env.Name)
 		}
 	}

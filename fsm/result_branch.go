@@ -93,12 +93,19 @@ type rerun struct {
 	Gated    bool             `json:"gated,omitempty"`    // it or a dependency may have needed an approval
 	Step     string           `json:"step,omitempty"`     // the stepDigest of the step that has failed, if that is known
 
+	// FollowsPush is set if the job has failed for another event, and has not passed since it failed for a push.
+	FollowsPush bool `json:"follows_push,omitempty"`
 	// Dormant is set once a condition has skipped the job in spite of the rerun. The failure then starts no jobs.
 	Dormant bool `json:"dormant,omitempty"`
 	// SkippedIn is the workflow that has the skipped job, if its file was renamed.
 	SkippedIn string `json:"skipped_in,omitempty"`
 	// IdleAt is the last push in which only a path filter has kept that workflow from starting.
 	IdleAt BuildID `json:"idle_at,omitempty"`
+}
+
+// isOfPush reports whether r, which may be nil, is or continues the failure of a push.
+func (r *rerun) isOfPush() bool {
+	return r != nil && r.Result.hasFailed() && (r.Result.Event == EventPush || r.FollowsPush)
 }
 
 func (r *branchRecord) key() []byte { return recordKey(r.Repo, r.Host, r.Ref) }

@@ -76,6 +76,7 @@ func (u branchUpdate) finish() {
 	u.postponeDeclined()
 	u.postponeWithheld()
 	u.dropReruns()
+	u.suspendSkipped()
 	u.store()
 }
 

@@ -104,7 +104,7 @@ func (u branchUpdate) postponeDeclined() {
 		// A follow-up plan does not look for the dependencies of a postponed job.
 		first := u.firstPlanned(j)
 		due := slices.DeleteFunc(u.generatedNeeds(j), func(need *Job) bool { return u.isSelectedSince(need, first) })
-		if len(due) > 0 || !u.isSelectedSince(first, first) {
+		if len(due) > 0 || !u.isSelectedSince(j, first) {
 			due = append(due, first)
 		}
 

@@ -17,6 +17,20 @@ func (r *rerun) startsJobs() bool { return r != nil && !r.Dormant }
 // file returns the workflow that can end the failure. It is empty for a job of narwhal.yml.
 func (r *rerun) file() string { return cmp.Or(r.SkippedIn, r.Result.File) }
 
+// suspendSkipped calls suspendIfSkipped for each earlier failure. It does not wait for the result of the build, which an
+// unrelated job can delay.
+func (u branchUpdate) suspendSkipped() {
+	if !u.isPush() || u.jobs[0].Status != Passed {
+		return
+	}
+
+	for _, entry := range u.Jobs {
+		if entry.Rerun != nil && entry.Rerun.At.precedes(u.at) {
+			u.suspendIfSkipped(entry)
+		}
+	}
+}
+
 // suspendIfSkipped makes the rerun of entry dormant if only a condition has kept the build, a later push, from running it.
 func (u branchUpdate) suspendIfSkipped(entry *branchJob) {
 	r := *entry.Rerun

@@ -35,8 +35,11 @@ func (u branchUpdate) recordResult(j *Job) {
 			u.recordOlderDeployment(old, j)
 		}
 	case j.hasFailed():
-		if r := u.newRerun(j); !u.at.precedes(u.Decided) || r.Filtered && old != nil || u.headAwaits(r) {
+		r := u.newRerun(j)
+		isKnown := old != nil || j.workflow() != nil && r.Filtered && !u.hasPassedSince(r.Result.Name)
+		if !u.at.precedes(u.Decided) || r.Filtered && isKnown || u.headAwaits(r) {
 			entry := u.modify(r.Result.Name)
+			r.FollowsPush = !u.isPush() && entry.Rerun.isOfPush()
 			entry.Ran, entry.Rerun = u.at, r
 		}
 	case old.Rerun == nil || u.isPush() && old.Rerun.At.precedes(u.at) || !newJobRecord(u.build, 0, j).omits(old.Rerun.Result):
@@ -51,14 +54,14 @@ func (u branchUpdate) recordResult(j *Job) {
 // hasOtherInputsThan reports whether r, which may be nil, is the failure of a push, and the build is not a push and has
 // inputs. Those can select other work, such as another environment.
 func (u branchUpdate) hasOtherInputsThan(r *rerun) bool {
-	return r != nil && r.Result.hasFailed() && r.Result.Event == EventPush && !u.isPush() && len(u.build.Inputs) > 0
+	return r.isOfPush() && !u.isPush() && len(u.build.Inputs) > 0
 }
 
 // mayAwaitRenamed reports whether a failed job with a path filter is gone, and a job that was added since, and may have
 // the step that failed, awaits approval or is postponed.
 func (u branchUpdate) mayAwaitRenamed(r *rerun) bool {
 	isFiltered := r.Filtered || !isUnchanged(r.Changes)
-	if !isFiltered || r.Result.Event != EventPush || !r.Result.hasFailed() || jobNamed(u.jobs, r.Result.Name) != nil {
+	if !isFiltered || !r.isOfPush() || jobNamed(u.jobs, r.Result.Name) != nil {
 		return false
 	}
 
@@ -120,7 +123,8 @@ func (u branchUpdate) hasSuccessor(push BuildID) bool {
 func (u branchUpdate) headAwaits(r *rerun) bool {
 	u.jobs = collect(&u.tx.jobs, u.Decided.Build.key())
 	j := jobNamed(u.jobs, r.Result.Name)
-	if u.leavesOut(r) && !u.hasPassedSince(r.Result.Name) {
+	hidesJob := func(j *Job) bool { return j.isInvalidWorkflow() && strings.HasPrefix(r.Result.Name, j.pipeline()+"/") }
+	if (u.leavesOut(r) || r.isOfPush() && slices.ContainsFunc(u.jobs, hidesJob)) && !u.hasPassedSince(r.Result.Name) {
 		return true
 	}
 	return u.mayAwaitRenamed(r) || j != nil && (!j.Status.Terminal() || j.unreleased()) && u.followsFilter(j)
@@ -185,6 +189,10 @@ func (u branchUpdate) newRerun(j *Job) *rerun {
 	}
 
 	own := u.job(r.Result.Name)
+	if own == nil && j.workflow() != nil && u.isPush() { // the record lacks the jobs that an older push has added late
+		first := u.job(u.firstPlanned(j).recordName())
+		r.Filtered = first != nil && first.Filtered
+	}
 	if own == nil || !own.OnPush {
 		return r
 	}
@@ -226,8 +234,6 @@ func (u branchUpdate) dropReruns() {
 		case decides && r.At.precedes(u.at) && !u.stillAwaits(r),
 			result == Passed && r.At == u.at && r.Result.hasFailed() && hasNoJobFor(r.Result, u.jobs):
 			u.modify(entry.Name).Rerun = nil
-		case u.isPush() && r.At.precedes(u.at):
-			u.suspendIfSkipped(entry)
 		}
 	}
 }

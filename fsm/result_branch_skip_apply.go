@@ -167,7 +167,7 @@ func (u branchUpdate) requiredNeeds(j *Job) (matrices [][]*Job) {
 // skipsRenamed reports whether the push has skipped or canceled a job that was added since a failure, has not run since, and
 // may have the step that failed. Another new job with that step proves nothing, because the same command can test other files.
 func (u branchUpdate) skipsRenamed(r *rerun) bool {
-	if r.Result.Event != EventPush || r.Refused { // an invalid workflow has only a job that stands for the file
+	if !r.isOfPush() || r.Refused { // an invalid workflow has only a job that stands for the file
 		return false
 	}
 

@@ -98,6 +98,10 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 			continue
 		}
 
+		if u.isLeftToLaterPush(j, need) {
+			return need, 0
+		}
+
 		earlier := u.unpassedRuns(need)
 		if slices.ContainsFunc(earlier, func(old *Job) bool { return old.mayYetRun() || old.hasFailed() }) {
 			return need, 0
@@ -110,6 +114,18 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 		}
 	}
 	return missed, canceledIn
+}
+
+// isLeftToLaterPush reports whether a later push has run need, which is newer than the changes of j. It may be the new name
+// of a job whose failure that push has ended. A user's retry is not left to another build.
+func (u branchUpdate) isLeftToLaterPush(j, need *Job) bool {
+	needed := u.job(need.recordName())
+	if needed == nil || needed.Ran.Build <= u.at.Build || u.build.RetryOf != 0 || j.wasReopened() {
+		return false
+	}
+
+	own := u.job(u.firstPlanned(j).recordName())
+	return own != nil && own.Since != 0 && own.Since < needed.Added
 }
 
 // forgottenPush returns the first push with pending changes of j if that is no longer among the recent ones, and need has not

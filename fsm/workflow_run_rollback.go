@@ -14,11 +14,23 @@ func (b *Build) followsRollback() bool {
 // the run may deploy another service.
 func (tx *txn) rollsBackOneService(run []*Job) bool {
 	isOutside := func(j *Job) bool { return j.TakenFrom != nil || tx.rollbackOf(j) == nil }
-	deploys := func(j *Job) bool { return !isOutside(j) && j.mayHaveDeployed() && !tx.onlyWaitedForTests(j) }
+	deploys := func(j *Job) bool {
+		return !isOutside(j) && (j.mayHaveDeployed() && !tx.onlyWaitedForTests(j) || tx.hasUsedCredential(j))
+	}
 	return slices.ContainsFunc(run, isOutside) && slices.ContainsFunc(run, deploys)
 }
 
 func (j *Job) mayHaveDeployed() bool { return j.Status != Skipped && j.mayDeploy() }
+
+// hasUsedCredential reports whether j has run steps with its own means to change another system.
+func (tx *txn) hasUsedCredential(j *Job) bool {
+	if j.Kind != KindRun || j.IsTrigger() || j.Status == Skipped {
+		return false
+	}
+
+	p := tx.policy()
+	return p.mayPublishWith(tx.buildOf(j), j, p.usedSecrets(j), slices.Values([]*Node(nil)))
+}
 
 // onlyWaitedForTests reports whether j is a trigger that has waited for a build that leads to no deployment.
 func (tx *txn) onlyWaitedForTests(j *Job) bool {

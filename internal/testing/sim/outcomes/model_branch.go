@@ -43,6 +43,7 @@ type rerun struct {
 	needs           []string
 	filtered, gated bool
 	refused         bool // it never started
+	ofPush          bool // the job has not passed since it failed for a push
 	dormant         bool // a condition has skipped the job since
 }
 
@@ -195,7 +196,7 @@ func (m *model) recordResult(j *job) {
 
 	r := m.newRerun(s, j)
 	switch {
-	case e != nil && e.rerun != nil && e.rerun.status != "" && e.rerun.job.event == doPush && j.input:
+	case e != nil && e.rerun != nil && e.rerun.status != "" && e.rerun.ofPush && j.input:
 	case e != nil && j.precedes(e.ran):
 		if (j.def.Environment != "" || j.def.Trigger) && !j.isPlan() && !j.denied() {
 			m.recordOlderDeployment(s, j)
@@ -225,6 +226,7 @@ func (m *model) newRerun(s *branchState, j *job) *rerun {
 	r := &rerun{at: j.build, job: j, status: j.status, endedAt: m.clock, changes: pending{job: allDirs}}
 	isGate := func(j *job) bool { return !j.isPlan() && (j.needsApproval() || j.def.Trigger) }
 	r.gated = isGate(j) || j.dependsOn(isGate)
+	r.ofPush = j.event == doPush || e != nil && e.rerun != nil && e.rerun.status != "" && e.rerun.ofPush
 	r.refused = j.status == errored && !j.isPlan() && !j.began
 	if j.event == doPush {
 		r.changes = j.matched()
@@ -267,6 +269,12 @@ func (m *model) updateBranch(b *build) {
 	}
 	s.recordPasses(b)
 	m.postponeDeclined(b)
+	for name, e := range s.jobs {
+		isLaterPush := e.rerun != nil && b.event == doPush && b.isOfBranch() && b.unplanned == "" && e.rerun.at.precedes(b)
+		if isLaterPush && s.onlySkips(b, name, e.rerun) {
+			e.rerun.dormant = true
+		}
+	}
 	if !b.isOfBranch() || b.result.open() || b.result == canceled || b.unplanned != "" {
 		return
 	}
@@ -282,8 +290,6 @@ func (m *model) updateBranch(b *build) {
 		case decides && r.at.precedes(b) && !s.stillAwaits(b, name, r) && !s.mayAwaitRenamed(b, name, r),
 			r.status != "" && r.at.origin() == b.origin() && b.passesWithout(name):
 			e.rerun = nil
-		case b.event == doPush && r.at.precedes(b) && s.onlySkips(b, name, r):
-			r.dormant = true
 		}
 	}
 }
@@ -339,7 +345,7 @@ func (s *branchState) mayAwaitRenamed(b *build, name string, r *rerun) bool {
 		})
 	}
 
-	isGone := (r.filtered || r.changes != pending{}) && r.at.event == doPush && r.status != "" && b.job(name) == nil
+	isGone := (r.filtered || r.changes != pending{}) && r.ofPush && r.status != "" && b.job(name) == nil
 	return isGone && b.has(func(j *job) bool {
 		e := s.jobs[j.name]
 		waits := j.unreleased() && s.followsFilter(j) || j.awaitsCondition()

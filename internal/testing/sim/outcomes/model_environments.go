@@ -359,7 +359,15 @@ func (m *model) areRivals(a, b *job) bool {
 }
 
 func (m *model) waitsForRival(j *job) bool {
-	isRival := func(other *job) bool { return other.status == running && !other.def.Trigger && m.areRivals(j, other) }
+	isInherited := func(other *job) bool {
+		env, deploys := j.environment()
+		theirs, alsoDeploys := other.environment()
+		isOfOtherRef := deploys && alsoDeploys && env == theirs && j.ref != other.ref
+		return other.inherited && !other.approved && isOfOtherRef && other.competesWith(j)
+	}
+	isRival := func(other *job) bool {
+		return other.status == running && !other.def.Trigger && (m.areRivals(j, other) || isInherited(other))
+	}
 	return j.def.Environment != "" && (j.def.Environment != legacy || j.rollbackAt() != 0) && m.first(isRival) != nil
 }
 

@@ -79,7 +79,7 @@ func (m *model) jobsToPostpone(j *job) (due []*job) {
 		}
 	}
 
-	if len(due) > 0 || !isSelected(first) {
+	if len(due) > 0 || !isSelected(j) {
 		due = append(due, first)
 	}
 	return due

@@ -144,7 +144,7 @@ func (j *job) conditionsDisable() bool {
 
 // skipsRenamed reports whether b has skipped a job that was added since a failure.
 func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
-	if r.job.event != doPush || r.refused {
+	if !r.ofPush || r.refused {
 		return false
 	}
 

@@ -19,6 +19,9 @@ func (m *model) withholding(j *job) (st status) {
 
 		var earlier []*job
 		if isSkipped && !need.isDisabled() {
+			if m.isLeftToLaterPush(j, need) {
+				return skipped
+			}
 			earlier = m.unpassedRuns(need)
 		}
 
@@ -31,6 +34,14 @@ func (m *model) withholding(j *job) (st status) {
 		}
 	}
 	return st
+}
+
+// isLeftToLaterPush reports whether a later push has run need, which was added after the changes of j.
+func (m *model) isLeftToLaterPush(j, need *job) bool {
+	s := m.branch(j.ref)
+	own, needed := s.jobs[j.firstPlanned().name], s.jobs[need.name]
+	hasRun := needed != nil && needed.ran != nil && needed.ran.origin().id > j.push.id
+	return hasRun && j.retryOf == nil && !j.retried && own != nil && own.since != 0 && own.since < needed.added
 }
 
 func (j *job) replacesPlaceholder() bool { return j.parent != nil && j.parent.kind == placeholder }

@@ -62,7 +62,9 @@ func shrinkProperties(ctx context.Context, s *propertyScenario, kind string) *pr
 	for progress := true; progress; {
 		progress = false
 		trySimplifications(s, func(candidate *propertyScenario) bool {
-			if candidate.Workflows != s.Workflows || !slices.Contains(checkProperties(ctx, candidate).violations, kind) {
+			isUnordered := func(j propertyJob) bool { return deploysWithoutEnvironment(j) && !j.deploysFromBranches() }
+			isOtherCase := candidate.Workflows != s.Workflows || slices.ContainsFunc(candidate.Jobs, isUnordered)
+			if isOtherCase || !slices.Contains(checkProperties(ctx, candidate).violations, kind) {
 				return false
 			}
 			s = candidate

@@ -125,6 +125,17 @@ func (o *observer) followsMain(b *seenBuild, dir string) bool {
 	return b.commit.contains(head) && (hasTaken || slices.ContainsFunc(o.builds, isOfSameHead))
 }
 
+// isDeployedByMain reports whether x is a retried deployment of files that its branch has not changed, and main has the service.
+func (o *observer) isDeployedByMain(x *execution) bool {
+	b, dir := x.build, x.job.dir()
+	if !x.job.deploysFromBranches() || b.ref.name == mainRef || b.ownChanges&dirOf(dir) != 0 {
+		return false
+	}
+
+	isRetry := func(other *seenBuild) bool { return other.id > b.id && other.ref == b.ref && other.commit == b.commit }
+	return o.live[dir] != nil && o.live[dir].build.ref.name == mainRef && slices.ContainsFunc(o.builds, isRetry)
+}
+
 // checkHotfix checks property 4 when x, which every branch can run, replaces the deployment old.
 func (o *observer) checkHotfix(old, x *execution) {
 	b, dir := x.build, x.job.dir()
@@ -135,7 +146,10 @@ func (o *observer) checkHotfix(old, x *execution) {
 	}
 
 	kind := "4-unchanged-service"
+	isOnMain := o.revisions[o.git.heads[b.ref.main()]].jobs.find(x.job.Name) != nil
 	switch {
+	case x.job.environment() == "" && o.excuse(exceptNotOnMain, !isOnMain):
+		return
 	case x.job.environment() == "" && o.excuse(exceptHeadOfMain, o.followsMain(b, dir)):
 		return
 	case x.job.environment() == "":

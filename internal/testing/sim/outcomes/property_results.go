@@ -18,7 +18,7 @@ func (o *observer) stillFails(x *execution, dir string) bool {
 		later := pass.endedAt > x.endedAt || b.id > failed.id || b.commit.id > failed.commit.id
 		return pass.key == x.key && pass.passed() && later && sameBase && b.commit.version(dir) == failed.commit.version(dir)
 	})
-	return !repaired && !o.excuse(exceptDeletedRef, failed.refDeleted) &&
+	return !repaired && !o.excuse(exceptDeletedRef, failed.refDeleted) && !o.excuse(exceptDeployedByMain, o.isDeployedByMain(x)) &&
 		!o.excuse(exceptHandler, failed.revision.jobs.anyUpstream(x.job, (*propertyJob).isHandler))
 }
 

@@ -46,13 +46,18 @@ const (
 	exceptSkippedAfterDeployment = "job skipped after its deployment"
 	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"
-	// 3: a later build of another tag has replaced that approval, as the job's concurrency group asks.
+	// 3: a later build of another tag or event has replaced that approval, as a job's concurrency group asks.
 	exceptReplaced = "replaced approval"
 	// 1: the labels of the pull request no longer ask for the job.
 	exceptWaived = "waived job"
 	// 4: without an environment, a branch that starts at the head of main, or merges it, deploys what main would. It may be a
 	// new release, or serve another site.
 	exceptHeadOfMain = "head of main"
+	// 4: without an environment, a job that main no longer has cannot be told from a test that the branch has added.
+	exceptNotOnMain = "job that main lacks"
+	// 1, 2: a branch has failed to deploy files that it has not changed, and main has deployed them since. A retry skips that
+	// job, which would break property 4.
+	exceptDeployedByMain = "deployment that main has made"
 	// 6: after the closing, a user has canceled a build of the pull request, or has asked for a rollback.
 	exceptOverruled = "request after closing"
 )
@@ -93,7 +98,10 @@ func (o *observer) checkService(j *propertyJob) {
 	}
 	isDeclinedLast := func(h buildJob) bool { return blocks(h) && (head.ref.isTag() || h.build.canceledAt > head.createdAt) }
 	isLaterTag := func(b *seenBuild) bool { return b.ref.isTag() && j.isFor(b.ref) && b.id > head.id }
-	wasReplaced := j.Group && j.Cancel && slices.ContainsFunc(o.builds, isLaterTag)
+	isLaterEvent := func(b *seenBuild) bool { return b.ref == head.ref && b.event != doPush && b.id > first.id }
+	replaces := func(u *propertyJob) bool { return u.Group && u.Cancel }
+	wasReplaced := replaces(j) && slices.ContainsFunc(o.builds, isLaterTag) ||
+		jobs.anyUpstream(j, replaces) && slices.ContainsFunc(o.builds, isLaterEvent)
 
 	switch {
 	case !jobs.isDue(j, head.ref), live != nil && live.build.commit.version(dir) == want:

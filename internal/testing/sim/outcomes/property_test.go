@@ -82,8 +82,9 @@ func reportViolations(t *testing.T, seeds map[string][]uint64) {
 	var summary strings.Builder
 	shown := regexp.MustCompile(*shownKinds)
 	for _, kind := range slices.Sorted(maps.Keys(seeds)) {
-		seed := slices.Min(seeds[kind])
-		fmt.Fprintf(&summary, "%-55s %6d, first with seed %d\n", kind, len(seeds[kind]), seed)
+		sorted := slices.Sorted(slices.Values(seeds[kind]))
+		seed := sorted[0]
+		fmt.Fprintf(&summary, "%-55s %6d, first with the seeds %v\n", kind, len(sorted), sorted[:min(len(sorted), 10)])
 		if !shown.MatchString(kind) {
 			continue
 		}

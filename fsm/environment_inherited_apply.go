@@ -51,10 +51,10 @@ func (tx *txn) mayPublishOlder(j *Job) bool {
 	return head != "" && head != sha
 }
 
-// followsInherited reports whether j would deploy the service of other, an inherited job of another ref that no user has
-// approved. That job must not end last.
+// followsInherited reports whether j would deploy the service of other, an inherited job of another ref in its
+// environment that no user has approved. That job must not end last.
 func (tx *txn) followsInherited(j, other *Job) bool {
-	if !other.isInherited() || other.ApprovedBy != "" || other.Repo != j.Repo || other.Environment() != j.Environment() {
+	if !other.isInherited() || other.ApprovedBy != "" {
 		return false
 	}
 

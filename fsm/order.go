@@ -124,14 +124,21 @@ func (tx *txn) orderWait(j *Job) string {
 	}
 
 	env, ok := tx.policy().environment(j.Repo, j.Environment())
-	if !ok || !env.RequireRollback && tx.rollbackOf(j) == nil {
+	if !ok {
 		return ""
 	}
+
+	keepsOrder := env.RequireRollback || tx.rollbackOf(j) != nil
 	for _, other := range collect(&tx.placed, nil) {
-		isMerged := other.Repo == j.Repo && other.Environment() == env.Name && tx.mayBeMerged(other, tx.deploymentOf(j))
+		if other.Repo != j.Repo || other.Environment() != env.Name {
+			continue
+		}
+
+		isRival := keepsOrder && (tx.mayBeMerged(other, tx.deploymentOf(j)) || tx.areRivals(j, other))
+		mustWait := isRival || tx.followsInherited(j, other)
 
 		// Users approve the manual steps of several commits in any order, and each approval is checked.
-		if (isMerged || tx.areRivals(j, other) || tx.followsInherited(j, other)) && (other.Overtaken != "" || !other.awaitsStep()) {
+		if mustWait && (other.Overtaken != "" || !other.awaitsStep()) {
 			return fmt.Sprintf("waiting for job %s, which is deploying another commit to %s", other.ID, env.Name)
 		}
 	}

@@ -17,15 +17,15 @@ func (r *rerun) startsJobs() bool { return r != nil && !r.Dormant }
 // file returns the workflow that can end the failure. It is empty for a job of narwhal.yml.
 func (r *rerun) file() string { return cmp.Or(r.SkippedIn, r.Result.File) }
 
-// suspendSkipped calls suspendIfSkipped for each earlier failure. It does not wait for the result of the build, which an
-// unrelated job can delay.
+// suspendSkipped calls suspendIfSkipped for each skipped job that has failed earlier. Unlike dropReruns, it does not wait for
+// the result of the build, which an unrelated job can delay.
 func (u branchUpdate) suspendSkipped() {
-	if !u.isPush() || u.jobs[0].Status != Passed {
-		return
-	}
+	for _, j := range u.jobs[1:] {
+		if j.Status != Skipped || !u.isPush() {
+			continue
+		}
 
-	for _, entry := range u.Jobs {
-		if entry.Rerun != nil && entry.Rerun.At.precedes(u.at) {
+		if entry := u.job(j.recordName()); entry != nil && entry.Rerun.startsJobs() && entry.Rerun.At.precedes(u.at) {
 			u.suspendIfSkipped(entry)
 		}
 	}

@@ -36,7 +36,8 @@ func (u branchUpdate) recordResult(j *Job) {
 		}
 	case j.hasFailed():
 		r := u.newRerun(j)
-		isKnown := old != nil || j.workflow() != nil && r.Filtered && !u.hasPassedSince(r.Result.Name)
+		last, _ := u.plan(u.jobs[j.Parent].planName()) // a later plan would have recorded or removed the job
+		isKnown := old != nil || j.workflow() != nil && last.Build <= u.at.Build
 		if !u.at.precedes(u.Decided) || r.Filtered && isKnown || u.headAwaits(r) {
 			entry := u.modify(r.Result.Name)
 			r.FollowsPush = !u.isPush() && entry.Rerun.isOfPush()
@@ -234,6 +235,8 @@ func (u branchUpdate) dropReruns() {
 		case decides && r.At.precedes(u.at) && !u.stillAwaits(r),
 			result == Passed && r.At == u.at && r.Result.hasFailed() && hasNoJobFor(r.Result, u.jobs):
 			u.modify(entry.Name).Rerun = nil
+		case u.isPush() && r.At.precedes(u.at):
+			u.suspendIfSkipped(entry)
 		}
 	}
 }
@@ -245,7 +248,7 @@ func (u branchUpdate) stillAwaits(r *rerun) bool {
 		return true
 	}
 
-	isFailureOfPush := !r.Refused && r.Result.hasFailed() && r.Result.Event == EventPush
+	isFailureOfPush := !r.Refused && r.isOfPush()
 	postpones := func(j *Job) bool {
 		if j.isInvalidWorkflow() {
 			return strings.HasPrefix(r.Result.Name, j.pipeline()+"/")

@@ -82,7 +82,7 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 
 	var failed []*Job
 	for _, entry := range u.Jobs {
-		if r := entry.Rerun; r != nil && r.At.precedes(u.at) && u.leavesOut(r) {
+		if r := entry.Rerun; r != nil && (r.At.precedes(u.at) || r.FollowsPush && r.At.SHA == u.at.SHA) && u.leavesOut(r) {
 			failed = append(failed, u.successorsOf(r)...)
 		}
 	}
@@ -120,7 +120,7 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 // of a job whose failure that push has ended. A user's retry is not left to another build.
 func (u branchUpdate) isLeftToLaterPush(j, need *Job) bool {
 	needed := u.job(need.recordName())
-	if needed == nil || needed.Ran.Build <= u.at.Build || u.build.RetryOf != 0 || j.wasReopened() {
+	if needed == nil || !u.at.precedes(needed.Ran) || u.build.RetryOf != 0 || j.wasReopened() {
 		return false
 	}
 
@@ -187,12 +187,12 @@ func (u branchUpdate) isUnrelated(j *Job) bool {
 // unpassedRuns returns the jobs that stand for j in the last earlier push that did not skip it, if they have
 // neither passed nor failed since. If a later push has replaced the record of j, it also returns those that have failed.
 func (u branchUpdate) unpassedRuns(j *Job) []*Job {
-	var ran BuildID
+	var ran position
 	if entry := u.job(j.recordName()); entry != nil && j.declared().Spec.Deferred == nil {
-		ran = entry.Ran.Build // possibly in a retry
+		ran = entry.Ran // possibly in a retry
 	}
 
-	isOvertaken := ran > u.at.Build
+	isOvertaken := u.at.precedes(ran)
 	hasResult := func(old *Job) bool { return isRealResult(old.Status) && !(isOvertaken && old.hasFailed()) }
 
 	isOther := func(old *Job) bool {
@@ -201,7 +201,7 @@ func (u branchUpdate) unpassedRuns(j *Job) []*Job {
 		return old.ID.Seq == 0 || isReplaced || isSkipped || !j.standsFor(old.recordName()) && !old.standsFor(j.recordName())
 	}
 	for _, push := range u.tx.pushesOf(&u.build.Commit) {
-		if push.ID >= u.at.Build || push.ID <= ran && !isOvertaken {
+		if push.ID >= u.at.Build || push.ID <= ran.Build && !isOvertaken {
 			continue
 		}
 

@@ -24,7 +24,7 @@ func (j *Job) mayHaveDeployed() bool { return j.Status != Skipped && j.mayDeploy
 
 // hasUsedCredential reports whether j has run steps with its own means to change another system.
 func (tx *txn) hasUsedCredential(j *Job) bool {
-	if j.Kind != KindRun || j.IsTrigger() || j.Status == Skipped {
+	if j.Kind != KindRun || j.IsTrigger() || j.StartedAt.IsZero() || j.SkipsAllSteps() {
 		return false
 	}
 

@@ -6,6 +6,7 @@ package pipeline
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/workflow/jobspec"
 )
@@ -48,10 +49,16 @@ func (p filteredPlan) required(index int) (needs []int) {
 
 // requires reports whether j is skipped if the dependency with a declared name is.
 func (j *Job) requires(need string) bool {
-	if j.Workflow != nil {
-		return j.Workflow.RunsIf&jobspec.Skipped == 0
+	if j.Workflow == nil {
+		return j.When.On == OnSuccess && !j.NeedOptions[need].Optional || slices.Contains(j.Requires, need)
 	}
-	return j.When.On == OnSuccess && !j.NeedOptions[need].Optional || slices.Contains(j.Requires, need)
+
+	for _, call := range j.Workflow.Calls { // the outermost comes first
+		if !strings.HasPrefix(need, call.Name+"/") {
+			return call.RunsIf&jobspec.Skipped == 0
+		}
+	}
+	return j.Workflow.RunsIf&jobspec.Skipped == 0
 }
 
 // canRun reports whether the plan skips neither the job at an index nor one that it requires.

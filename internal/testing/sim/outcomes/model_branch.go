@@ -271,7 +271,7 @@ func (m *model) updateBranch(b *build) {
 	m.postponeDeclined(b)
 	for name, e := range s.jobs {
 		isLaterPush := e.rerun != nil && b.event == doPush && b.isOfBranch() && b.unplanned == "" && e.rerun.at.precedes(b)
-		if isLaterPush && s.onlySkips(b, name, e.rerun) {
+		if j := b.job(name); isLaterPush && j != nil && j.status == skipped && s.onlySkips(b, name, e.rerun) {
 			e.rerun.dormant = true
 		}
 	}
@@ -290,12 +290,14 @@ func (m *model) updateBranch(b *build) {
 		case decides && r.at.precedes(b) && !s.stillAwaits(b, name, r) && !s.mayAwaitRenamed(b, name, r),
 			r.status != "" && r.at.origin() == b.origin() && b.passesWithout(name):
 			e.rerun = nil
+		case b.event == doPush && r.at.precedes(b) && s.onlySkips(b, name, r):
+			r.dormant = true
 		}
 	}
 }
 
 func (s *branchState) stillAwaits(b *build, name string, r *rerun) bool {
-	if j := b.job(name); j != nil && r.status == failed && r.at.event == doPush && j.awaitsCondition() {
+	if j := b.job(name); j != nil && r.status == failed && r.ofPush && j.awaitsCondition() {
 		return true
 	}
 	if s.leavesOut(b, name, r) {

@@ -366,9 +366,10 @@ func (m *model) waitsForRival(j *job) bool {
 		return other.inherited && !other.approved && isOfOtherRef && other.competesWith(j)
 	}
 	isRival := func(other *job) bool {
-		return other.status == running && !other.def.Trigger && (m.areRivals(j, other) || isInherited(other))
+		keepsOrder := j.def.Environment != legacy || j.rollbackAt() != 0
+		return other.status == running && !other.def.Trigger && (keepsOrder && m.areRivals(j, other) || isInherited(other))
 	}
-	return j.def.Environment != "" && (j.def.Environment != legacy || j.rollbackAt() != 0) && m.first(isRival) != nil
+	return j.def.Environment != "" && m.first(isRival) != nil
 }
 
 // stopWorkBefore stops the deployments that began before j, if that is a rollback.

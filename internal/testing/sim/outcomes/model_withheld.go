@@ -40,7 +40,7 @@ func (m *model) withholding(j *job) (st status) {
 func (m *model) isLeftToLaterPush(j, need *job) bool {
 	s := m.branch(j.ref)
 	own, needed := s.jobs[j.firstPlanned().name], s.jobs[need.name]
-	hasRun := needed != nil && needed.ran != nil && needed.ran.origin().id > j.push.id
+	hasRun := needed != nil && j.precedes(needed.ran)
 	return hasRun && j.retryOf == nil && !j.retried && own != nil && own.since != 0 && own.since < needed.added
 }
 
@@ -66,7 +66,8 @@ func (j *job) isUnrelated() bool {
 func (s *branchState) keepsFailureOf(j *job) bool {
 	for name, e := range s.jobs {
 		r := e.rerun
-		if r == nil || !r.at.precedes(j.build) || !s.leavesOut(j.build, name, r) {
+		isRepetition := r != nil && r.status != "" && r.ofPush && r.job.event != doPush && r.at.commit == j.commit
+		if r == nil || !r.at.precedes(j.build) && !isRepetition || !s.leavesOut(j.build, name, r) {
 			continue
 		}
 
@@ -87,13 +88,11 @@ func (s *branchState) succeeds(j *job, name string, r *rerun) bool {
 // If a later push has run j, a failure counts too.
 func (m *model) unpassedRuns(j *job) []*job {
 	ran := 0
-	if e := m.branch(j.ref).jobs[j.name]; e != nil && e.ran != nil && j.kind == runsSteps {
+	e := m.branch(j.ref).jobs[j.name]
+	hasRun := e != nil && e.ran != nil && j.kind == runsSteps
+	isOvertaken := hasRun && j.precedes(e.ran)
+	if hasRun && !isOvertaken {
 		ran = e.ran.origin().id
-	}
-
-	isOvertaken := ran > j.push.id
-	if isOvertaken {
-		ran = 0
 	}
 
 	isSame := func(old *job) bool {

@@ -125,15 +125,20 @@ func (o *observer) followsMain(b *seenBuild, dir string) bool {
 	return b.commit.contains(head) && (hasTaken || slices.ContainsFunc(o.builds, isOfSameHead))
 }
 
-// isDeployedByMain reports whether x is a retried deployment of files that its branch has not changed, and main has the service.
+// isDeployedByMain reports whether x is a retried deployment of files that its branch has not changed, and main has
+// deployed the same or newer ones.
 func (o *observer) isDeployedByMain(x *execution) bool {
 	b, dir := x.build, x.job.dir()
 	if !x.job.deploysFromBranches() || b.ref.name == mainRef || b.ownChanges&dirOf(dir) != 0 {
 		return false
 	}
 
-	isRetry := func(other *seenBuild) bool { return other.id > b.id && other.ref == b.ref && other.commit == b.commit }
-	return o.live[dir] != nil && o.live[dir].build.ref.name == mainRef && slices.ContainsFunc(o.builds, isRetry)
+	live := o.live[dir]
+	isRetry := func(other *seenBuild) bool {
+		return other.id > b.id && other.ref == b.ref && other.commit == b.commit && other.retriedAt > 0
+	}
+	hasFiles := live != nil && live.build.ref.name == mainRef && live.build.commit.version(dir) >= b.commit.version(dir)
+	return hasFiles && slices.ContainsFunc(o.builds, isRetry)
 }
 
 // checkHotfix checks property 4 when x, which every branch can run, replaces the deployment old.

@@ -55,7 +55,7 @@ const (
 	exceptHeadOfMain = "head of main"
 	// 4: without an environment, a job that main no longer has cannot be told from a test that the branch has added.
 	exceptNotOnMain = "job that main lacks"
-	// 1, 2: a branch has failed to deploy files that it has not changed, and main has deployed them since. A retry skips that
+	// 1, 2: a branch has failed to deploy files that it has not changed, and main has deployed them. A retry skips that
 	// job, which would break property 4.
 	exceptDeployedByMain = "deployment that main has made"
 	// 6: after the closing, a user has canceled a build of the pull request, or has asked for a rollback.
@@ -98,17 +98,19 @@ func (o *observer) checkService(j *propertyJob) {
 	}
 	isDeclinedLast := func(h buildJob) bool { return blocks(h) && (head.ref.isTag() || h.build.canceledAt > head.createdAt) }
 	isLaterTag := func(b *seenBuild) bool { return b.ref.isTag() && j.isFor(b.ref) && b.id > head.id }
-	isLaterEvent := func(b *seenBuild) bool { return b.ref == head.ref && b.event != doPush && b.id > first.id }
-	replaces := func(u *propertyJob) bool { return u.Group && u.Cancel }
-	wasReplaced := replaces(j) && slices.ContainsFunc(o.builds, isLaterTag) ||
-		jobs.anyUpstream(j, replaces) && slices.ContainsFunc(o.builds, isLaterEvent)
+	wasReplaced := func(h buildJob) bool {
+		isLaterEvent := func(b *seenBuild) bool { return b.ref == head.ref && b.event != doPush && b.id > h.build.id }
+		held := h.build.revision.jobs.find(h.key.name)
+		isShared := held.Group && held.Cancel && held.events() == "" && slices.ContainsFunc(o.builds, isLaterEvent)
+		return blocks(h) && (isShared || j.Group && j.Cancel && slices.ContainsFunc(o.builds, isLaterTag))
+	}
 
 	switch {
 	case !jobs.isDue(j, head.ref), live != nil && live.build.commit.version(dir) == want:
 	case o.lastRollback(j) > first.createdAt, slices.ContainsFunc(o.held, blocks):
 	case o.excuse(exceptDeletedRef, head.refDeleted):
 	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, isDeclinedLast)):
-	case o.excuse(exceptReplaced, wasReplaced && slices.ContainsFunc(o.unapproved, blocks)):
+	case o.excuse(exceptReplaced, slices.ContainsFunc(o.unapproved, wasReplaced)):
 	default:
 		o.violate("3-undeployed-"+head.event+triggerSuffix(j), "all is green, but production lacks version %d of %s", want, dir)
 	}

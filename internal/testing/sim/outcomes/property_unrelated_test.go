@@ -130,3 +130,20 @@ func TestNewPathFilterKeepsTheRecordOfADeployment(t *testing.T) {
 		t.Errorf("want no deployment after the second build:\n%s", seen)
 	}
 }
+
+func TestRetryDeploysAfterAManualBuildHasPassedTheTest(t *testing.T) {
+	run := propertyEvent{Do: doRun}
+	seen := checkProperties(t.Context(), &propertyScenario{
+		Jobs: []propertyJob{
+			{Name: "test-a", Slow: true}, {Name: "deploy-a", Needs: []string{"test-a"}, Filter: true, Optional: true},
+		},
+		Events: []propertyEvent{
+			{Do: doPush, Touch: "a"}, {Do: doFinish, Job: "test-a", Exit: exitFail},
+			{Do: doPush, ID: 2, Touch: "c", Quick: true}, run, {Do: doStart}, run, {Do: doRetry, Of: 2},
+		},
+	})
+
+	if seen.live["a"] == nil || len(seen.violations) > 0 {
+		t.Errorf("want a deployment:\n%s", seen)
+	}
+}

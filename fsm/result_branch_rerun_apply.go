@@ -123,6 +123,11 @@ func (u branchUpdate) hasSuccessor(push BuildID) bool {
 // headAwaits reports whether the newest push that has a result has yet to run the job of a late failure.
 func (u branchUpdate) headAwaits(r *rerun) bool {
 	u.jobs = collect(&u.tx.jobs, u.Decided.Build.key())
+	if len(u.jobs) == 0 { // it is archived; the record has no later result
+		mayBeNewName := func(entry *branchJob) bool { return entry.Added > r.At.Build && entry.Ran == position{} }
+		return r.isOfPush() && (u.job(r.Result.Name) != nil || slices.ContainsFunc(u.Jobs, mayBeNewName))
+	}
+
 	j := jobNamed(u.jobs, r.Result.Name)
 	hidesJob := func(j *Job) bool { return j.isInvalidWorkflow() && strings.HasPrefix(r.Result.Name, j.pipeline()+"/") }
 	if (u.leavesOut(r) || r.isOfPush() && slices.ContainsFunc(u.jobs, hidesJob)) && !u.hasPassedSince(r.Result.Name) {

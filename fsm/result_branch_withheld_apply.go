@@ -116,8 +116,8 @@ func (u branchUpdate) missedDependency(j *Job) (missed *Job, canceledIn BuildID)
 	return missed, canceledIn
 }
 
-// isLeftToLaterPush reports whether a later push has run need, which is newer than the changes of j. It may be the new name
-// of a job whose failure that push has ended. A user's retry is not left to another build.
+// isLeftToLaterPush reports whether a later push has run need, which has failed there or is newer than the changes of j. It may
+// be the new name of a job whose failure that push has ended. A user's retry is not left to another build.
 func (u branchUpdate) isLeftToLaterPush(j, need *Job) bool {
 	needed := u.job(need.recordName())
 	if needed == nil || !u.at.precedes(needed.Ran) || u.build.RetryOf != 0 || j.wasReopened() {
@@ -125,7 +125,7 @@ func (u branchUpdate) isLeftToLaterPush(j, need *Job) bool {
 	}
 
 	own := u.job(u.firstPlanned(j).recordName())
-	return own != nil && own.Since != 0 && own.Since < needed.Added
+	return needed.Rerun.isOfPush() || own != nil && own.Since != 0 && own.Since < needed.Added
 }
 
 // forgottenPush returns the first push with pending changes of j if that is no longer among the recent ones, and need has not

@@ -36,12 +36,17 @@ func (m *model) withholding(j *job) (st status) {
 	return st
 }
 
-// isLeftToLaterPush reports whether a later push has run need, which was added after the changes of j.
+// isLeftToLaterPush reports whether a later push has run need, which has failed there or was added after the changes of j.
 func (m *model) isLeftToLaterPush(j, need *job) bool {
 	s := m.branch(j.ref)
 	own, needed := s.jobs[j.firstPlanned().name], s.jobs[need.name]
 	hasRun := needed != nil && j.precedes(needed.ran)
-	return hasRun && j.retryOf == nil && !j.retried && own != nil && own.since != 0 && own.since < needed.added
+	if !hasRun || j.retryOf != nil || j.retried {
+		return false
+	}
+
+	hasFailed := needed.rerun != nil && needed.rerun.status != "" && needed.rerun.ofPush
+	return hasFailed || own != nil && own.since != 0 && own.since < needed.added
 }
 
 func (j *job) replacesPlaceholder() bool { return j.parent != nil && j.parent.kind == placeholder }

@@ -133,12 +133,14 @@ func (o *observer) isDeployedByMain(x *execution) bool {
 		return false
 	}
 
-	live := o.live[dir]
 	isRetry := func(other *seenBuild) bool {
 		return other.id > b.id && other.ref == b.ref && other.commit == b.commit && other.retriedAt > 0
 	}
-	hasFiles := live != nil && live.build.ref.name == mainRef && live.build.commit.version(dir) >= b.commit.version(dir)
-	return hasFiles && slices.ContainsFunc(o.builds, isRetry)
+	hasFiles := func(other *execution) bool {
+		isOfMain := other.key == x.key && other.build.ref.name == mainRef
+		return isOfMain && other.passed() && other.build.commit.version(dir) >= b.commit.version(dir)
+	}
+	return slices.ContainsFunc(o.executions, hasFiles) && slices.ContainsFunc(o.builds, isRetry)
 }
 
 // checkHotfix checks property 4 when x, which every branch can run, replaces the deployment old.
@@ -151,7 +153,10 @@ func (o *observer) checkHotfix(old, x *execution) {
 	}
 
 	kind := "4-unchanged-service"
-	isOnMain := o.revisions[o.git.heads[b.ref.main()]].jobs.find(x.job.Name) != nil
+	isValidMain := func(other *seenBuild) bool {
+		return other.id < b.id && other.ref.name == mainRef && !other.revision.isInvalid
+	}
+	isOnMain := o.revisions[o.git.heads[b.ref.main()]].jobs.find(x.job.Name) != nil && slices.ContainsFunc(o.builds, isValidMain)
 	switch {
 	case x.job.environment() == "" && o.excuse(exceptNotOnMain, !isOnMain):
 		return

@@ -223,7 +223,8 @@ func (o *observer) checkHasRun(j *propertyJob, r ref) {
 		then := live.build.revision.jobs
 		return then.find(j.Name) != nil && then.isSkipped(then.find(j.Name))
 	}
-	if o.excuse(exceptSkippedAfterDeployment, jobs.anyUpstream(j, skippedAfter)) {
+	if o.excuse(exceptSkippedAfterDeployment, jobs.anyUpstream(j, skippedAfter)) ||
+		o.excuse(exceptSkippedByOutput, o.wasSkippedByOutput(j, r)) {
 		return
 	}
 
@@ -232,4 +233,21 @@ func (o *observer) checkHasRun(j *propertyJob, r ref) {
 		kind += "-after-matrix"
 	}
 	o.violate(kind, "%s is green, but %s has no result for its files", r.branch(), j.Name)
+}
+
+// wasSkippedByOutput reports whether a workflow with a path filter has started for the head's files, and an output that j no
+// longer depends on has skipped j, or a job that it needs, there.
+func (o *observer) wasSkippedByOutput(j *propertyJob, r ref) bool {
+	head := o.git.heads[r]
+	isSelected := func(u *propertyJob) bool { return u.Selected }
+	if !j.Filter || o.revisions[head].files["narwhal.yml"] != "" || o.revisions[head].jobs.anyUpstream(j, isSelected) {
+		return false
+	}
+
+	return slices.ContainsFunc(o.executions, func(x *execution) bool {
+		then := x.build.revision.jobs
+		old := then.find(j.Name)
+		hasFiles := x.build.ref == r && x.job.workflow() == j.workflow() && x.build.commit.version(j.dir()) == head.version(j.dir())
+		return hasFiles && old != nil && then.anyUpstream(old, func(u *propertyJob) bool { return u.Selected && u.skipsPush })
+	})
 }

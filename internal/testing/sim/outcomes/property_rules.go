@@ -44,6 +44,9 @@ const (
 	exceptRenamedMatrix = "renamed dynamic matrix"
 	// 2: the push that deployed these files has skipped a job that needs the deployment. Running it would break property 8.
 	exceptSkippedAfterDeployment = "job skipped after its deployment"
+	// 2, 3: an output has skipped the job of a workflow for these files, and an edit outside the path filter has removed the
+	// condition. As on GitHub, that starts nothing; otherwise each push would have to start the workflow to read the output.
+	exceptSkippedByOutput = "job that an output has skipped"
 	// 3: a user has rejected or canceled the approval that these files need, and nothing was pushed since.
 	exceptDeclined = "declined approval"
 	// 3: a later build of another tag or event has replaced that approval, as a job's concurrency group asks.
@@ -53,7 +56,7 @@ const (
 	// 4: without an environment, a branch that starts at the head of main, or merges it, deploys what main would. It may be a
 	// new release, or serve another site.
 	exceptHeadOfMain = "head of main"
-	// 4: without an environment, a job that main no longer has cannot be told from a test that the branch has added.
+	// 4: without an environment, a job that main does not have cannot be told from a test that the branch has added.
 	exceptNotOnMain = "job that main lacks"
 	// 1, 2: a branch has failed to deploy files that it has not changed, and main has deployed them. A retry skips that
 	// job, which would break property 4.
@@ -108,7 +111,7 @@ func (o *observer) checkService(j *propertyJob) {
 	switch {
 	case !jobs.isDue(j, head.ref), live != nil && live.build.commit.version(dir) == want:
 	case o.lastRollback(j) > first.createdAt, slices.ContainsFunc(o.held, blocks):
-	case o.excuse(exceptDeletedRef, head.refDeleted):
+	case o.excuse(exceptDeletedRef, head.refDeleted), o.excuse(exceptSkippedByOutput, o.wasSkippedByOutput(j, head.ref)):
 	case o.excuse(exceptDeclined, slices.ContainsFunc(o.declined, isDeclinedLast)):
 	case o.excuse(exceptReplaced, slices.ContainsFunc(o.unapproved, wasReplaced)):
 	default:

@@ -226,6 +226,10 @@ func (u branchUpdate) postponeWithheld() {
 			continue
 		}
 
+		if j.workflow() == nil && !spec.Changes.Postponed && !u.isOrNeeds(j, (*Job).hasChanges) { // nothing has selected it
+			continue
+		}
+
 		// A plan cannot tell whether a generated job will run, so each push would repeat the deployment until then.
 		need, _ := u.missedDependency(j)
 		if need == nil || need.Parent != 0 && u.isOrNeeds(j, hasDeployed) {

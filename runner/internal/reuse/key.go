@@ -89,6 +89,8 @@ func definition(spec *pipeline.Job) *pipeline.Job {
 	j.ExplicitRerun = false
 	j.Inherited = false
 	j.Doubted = false
+	j.Disabled = false
+	j.Waived = false
 	j.When, j.Needs = pipeline.When{}, nil // they only decide whether and when the job starts
 	if j.AutoCPU {                         // automatic values change from run to run
 		j.Resources.CPU = 0

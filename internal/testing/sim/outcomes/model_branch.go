@@ -227,7 +227,7 @@ func (m *model) newRerun(s *branchState, j *job) *rerun {
 	isGate := func(j *job) bool { return !j.isPlan() && (j.needsApproval() || j.def.Trigger) }
 	r.gated = isGate(j) || j.dependsOn(isGate)
 	r.ofPush = j.event == doPush || e != nil && e.rerun != nil && e.rerun.status != "" && e.rerun.ofPush
-	r.refused = j.status == errored && !j.isPlan() && !j.began
+	r.refused = j.status == errored && (j.isPlan() || !j.began)
 	if j.event == doPush {
 		r.changes = j.matched()
 	}

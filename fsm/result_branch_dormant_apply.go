@@ -17,15 +17,20 @@ func (r *rerun) startsJobs() bool { return r != nil && !r.Dormant }
 // file returns the workflow that can end the failure. It is empty for a job of narwhal.yml.
 func (r *rerun) file() string { return cmp.Or(r.SkippedIn, r.Result.File) }
 
-// suspendSkipped calls suspendIfSkipped for each skipped job that has failed earlier. Unlike dropReruns, it does not wait for
-// the result of the build, which an unrelated job can delay.
+// suspendSkipped calls suspendIfSkipped for each skipped job that has failed before the plan. Unlike dropReruns, it does not wait
+// for the result of the build, which an unrelated job can delay.
 func (u branchUpdate) suspendSkipped() {
 	for _, j := range u.jobs[1:] {
 		if j.Status != Skipped || !u.isPush() {
 			continue
 		}
 
-		if entry := u.job(j.recordName()); entry != nil && entry.Rerun.startsJobs() && entry.Rerun.At.precedes(u.at) {
+		entry := u.job(j.recordName())
+		if entry == nil || !entry.Rerun.startsJobs() || !entry.Rerun.At.precedes(u.at) {
+			continue
+		}
+
+		if plan, _ := u.jobs[0].Current(); !entry.Rerun.Result.end().followsAssignment(plan) {
 			u.suspendIfSkipped(entry)
 		}
 	}

@@ -226,13 +226,12 @@ func (u branchUpdate) postponeWithheld() {
 			continue
 		}
 
-		if j.workflow() == nil && !spec.Changes.Postponed && !u.isOrNeeds(j, (*Job).hasChanges) { // nothing has selected it
-			continue
-		}
-
 		// A plan cannot tell whether a generated job will run, so each push would repeat the deployment until then.
 		need, _ := u.missedDependency(j)
 		if need == nil || need.Parent != 0 && u.isOrNeeds(j, hasDeployed) {
+			continue
+		}
+		if !spec.Changes.Postponed && u.isSkippedByPlan(j) { // it was not withheld
 			continue
 		}
 
@@ -241,4 +240,12 @@ func (u branchUpdate) postponeWithheld() {
 			u.modify(j.recordName()).setChanges(postponed.Union(spec.Changes), u.at.Build, 0)
 		}
 	}
+}
+
+// isSkippedByPlan reports whether the plan has skipped a job without which j, of narwhal.yml, cannot run.
+func (u branchUpdate) isSkippedByPlan(j *Job) bool {
+	required := make([]bool, len(u.jobs))
+	markRequired(u.jobs, j.ID.Seq, required)
+
+	return slices.ContainsFunc(u.jobs, func(need *Job) bool { return required[need.ID.Seq] && need.declared().Spec.Skip != "" })
 }

@@ -271,6 +271,7 @@ func (m *model) updateBranch(b *build) {
 	m.postponeDeclined(b)
 	for name, e := range s.jobs {
 		isLaterPush := e.rerun != nil && b.event == doPush && b.isOfBranch() && b.unplanned == "" && e.rerun.at.precedes(b)
+		isLaterPush = isLaterPush && e.rerun.endedAt <= b.plannedAt
 		if j := b.job(name); isLaterPush && j != nil && j.status == skipped && s.onlySkips(b, name, e.rerun) {
 			e.rerun.dormant = true
 		}

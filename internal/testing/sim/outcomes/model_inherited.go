@@ -74,7 +74,7 @@ func (m *model) skipInherited(b *build, planner *job, jobs []*job, plan func() [
 
 // exceeds reports whether j, which can run, does more than the same job in another plan.
 func (j *job) exceeds(other *job) bool {
-	return !other.canRun() || j.kind == runsSteps && j.works && !other.works
+	return !other.canRun() || j.kind != plansFile && j.works && !other.works
 }
 
 func (m *model) mergeBase(b *build, c *commit) *commit { return c.mergeBase(m.git.heads[b.ref.main()]) }

@@ -152,7 +152,7 @@ func (s *branchState) skipsRenamed(b *build, r *rerun) bool {
 		e := s.jobs[j.name]
 		hasRun := e != nil && r.at.precedes(e.ran) && j.kind == runsSteps
 		isLeftOut := j.status == skipped || j.status == canceled && !j.unreleased()
-		isOpen := isLeftOut && !hasRun || j.status != passed && j.isPlan()
+		isOpen := isLeftOut && !hasRun || j.status != passed && j.kind != runsSteps
 		return isOpen && s.isAddedSince(j, r) && !j.isDisabled()
 	})
 }

@@ -56,7 +56,7 @@ const (
 	// 4: without an environment, a branch that starts at the head of main, or merges it, deploys what main would. It may be a
 	// new release, or serve another site.
 	exceptHeadOfMain = "head of main"
-	// 4: without an environment, a job that main does not have cannot be told from a test that the branch has added.
+	// 4: the job has no environment, and main does not have it. narwhal cannot distinguish it from a new test of the branch.
 	exceptNotOnMain = "job that main lacks"
 	// 1, 2: a branch has failed to deploy files that it has not changed, and main has deployed them. A retry skips that
 	// job, which would break property 4.

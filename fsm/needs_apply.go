@@ -29,7 +29,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case r == runnable && tx.refuseJob(j):
 	case r == runnable && tx.needsConfirmation(j):
 		tx.holdInterrupted(j)
-	case r == runnable && tx.carriesRestoredChanges(j) && tx.mayDeploy(j):
+	case r == runnable && tx.carriesRestoredChanges(j) && tx.mayChangeOtherSystems(j):
 		tx.holdInterrupted(j)
 		tx.endOlderHeld(j)
 	case r == runnable && (j.RequiresApproval() || tx.mayPublishByAccident(j)):

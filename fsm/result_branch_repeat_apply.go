@@ -36,11 +36,11 @@ func (tx *txn) mayRepeat(j *Job) bool {
 
 	entry := tx.branchOf(&b.Commit).job(j.recordName())
 	hasPassed := entry != nil && entry.PassedIn != 0 && entry.Rerun == nil
-	return hasPassed && tx.mayDeploy(j)
+	return hasPassed && tx.mayChangeOtherSystems(j)
 }
 
-// mayDeploy reports whether j can change another system, itself or through another build.
-func (tx *txn) mayDeploy(j *Job) bool {
+// mayChangeOtherSystems reports whether j can change another system, itself or through another build.
+func (tx *txn) mayChangeOtherSystems(j *Job) bool {
 	return j.Environment() != "" || j.IsTrigger() || tx.mayPublish(j)
 }
 

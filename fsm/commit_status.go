@@ -150,6 +150,16 @@ func (c *commitStatuses) ofBuilds(sources func(*sourceID) bool) *Build {
 	return shown
 }
 
+// isHeldAgain reports whether r is held, and its job has ended in the build without a pass.
+func (c *commitStatuses) isHeldAgain(r *jobRecord) bool {
+	if r.Status != Held {
+		return false
+	}
+
+	own := jobNamed(collect(&c.tx.jobs, c.build.ID.key()), r.Name)
+	return own != nil && own.Status.Terminal() && own.Status != Passed
+}
+
 // ofGroup returns the status of some jobs, or nil if the build must not send it. own is their status in the build, and
 // wasSent is true if the build has sent it before.
 func (c *commitStatuses) ofGroup(own *JobStatus, wasSent bool, sources func(*sourceID) bool, selects jobSelector) *JobStatus {
@@ -162,8 +172,7 @@ func (c *commitStatuses) ofGroup(own *JobStatus, wasSent bool, sources func(*sou
 	endsOwn := wasSent && own.Status.Terminal() && status == Canceled
 
 	// A retry that holds a canceled job does not turn it into the success of the other jobs with its name.
-	isHeld := func(j *jobRecord) bool { return j.Status == Held }
-	if status == Passed && own.Status == Canceled && !own.Pipeline && slices.ContainsFunc(v.jobs, isHeld) {
+	if status == Passed && own.Status == Canceled && !own.Pipeline && slices.ContainsFunc(v.jobs, c.isHeldAgain) {
 		status = Held
 	}
 

@@ -260,6 +260,22 @@ func TestSharedWorkflowStatus(t *testing.T) {
 	}
 }
 
+func TestCancellationKeepsAPassBesideAnotherHeldJobWithItsName(t *testing.T) {
+	env, _ := newStatusEnv(t)
+	first, j := env.plan(request(EventPush, topicRef, nil), atHead, workflowJob("p/test"))
+	env.run(j.ID, Passed)
+
+	held := workflowJob("q/test", func(j *pipeline.Job) { j.When.Manual = true })
+	env.plan(request(EventPush, topicRef+"2", nil), atHead, held)
+	before := env.workflowStatuses()["test"]
+
+	retry, _ := env.plan(env.retry(first, nil), atHead, workflowJob("p/test"))
+	env.must(Command{CancelBuild: &CancelBuild{Build: retry.ID, By: "ann"}})
+	if got := env.workflowStatuses()["test"]; before != Passed || got != Passed {
+		t.Errorf("the status is %s before the canceled retry, and %s after it", before, got)
+	}
+}
+
 func TestSkippedJobOfMainDoesNotHideAFailure(t *testing.T) {
 	env, _ := newStatusEnv(t)
 	env.planPush("", "a", workflowJob("ci/test", func(j *pipeline.Job) { j.Skip = "only for pull requests" }))

@@ -30,8 +30,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case r == runnable && tx.needsConfirmation(j):
 		tx.holdInterrupted(j)
 	case r == runnable && tx.carriesRestoredChanges(j) && tx.mayChangeOtherSystems(j):
-		tx.holdInterrupted(j)
-		tx.endOlderHeld(j)
+		tx.holdForRestoredChanges(j)
 	case r == runnable && (j.RequiresApproval() || tx.mayPublishByAccident(j)):
 		tx.holdForApproval(j)
 	case r == runnable:

@@ -305,3 +305,70 @@ func TestPushAfterALostPushIsHeld(t *testing.T) {
 		env.wantStatus(JobID{Build: env.planPush(previous, "b", deploy).ID, Seq: 1}, want)
 	}
 }
+
+var (
+	ownChange     = pipeline.Changes{Paths: []string{"src/main.go"}}
+	earlierChange = pipeline.Changes{Paths: []string{"src/main.go"}, Unrelated: true}
+)
+
+func TestJobHeldForRestoredChangesKeepsTheCommitPending(t *testing.T) {
+	for name, job := range map[string]pipeline.Job{
+		"a deployment": {Name: "deploy", Environment: "production"},
+		"a trigger":    {Name: "e2e", Trigger: &pipeline.Trigger{Repo: "acme/tests", Wait: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env, statuses := newDeployingForgeEnv(t)
+			job.Changes = ownChange
+			env.planPush("", "a", runsTests, job)
+			env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+
+			job.Changes = earlierChange
+			id := env.planPush("a", "b", runsTests, job).ID
+			env.passAll(id)
+
+			env.wantJobs(id, Passed, Held)
+			if got := statuses()[""]; got != Running {
+				t.Errorf("the status is %s before the decision", got)
+			}
+		})
+	}
+}
+
+// Otherwise, each push would repeat the first deployment until someone decides on the second.
+func TestPromotionHeldForRestoredChangesSettlesTheDeploymentBeforeIt(t *testing.T) {
+	jobs := func(ofTest pipeline.Changes) []pipeline.Job {
+		return []pipeline.Job{
+			{Name: "stage", Environment: "production", Changes: ownChange},
+			{Name: "test", Changes: ofTest},
+			{Name: "promote", Environment: "production", Needs: []string{"stage", "test"}},
+		}
+	}
+
+	env := newRollbackEnv(t, StateVersion)
+	env.planPush("", "a", jobs(ownChange)...)
+	env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+
+	b := env.planPush("a", "b", jobs(earlierChange)...)
+	env.passAll(b.ID)
+	env.wantJobs(b.ID, Passed, Passed, Held)
+
+	next, _ := env.Build(env.must(pushOfCommit("b", "c")).Build)
+	if _, _, _, pending := env.PathChanges(next, env.job(JobID{Build: next.ID})); !isUnchanged(pending["stage"]) {
+		t.Errorf("the next push runs stage for %v", pending["stage"])
+	}
+}
+
+func TestLaterChangeDoesNotReleaseRestoredChangesOfAnEarlierPush(t *testing.T) {
+	jobs := func(c pipeline.Changes) []pipeline.Job {
+		return []pipeline.Job{{Name: "test"}, {Name: "deploy", Environment: "production", Changes: c, Needs: []string{"test"}}}
+	}
+
+	env := newRollbackEnv(t, StateVersion)
+	env.planPush("", "a", jobs(ownChange)...)
+	env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+
+	earlier := env.planPush("a", "b", jobs(earlierChange)...)
+	env.planPush("b", "c", jobs(ownChange)...)
+	env.run(JobID{Build: earlier.ID, Seq: 1}, Passed)
+	env.wantJobs(earlier.ID, Passed, Held)
+}

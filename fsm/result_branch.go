@@ -76,8 +76,9 @@ type branchJob struct {
 	ChangedIn BuildID `json:"changed_in,omitempty"`
 	// PassedIn is, for a job without changes, the last push in which it and the jobs that require it have passed.
 	PassedIn BuildID `json:"passed_in,omitempty"`
-	// Restored is set from a restore until its filters match the own changes of a push that is not Interrupted.
-	Restored bool `json:"restored,omitempty"`
+	// RestoredUntil is the first build since a restore whose own changes match the job's filters, and that is not Interrupted.
+	// It is untilChanged while there is none, and 0 if there was no restore.
+	RestoredUntil BuildID `json:"restored_until,omitempty"`
 	// InheritedSince is set if all of Changes came from the default branch's record. It is their Since there.
 	InheritedSince BuildID `json:"inherited_since,omitempty"`
 	// Rerun is set if its last run has failed, or has deployed an older commit.

@@ -163,7 +163,7 @@ func (u branchUpdate) recordPlan(plan *Job) {
 			entry.ChangedIn = u.at.Build
 		}
 		if !isUnchanged(spec.Changes) && !spec.Changes.Unrelated {
-			entry.Restored = b.Interrupted
+			entry.recordOwnChanges(b)
 		}
 
 		isOfFilteredWorkflow := spec.Workflow != nil && (plan.hasChanges() || spec.Changes.Unrelated)

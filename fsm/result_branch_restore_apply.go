@@ -4,21 +4,49 @@ package fsm
 // the jobs that run for nothing else, which need an approval like those of an interrupted build.
 
 import (
+	"math"
 	"slices"
 
 	"github.com/codepr/narwhal/internal/lib/stateversion"
 )
 
+// untilChanged is the branchJob.RestoredUntil of a job whose files have not changed since a restore.
+const untilChanged BuildID = math.MaxInt64
+
 func (tx *txn) markBranchesRestored() {
 	for _, old := range collect(&tx.branchRecords, nil) {
 		r := *old
 		for _, entry := range old.Jobs {
-			r.modify(entry.Name).Restored = true
+			r.modify(entry.Name).RestoredUntil = untilChanged
 		}
 
 		r.modified = false
 		tx.branchRecords.Insert(r.key(), &r)
 	}
+}
+
+// recordOwnChanges records that the changes of the push b match the job's filters.
+func (j *branchJob) recordOwnChanges(b *Build) {
+	if b.Interrupted {
+		j.RestoredUntil = untilChanged
+	} else {
+		j.RestoredUntil = min(j.RestoredUntil, b.ID)
+	}
+}
+
+// holdForRestoredChanges holds a job. If its file requires it, the commit stays pending. A promotion is the exception,
+// because each push would repeat the deployment before it until someone decides.
+func (tx *txn) holdForRestoredChanges(j *Job) {
+	if !j.RequiresApproval() {
+		j.ensureApproval()
+
+		u := tx.newBranchUpdate(tx.buildOf(j)) // it is not stored
+		u.jobs = withoutGaps(u.jobs)
+		j.Spec.Blocking = j.Spec.Blocking || !u.followsDeployment(j)
+	}
+
+	tx.holdInterrupted(j)
+	tx.endOlderHeld(j)
 }
 
 // carriesRestoredChanges reports whether one of jobs runs only for earlier changes, and the last of those preceded a restore.
@@ -34,7 +62,7 @@ func (tx *txn) carriesRestoredChanges(jobs ...*Job) bool {
 
 	isRestored := func(j *Job) bool {
 		entry := u.job(j.recordName())
-		return j.declared().Spec.Changes.Unrelated && entry != nil && entry.Restored
+		return j.declared().Spec.Changes.Unrelated && entry != nil && b.ID < entry.RestoredUntil
 	}
 	return slices.ContainsFunc(jobs, func(j *Job) bool {
 		return u.isUnrelated(j) && u.isOrNeeds(j, func(need *Job) bool { return isRestored(need) || isRestored(u.firstPlanned(need)) })

@@ -154,7 +154,6 @@ type run struct {
 	endOrder       int  // one event can end several jobs
 	refused        bool // for the lack of a rollback
 	wasHeld        bool
-	unconfirmed    bool // it was held for changes from before a restore
 	downstream     *build
 	replaced       []*job // with cancel_in_progress
 	jobResult

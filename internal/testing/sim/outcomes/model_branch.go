@@ -5,6 +5,7 @@ package outcomes
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -20,15 +21,15 @@ type branchJob struct {
 	plan                    string
 	known, onPush, filtered bool
 
-	changes      pending
-	added, since int
-	until        int // the last push that has added to changes
-	sinceOnMain  int // set if changes has only those for which main had not passed
-	changedIn    int // the last push that has changed its files, or for which it was new or postponed
-	passedIn     int // the last push in which it was complete without changes
-	settledBy    *build
-	postponed    bool
-	restored     bool // its files have not changed since a restore
+	changes       pending
+	added, since  int
+	until         int // the last push that has added to changes
+	sinceOnMain   int // set if changes has only those for which main had not passed
+	changedIn     int // the last push that has changed its files, or for which it was new or postponed
+	passedIn      int // the last push in which it was complete without changes
+	settledBy     *build
+	postponed     bool
+	restoredUntil int // the first build since a restore that has changed its files
 
 	ran   *build
 	rerun *rerun
@@ -140,7 +141,10 @@ func (m *model) recordPlan(b *build, planner *job, jobs []*job) {
 			e.changedIn = b.push.id
 		}
 		if j.matched() != (pending{}) && j.matchesOwn {
-			e.restored = b.interrupted
+			e.restoredUntil = min(e.restoredUntil, b.id)
+			if b.interrupted {
+				e.restoredUntil = math.MaxInt
+			}
 		}
 
 		e.filtered = e.filtered || j.changes != 0

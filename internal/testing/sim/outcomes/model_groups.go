@@ -98,7 +98,7 @@ func (j *job) replaces(older *job) bool {
 	if j.groupName() == "" || !j.group.Cancel || j.groupName() != older.groupName() || j.id <= older.id {
 		return false
 	}
-	waits := !j.approved && (j.needsApproval() || j.unconfirmed || j.needsConfirmation() && !j.survivor || j.publishesInherited())
+	waits := !j.approved && (j.needsApproval() || j.needsConfirmation() && !j.survivor || j.publishesInherited())
 	competes := j.status.open() && j.stop == 0 && !waits && j.kind != plansFile && (j.topGroup || j.status != blocked)
 	sameSource := j.ref.repo == older.ref.repo && j.event == older.event && (j.event != doPullRequest || j.ref == older.ref)
 	yields := j.activity != nil && older.activity == nil || j.source.precedes(older.source) || j.sparesRollbackOf(older)

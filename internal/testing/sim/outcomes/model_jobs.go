@@ -140,7 +140,8 @@ func (m *model) advance(j *job) {
 		j.status, j.wasHeld = held, true
 	case j.kind == runsSteps && (j.def.Environment != "" || j.def.Trigger) && m.carriesRestoredChanges(j):
 		j.status, j.wasHeld = held, true
-		j.unconfirmed = true
+		j.manual = true
+		j.blocking = j.inherited || j.def.Environment == "" || !j.followsDeployment()
 	case m.mayPublishOlder(j):
 		j.status, j.wasHeld = held, true
 		j.manual, j.blocking = true, true

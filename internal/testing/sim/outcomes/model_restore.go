@@ -2,14 +2,17 @@ package outcomes
 
 // This file has the rules for a restore or a recovery, from docs/backup.md.
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // restore interrupts the unfinished builds. It withdraws the approvals of their jobs that are not running.
 func (m *model) restore(e *event) {
 	m.restoredAt = m.clock
 	for _, s := range m.branches {
 		for _, entry := range s.jobs {
-			entry.restored = true
+			entry.restoredUntil = math.MaxInt
 		}
 	}
 
@@ -51,7 +54,7 @@ func (m *model) followsLostPush(b *build) bool {
 func (m *model) carriesRestoredChanges(j *job) bool {
 	isRestored := func(j *job) bool {
 		e := m.branch(j.ref).jobs[j.name]
-		return j.matched() != pending{} && !j.matchesOwn && e != nil && e.restored
+		return j.matched() != pending{} && !j.matchesOwn && e != nil && j.build.id < e.restoredUntil
 	}
 	return j.event == doPush && j.isOfBranch() && j.isUnrelated() && j.isOrNeeds(func(need *job) bool {
 		return isRestored(need) || isRestored(need.firstPlanned())

@@ -73,7 +73,7 @@ func (v *refVerdict) add(s *resultSource, selects jobSelector) {
 	}
 
 	if selects == nil {
-		v.decides = hasVerdict || decided
+		v.decides = hasVerdict || decided || slices.ContainsFunc(s.Jobs, (*jobRecord).isHeldByRestore)
 		v.running = cmp.Or(s.running, v.running)
 		return
 	}
@@ -88,10 +88,13 @@ func (v *refVerdict) add(s *resultSource, selects jobSelector) {
 // of its source has or will have a result. Events share the status of a workflow's job, so its skip hides no result.
 func (r *jobRecord) setsStatus(hasVerdict bool) bool {
 	if r.Status == Held {
-		return r.interrupted // a restore holds jobs that have sent a status
+		return r.isHeldByRestore()
 	}
 	return hasVerdict && (r.File == "" || r.effect() != effectNone)
 }
+
+// isHeldByRestore reports whether the job is held in an interrupted build, which has sent a pending status for it.
+func (r *jobRecord) isHeldByRestore() bool { return r.Status == Held && r.interrupted }
 
 func (v *refVerdict) isPending() bool { return v.running != nil || len(v.open) > 0 }
 

@@ -100,6 +100,15 @@ func (p policy) mayAdmitRef(l limit, repo, ref string) bool {
 	return matchRef(p.refsOf(l, repo), ref)
 }
 
+// isProtectedOnlyLocally reports whether the repository protects a ref that a limit of a wider scope neither admits nor counts
+// as protected. A build of the default branch that follows a run of that ref must not pass the limit either.
+func (p policy) isProtectedOnlyLocally(repo, ref string) bool {
+	excludes := func(l limit) bool {
+		return !p.mayAdmitRef(l, repo, ref) && !p.mayAdmitRef(limit{protectedOnly, l.owner}, repo, ref)
+	}
+	return matchRef(p.protectedRefs(repo), ref) && slices.ContainsFunc(p.limits(repo), excludes)
+}
+
 func (r *Restriction) admitsEvent(e Event) bool {
 	return len(r.Events) == 0 || slices.Contains(r.Events, e)
 }

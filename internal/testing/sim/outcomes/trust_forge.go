@@ -100,10 +100,11 @@ func (w *world) push(a *action) {
 }
 
 // pushedCommit returns a new commit, or the existing one that an action names. That commit must be from a user
-// with write access to appRepo, because the model keeps the original author.
+// with write access to appRepo and at least the pusher's level, because the model keeps the original author.
 func (w *world) pushedCommit(a *action, parent *commit, jobs []string) *commit {
 	named := w.namedCommit(a)
-	if a.Before && a.Name != otherAdmin && w.sources[named.sha].author.level(appRepo) >= levelRepository {
+	required := max(levelRepository, a.Name.level(appRepo))
+	if a.Before && a.Name != otherAdmin && w.sources[named.sha].author.level(appRepo) >= required {
 		return named
 	}
 	return w.addCommit(parent, a.Name, jobs)

@@ -5,7 +5,9 @@ package outcomes
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -152,20 +154,28 @@ func (w *world) skipsUntested(b *fsm.Build) bool {
 
 func isCanceled(j *fsm.Job) bool { return j.CanceledBy != "" || j.Status == fsm.Canceled }
 
+// newerRunPattern finds the build that follows a newer run, in the message of a job that has yielded to it.
+var newerRunPattern = regexp.MustCompile(`build (\d+) (?:follows|is a later rollback)`)
+
 // checkCancel attributes the cancellation of a job to the build that has replaced it, or else to the action.
 func (w *world) checkCancel(b *fsm.Build, j *fsm.Job, a *action) {
 	t := w.builds[b.ID].target
 	t.name = fmt.Sprintf("the cancellation of job %s (%s)", j.ID, j.Name)
 	m := a.mark(viaDecision)
-	env, _ := w.state.Environment(j.Repo, j.Environment())
+	env, hasEnvironment := w.state.Environment(j.Repo, j.Environment())
 	replacedBy := cmp.Or(j.ReplacedBy, b.ReplacedBy)
 	if j.RunCanceled != nil {
 		replacedBy = cmp.Or(replacedBy, j.RunCanceled.ReplacedBy)
 	}
+	if found := newerRunPattern.FindStringSubmatch(j.Message); found != nil {
+		id, _ := strconv.ParseUint(found[1], 10, 64)
+		replacedBy = fsm.BuildID(id)
+	}
+
 	switch newer := w.builds[replacedBy]; {
 	case newer != nil:
 		m = mark{by: newer.author, via: viaGroup}
-	case strings.HasSuffix(j.Message, "--rollback`"):
+	case hasEnvironment && strings.HasSuffix(j.Message, "--rollback`"):
 		last := slices.MaxFunc(env.Deployments, func(x, y *fsm.Deployment) int { return x.StartedAt.Compare(y.StartedAt) })
 		m = mark{by: w.builds[last.Job.Build].author, via: viaDeploy}
 	}

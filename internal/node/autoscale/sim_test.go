@@ -134,7 +134,7 @@ func (w *world) checkProposal(commands []fsm.Command) {
 	spare := added
 	for token := range w.state.WorkerTokens() {
 		v := w.vm(token.Name)
-		if !token.HadJob && !retired[token.Name] && (token.UsedBy == "" || v != nil && v.reachable(w.now)) {
+		if !token.HadJob && !retired[token.Name] && (token.UsedBy == "" || v != nil && v.reachable(w.now) && !v.broken) {
 			spare++
 		}
 	}

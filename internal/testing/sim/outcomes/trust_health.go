@@ -73,11 +73,14 @@ func (g *generator) addStartFaults(s *trustScenario) {
 	}
 
 	outage := action{Do: doOutage, Name: owner, Change: pick(g, outageNames...)}
-	for range 1 + g.IntN(3) {
+	for i := range 1 + g.IntN(3) {
 		s.Events = append(s.Events, outage)
 		for range 1 + g.IntN(4) {
 			push()
 			add(g.IntN(2), doWait)
+		}
+		if i == 2 { // three outages that only one host has met look exactly like a broken host
+			add(1, doWait)
 		}
 		add(1, doOutage, doWait, doRun)
 	}

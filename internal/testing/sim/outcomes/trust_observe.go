@@ -120,7 +120,7 @@ func (w *world) marksOfRequest(b *fsm.Build, a *action) marks {
 	if isReplay(a.Do) || a.Do == "POST /commit" && newHead {
 		ms = marks{a.mark(viaRetry)}
 	}
-	if a.Before && w.skipsUntested(b) {
+	if a.Before && c.Activity == nil && w.skipsUntested(b) { // an activity runs only the jobs that ask for it
 		ms = ms.with(a.mark(viaSkip))
 	}
 	return ms

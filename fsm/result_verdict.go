@@ -27,7 +27,8 @@ func (l TrustLevel) rank() int {
 func (tx *txn) rankOf(r *commitRecord, repo string, id sourceID) int {
 	var newest *resultSource
 	for _, s := range r.Sources {
-		isOwn := id.Event == EventPullRequest && s.ID.Ref == id.Ref && !s.ID.Activity && !id.Level.outranks(s.ID.Level)
+		isSamePull := id.Event == EventPullRequest && s.ID.Event == EventPullRequest && s.ID.Ref == id.Ref
+		isOwn := isSamePull && !s.ID.Activity && !id.Level.outranks(s.ID.Level)
 		if isOwn && (newest == nil || s.Origin > newest.Origin) {
 			newest = s
 		}

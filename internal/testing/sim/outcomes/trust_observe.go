@@ -212,6 +212,10 @@ func (w *world) checkHeadIsBuilt() {
 	if head.parent.parent == nil { // it is from before the repository was added
 		return
 	}
+	if w.files.remoteAt(cloneURL(appRepo)) != appRepo { // the URL leads to the newcomer's repository, which lacks the commit
+		return
+	}
+
 	var requests marks
 	for b := range w.state.Builds(0) {
 		c := &b.Commit

@@ -111,7 +111,7 @@ func (b *Build) followsChoice() bool { return b.isChosen() || b.Source != nil &&
 // vouchesFor reports whether b is a verified build of a ref that l's owner admits or protects, whatever its event is.
 func (p policy) vouchesFor(l limit, b *Build) bool {
 	c := &b.Commit
-	isVerified := c.Event != EventPullRequest && p.whyUnverified(b) == ""
+	isVerified := c.Event != EventPullRequest && p.whyUnverified(b) == "" && p.excludedCause(l, b) == ""
 	return isVerified && (p.mayAdmitRef(l, c.Repo, c.Ref) || p.protectsFor(l, c.Repo, c.Ref))
 }
 

@@ -119,12 +119,17 @@ func ruleFor(setting *Setting, source string) (rule triggerRule, ok bool) {
 func (p policy) triggerRefRefusal(b *Build, target *Commit) string {
 	rule, _ := p.triggerRule(target.Repo, b.Commit.Repo)
 	reserved := p.reservesRef(target.Repo, target.Ref) || p.mayBeDefault(target)
-	protected := p.trust(b) == TrustProtected && p.admitsRef(limit{protectedOnly, rule.owner}, b.Commit.Repo, b.Commit.Ref)
+	l := limit{protectedOnly, rule.owner}
+	cause := p.excludedCause(l, b)
+	protected := p.trust(b) == TrustProtected && p.admitsRef(l, b.Commit.Repo, b.Commit.Ref) && cause == ""
 	if rule.anyRef || !reserved || protected {
 		return ""
 	}
 	reason := p.whyUnverified(b)
-	if reason == "" || b.Commit.Event == EventPullRequest {
+	switch {
+	case cause != "":
+		reason = "this build follows a run of " + cause
+	case reason == "" || b.Commit.Event == EventPullRequest:
 		reason = "this build is of " + b.Commit.Ref
 	}
 	return fmt.Sprintf("only a build of a protected ref can trigger %s of %s, unless its admin adds %s to the setting %s; %s",

@@ -104,7 +104,7 @@ func (p policy) explainTrust(b *Build) string {
 	c := &b.Commit
 	switch level := p.trust(b); {
 	case c.whyLowered() != "":
-		return p.whyUnverified(b)
+		return c.whyLowered()
 	case c.fromFork():
 		return "the pull request is from a fork"
 	case b.Verification == RemoteFailed:
@@ -158,9 +158,6 @@ func (p policy) whyUnverified(b *Build) string {
 	c := &b.Commit
 	r, known := p.repos.Get(nameKey(c.Repo))
 	switch {
-	case c.followsUnprotected() && p.isProtectedOnlyLocally(c.Repo, c.run().Ref):
-		return fmt.Sprintf("this build follows a run of %s, which a restriction of the group or the cluster does not admit; "+
-			"an admin of that scope can add the ref to %s", c.run().Ref, ProtectedRefsSetting)
 	case c.whyLowered() != "":
 		return c.whyLowered()
 	case c.fromFork():

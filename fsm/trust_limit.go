@@ -100,13 +100,25 @@ func (p policy) mayAdmitRef(l limit, repo, ref string) bool {
 	return matchRef(p.refsOf(l, repo), ref)
 }
 
-// isProtectedOnlyLocally reports whether the repository protects a ref that a limit of a wider scope neither admits nor counts
-// as protected. A build of the default branch that follows a run of that ref must not pass the limit either.
-func (p policy) isProtectedOnlyLocally(repo, ref string) bool {
-	excludes := func(l limit) bool {
-		return !p.mayAdmitRef(l, repo, ref) && !p.mayAdmitRef(limit{protectedOnly, l.owner}, repo, ref)
+// excludedCause returns a ref whose run has led to b, and that l's owner neither admits nor protects, or "". Otherwise, the admin
+// of a narrower scope could protect a branch, and its artifacts would reach l through the build that follows it.
+func (p policy) excludedCause(l limit, b *Build) string {
+	run, source := b.Commit.run(), b.Source
+	if p.version < stateversion.SafeDefaults || run == nil || !run.Protected || source == nil {
+		return ""
 	}
-	return matchRef(p.protectedRefs(repo), ref) && slices.ContainsFunc(p.limits(repo), excludes)
+
+	refs := []string{run.Ref}
+	if source.Trigger == "" && source.Dispatches == 0 { // it is the first run of the chain
+		refs = append(refs, source.Ref)
+	}
+
+	for _, ref := range refs {
+		if !p.mayAdmitRef(l, b.Commit.Repo, ref) && !p.protectsFor(l, b.Commit.Repo, ref) {
+			return ref
+		}
+	}
+	return ""
 }
 
 func (r *Restriction) admitsEvent(e Event) bool {
@@ -143,6 +155,9 @@ func (p policy) whyRefused(l limit, b *Build) string {
 		reason = "this build is of " + c.Ref
 	case unverified != "":
 		reason = unverified
+	case p.excludedCause(l, b) != "":
+		reason = fmt.Sprintf("this build follows a run of %s; only an admin of %s can make that a protected ref for this rule",
+			p.excludedCause(l, b), describeScope(l.owner))
 	case l.admitsEvent(b.TrustedEvent()):
 		return ""
 	case b.CountsAsManual:

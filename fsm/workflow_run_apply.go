@@ -78,11 +78,10 @@ func conclusionOf(jobs []*Job) string {
 func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion string) {
 	j := jobs[0].declared()
 	from, level := &b.Commit, tx.policy().trust(b)
-	isProtected := level == TrustProtected && !tx.policy().isProtectedOnlyLocally(r.Name, from.Ref)
 	run := &activity.Run{
 		Build: uint64(b.ID), Conclusion: conclusion, Event: from.workflowEvent(), SHA: from.SHA, Base: from.Base,
 		Branch: cmp.Or(from.SourceBranch, from.Branch(), from.Tag()), PullRequest: from.PullRequest,
-		Protected: isProtected, Ref: from.Ref, PushedAt: uint64(tx.pushedAt(b)),
+		Protected: level == TrustProtected, Ref: from.Ref, PushedAt: uint64(tx.pushedAt(b)),
 	}
 	if i := slices.IndexFunc(jobs, (*Job).wasNotRunHere); i >= 0 && conclusion == activity.Success && r.SkipsUnsupported {
 		run.NotRun = jobs[i].declared().Name

@@ -107,11 +107,27 @@ func (w *world) checkCommitStatuses() {
 		}
 		t := before.target
 		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old.build, sent.build)
-		t.skippedJob = old.skippedJob
+		t.skippedJob = old.skippedJob || n.Job != nil && w.hasSkipped(old.build, n.Job.Name) // the skip may be the cause
 		if b, ok := w.state.Build(old.build); ok && !endedWithoutResult(b) && !b.Commit.Fork {
 			w.reach(t, mark{by: after.starter, via: viaStatus})
 		}
 	}
+}
+
+// hasSkipped reports whether a build, or a retry of it, has skipped the workflow's job with a title.
+func (w *world) hasSkipped(id fsm.BuildID, title string) bool {
+	for b := range w.state.Builds(0) {
+		if b.RetryOf == id && w.hasSkipped(b.ID, title) {
+			return true
+		}
+	}
+
+	for j := range w.state.Jobs(id) {
+		if j.Status == fsm.Skipped && j.Spec != nil && j.Spec.Workflow != nil && j.Spec.Workflow.Title == title {
+			return true
+		}
+	}
+	return false
 }
 
 // endedWithoutResult reports whether a build was canceled, also by the rejection of its only jobs. Another build's

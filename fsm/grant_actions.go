@@ -132,16 +132,24 @@ func (p policy) dispatchRefRefusal(b *Build, target *Commit) string {
 		return ""
 	}
 
+	limits := p.limits(target.Repo)
+	if p.isTriggerSource(target.Repo) {
+		limits = append(limits, limit{protectedOnly, ""})
+	}
+	gained := slices.IndexFunc(limits, func(l limit) bool {
+		return p.mayAdmitRef(l, target.Repo, target.Ref) && !p.vouchesFor(l, b)
+	})
+
 	isOwnRef := b.Commit.Ref == target.Ref && b.Commit.Event != EventPullRequest && p.whyUnverified(b) == ""
-	gainsAccess := func(l limit) bool { return p.mayAdmitRef(l, target.Repo, target.Ref) && !p.vouchesFor(l, b) }
-	feedsTrigger := p.isTriggerSource(target.Repo) && gainsAccess(limit{protectedOnly, ""})
-	isTrusted := p.trust(b) == TrustProtected && !feedsTrigger && !slices.ContainsFunc(p.limits(target.Repo), gainsAccess)
-	if isOwnRef || isTrusted {
+	if gained < 0 && (isOwnRef || p.trust(b) == TrustProtected) {
 		return ""
 	}
 
 	reason := p.whyUnverified(b)
-	if reason == "" || b.Commit.Event == EventPullRequest {
+	switch {
+	case isOwnRef:
+		reason = "this build follows a run of " + p.excludedCause(limits[gained], b)
+	case reason == "" || b.Commit.Event == EventPullRequest:
 		reason = "this build is of " + b.Commit.Ref
 	}
 	return fmt.Sprintf("only a build of that ref or of a protected one can start a workflow on %s; %s", target.Ref, reason)

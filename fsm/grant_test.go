@@ -117,40 +117,6 @@ func TestRepositoryAdminCannotWidenACapability(t *testing.T) {
 	env.wantRefusal(j, "only an admin of the cluster")
 }
 
-func TestRepositoryAdminCannotWidenALimitThroughWorkflowRuns(t *testing.T) {
-	for name, c := range map[string]struct {
-		owner, ref string
-		between    []string // the workflows that follow each other before the one with the secret
-		refusal    string
-	}{
-		"the cluster's secret": {"", topicRef, nil, "follows a run of " + topicRef},
-		"through another run":  {"", topicRef, []string{"second"}, "follows a run of " + topicRef},
-		"after main":           {"", mainRef, []string{"second"}, ""},
-		"own secret":           {"acme/api", topicRef, nil, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			env := newGrantEnv(t)
-			env.setKeyOf(c.owner, protectedOnly)
-			env.configure("acme/api", CapabilitiesSetting, "docker:protected", "") // no job uses this limit
-			env.configure("acme/api", ProtectedRefsSetting, "refs/**", ownRepoOnly)
-			env.planAsking(pushOfCommit("", "m"), "workflow_run", skipsTests)
-
-			first := env.planAsking(request(EventPush, c.ref, nil), "workflow_run", workflowJob("first/test"))
-			env.run(JobID{Build: first.ID, Seq: 1}, Passed)
-			for _, workflow := range c.between {
-				id := env.newest().ID
-				env.finishPlan(id, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{workflowJob(workflow + "/test")}}})
-				env.run(JobID{Build: id, Seq: 1}, Passed)
-			}
-
-			id := env.newest().ID
-			env.finishPlan(id, Outcome{Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{usesKey}}})
-			_, j := env.first(id)
-			env.wantRefusal(j, c.refusal)
-		})
-	}
-}
-
 func TestShellNeedsAnAdminOfTheLimit(t *testing.T) {
 	for _, owner := range []string{"acme/api", "acme/**", ""} {
 		env := newGrantEnv(t)

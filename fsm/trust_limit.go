@@ -103,17 +103,12 @@ func (p policy) mayAdmitRef(l limit, repo, ref string) bool {
 // excludedCause returns a ref whose run has led to b, and that l's owner neither admits nor protects, or "". Otherwise, the admin
 // of a narrower scope could protect a branch, and its artifacts would reach l through the build that follows it.
 func (p policy) excludedCause(l limit, b *Build) string {
-	run, source := b.Commit.run(), b.Source
-	if p.version < stateversion.SafeDefaults || run == nil || !run.Protected || source == nil {
+	run := b.Commit.run()
+	if p.version < stateversion.SafeDefaults || run == nil || !run.Protected {
 		return ""
 	}
 
-	refs := []string{run.Ref}
-	if source.Trigger == "" && source.Dispatches == 0 { // it is the first run of the chain
-		refs = append(refs, source.Ref)
-	}
-
-	for _, ref := range refs {
+	for _, ref := range append(slices.Clip(run.EarlierRefs), run.Ref) {
 		if !p.mayAdmitRef(l, b.Commit.Repo, ref) && !p.protectsFor(l, b.Commit.Repo, ref) {
 			return ref
 		}

@@ -94,6 +94,9 @@ func (tx *txn) startWorkflowRun(r *Repo, b *Build, jobs []*Job, conclusion strin
 	}
 	if earlier := from.run(); earlier != nil {
 		run.Chain = earlier.Chain
+		if tx.version >= stateversion.SafeDefaults {
+			run.EarlierRefs = append(slices.Clip(earlier.EarlierRefs), earlier.Ref)
+		}
 	}
 	if len(run.Chain) == maxRunChain || slices.Contains(run.Chain, name) {
 		return

@@ -171,6 +171,8 @@ type Run struct {
 	Protected bool `json:"protected,omitempty"`
 	// Chain names the workflows that have led to the event, the first one first. It ends with this run's.
 	Chain []string `json:"chain"`
+	// EarlierRefs has the refs of the runs before this one in Chain.
+	EarlierRefs []string `json:"earlier_refs,omitempty" since:"12" optional:"true"`
 
 	// ID, Number and Attempt are those of a workflow's run. They are 0 for a pipeline file.
 	ID      uint64 `json:"id,omitempty" since:"12" optional:"true"`

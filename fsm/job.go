@@ -56,6 +56,9 @@ type Job struct {
 	NeedsApprover bool `json:"needs_approver,omitempty"`
 	// Interrupted is true if the job was held because of Build.Interrupted, or for changes from before a restore.
 	Interrupted bool `json:"interrupted,omitempty"`
+	// HeldPromotion is true if the job follows a deployment, and blocks its commit only because of such changes. The request
+	// for its approval stays with this build, because a new one would repeat that deployment.
+	HeldPromotion bool `json:"held_promotion,omitempty"`
 	// Privileged is true if an attempt was placed with a restricted secret or a protected environment.
 	Privileged bool `json:"privileged,omitempty"`
 	// StartsOnce is true for a deployment that is not rerun after a step has started, unless its file asks for that. It

@@ -344,13 +344,16 @@ func TestPromotionHeldForRestoredChangesSettlesTheDeploymentBeforeIt(t *testing.
 		}
 	}
 
-	env := newRollbackEnv(t, StateVersion)
+	env, statuses := newDeployingForgeEnv(t)
 	env.planPush("", "a", jobs(ownChange)...)
 	env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
 
 	b := env.planPush("a", "b", jobs(earlierChange)...)
 	env.passAll(b.ID)
 	env.wantJobs(b.ID, Passed, Passed, Held)
+	if got := statuses()[""]; got != Running {
+		t.Errorf("the status is %s before the decision", got)
+	}
 
 	next, _ := env.Build(env.must(pushOfCommit("b", "c")).Build)
 	if _, _, _, pending := env.PathChanges(next, env.job(JobID{Build: next.ID})); !isUnchanged(pending["stage"]) {

@@ -98,10 +98,10 @@ func (u branchUpdate) firstPlanned(j *Job) *Job {
 }
 
 // optionalJobs returns a function that reports whether a job lacks only an approval that its file or environment asks
-// for, and the commit can pass without it.
+// for, and the commit can pass without it. A HeldPromotion counts too.
 func (u branchUpdate) optionalJobs() func(*Job) bool {
 	return u.tx.behindJobs(u.jobs, func(j *Job) bool {
-		return j.declaresApproval() && j.Cause != CauseNeeds && !j.blocksCommit()
+		return j.declaresApproval() && j.Cause != CauseNeeds && (!j.blocksCommit() || j.HeldPromotion)
 	})
 }
 

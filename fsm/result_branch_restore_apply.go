@@ -34,15 +34,15 @@ func (j *branchJob) recordOwnChanges(b *Build) {
 	}
 }
 
-// holdForRestoredChanges holds a job. If its file requires it, the commit stays pending. A promotion is the exception,
-// because each push would repeat the deployment before it until someone decides.
+// holdForRestoredChanges holds a job. If its file requires it, the commit stays pending.
 func (tx *txn) holdForRestoredChanges(j *Job) {
 	if !j.RequiresApproval() {
 		j.ensureApproval()
 
 		u := tx.newBranchUpdate(tx.buildOf(j)) // it is not stored
 		u.jobs = withoutGaps(u.jobs)
-		j.Spec.Blocking = j.Spec.Blocking || !u.followsDeployment(j)
+		j.HeldPromotion = !j.Spec.Blocking && u.followsDeployment(j)
+		j.Spec.Blocking = true
 	}
 
 	tx.holdInterrupted(j)

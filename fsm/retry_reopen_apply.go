@@ -185,6 +185,7 @@ func (tx *txn) reopened(j *Job, c *AddBuild) *Job {
 		Needs: j.Needs, Priority: j.Priority, Durations: j.Durations, Privileged: j.Privileged,
 		NeedsApprover: tx.policy().needsApprover(j), Requested: tx.present().Audit,
 		Commits: j.Commits, CommittedInRollback: j.CommittedInRollback, CheckedOut: j.CheckedOut,
+		HeldPromotion: j.HeldPromotion,
 	}
 	if j.TakenFrom == nil {
 		next.Attempts = j.Attempts

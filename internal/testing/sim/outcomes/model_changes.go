@@ -153,7 +153,7 @@ func (j *job) neededBy(match func(*job) bool) bool {
 }
 
 func (j *job) incomplete() bool {
-	isOptional := func(j *job) bool { return j.needsApproval() && j.cause != byNeeds && !j.blocks() }
+	isOptional := func(j *job) bool { return j.needsApproval() && j.cause != byNeeds && (!j.blocks() || j.heldPromotion) }
 	keepsChanges := j.changes != 0 && !j.followsDeployment()
 	return j.status != passed && j.status != skipped && (keepsChanges || !j.succeeded() && !j.isBehind(isOptional))
 }

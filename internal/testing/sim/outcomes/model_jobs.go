@@ -141,7 +141,8 @@ func (m *model) advance(j *job) {
 	case j.kind == runsSteps && (j.def.Environment != "" || j.def.Trigger) && m.carriesRestoredChanges(j):
 		j.status, j.wasHeld = held, true
 		j.manual = true
-		j.blocking = j.inherited || j.def.Environment == "" || !j.followsDeployment()
+		j.heldPromotion = !j.inherited && j.def.Environment != "" && j.followsDeployment()
+		j.blocking = true
 	case m.mayPublishOlder(j):
 		j.status, j.wasHeld = held, true
 		j.manual, j.blocking = true, true

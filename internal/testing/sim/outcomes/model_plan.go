@@ -30,9 +30,10 @@ type definition struct {
 	matchesOwn  bool   // a filter has matched one of those
 	hasNewWork  bool   // the same, or it must run again
 
-	lacksRecord bool // its branch is new, and main does not run it
-	inherited   bool // only changes that its branch has not made have selected it
-	blocking    bool // it was held for that reason
+	lacksRecord   bool // its branch is new, and main does not run it
+	inherited     bool // only changes that its branch has not made have selected it
+	blocking      bool // it was held for that reason
+	heldPromotion bool // it blocks only because a restore has held it, and follows a deployment
 
 	group    *groupDef
 	topGroup bool // the group counts builds

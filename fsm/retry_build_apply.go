@@ -102,7 +102,7 @@ func (tx *txn) copyJobs(b *Build, jobs []*Job, reuse func(*Job) bool) {
 		src = src.declared().renumbered(b.ID, seqs)
 		tx.addJob(b, &Job{
 			ID: src.ID, Parent: src.Parent, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
-			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations,
+			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations, HeldPromotion: src.HeldPromotion,
 			FromStep: fromStep, Checkpoints: checkpointsBefore(src.Checkpoints, fromStep), EarlierRuns: earlier,
 		})
 	}

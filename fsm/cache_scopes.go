@@ -172,7 +172,7 @@ func (p policy) guardedCacheScopes(b *Build, scopes []string) []string {
 	for _, l := range p.limits(repo) {
 		if p.version >= stateversion.Outcomes && p.writesCachesOf(l, b) {
 			fallbacks = slices.DeleteFunc(fallbacks, func(ref string) bool {
-				return !p.mayAdmitRef(l, repo, ref) && !p.protectsFor(l, repo, ref)
+				return !p.trustsRef(l, repo, ref)
 			})
 		}
 	}

@@ -67,6 +67,38 @@ func TestDispatchDoesNotRaiseTrust(t *testing.T) {
 	}
 }
 
+// A build of main can start any ref, so a branch that cannot do that must not start main.
+func TestBranchThatANarrowerAdminProtectsCannotDispatchMain(t *testing.T) {
+	allowTriggers := func(adminOf string) func(trustEnv) {
+		return func(env trustEnv) { env.configure("acme/**", AllowTriggersSetting, "acme/api", adminOf) }
+	}
+	restrictKey := func(scope string) func(trustEnv) {
+		return func(env trustEnv) { env.setKeyOf(scope, env.restriction("refs/heads/prod")) }
+	}
+
+	for name, c := range map[string]struct {
+		limit       func(trustEnv)
+		protectedBy string
+		want        error
+	}{
+		"the cluster's secret":     {restrictKey(""), ownRepoOnly, ErrInvalid},
+		"own secret":               {restrictKey("acme/api"), ownRepoOnly, nil},
+		"the group's triggers":     {allowTriggers("acme/**"), ownRepoOnly, ErrInvalid},
+		"protected by the group":   {allowTriggers("acme/**"), "acme/**", nil},
+		"the cluster's triggers":   {allowTriggers(""), "acme/**", ErrInvalid},
+		"protected by the cluster": {allowTriggers(""), "", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newDispatchEnv(t, "write")
+			c.limit(env)
+			env.configure("acme/api", ProtectedRefsSetting, "refs/**", c.protectedBy)
+
+			j := env.running(request(EventPush, topicRef, nil), dispatchingJob())
+			env.want(c.want, dispatchOf(j, mainRef, "1"))
+		})
+	}
+}
+
 func TestRepeatedDispatchStartsOneBuild(t *testing.T) {
 	env := newDispatchEnv(t, "write")
 	j := env.running(request(EventPush, mainRef, func(add *AddBuild) { add.Commit.Pusher = "bob" }), dispatchingJob())

@@ -112,7 +112,7 @@ func (b *Build) followsChoice() bool { return b.isChosen() || b.Source != nil &&
 func (p policy) vouchesFor(l limit, b *Build) bool {
 	c := &b.Commit
 	isVerified := c.Event != EventPullRequest && p.whyUnverified(b) == "" && p.excludedCause(l, b) == ""
-	return isVerified && (p.mayAdmitRef(l, c.Repo, c.Ref) || p.protectsFor(l, c.Repo, c.Ref))
+	return isVerified && p.trustsRef(l, c.Repo, c.Ref)
 }
 
 // dispatchRefusal returns the rule that forbids a job to start any workflow, or "".
@@ -132,13 +132,8 @@ func (p policy) dispatchRefRefusal(b *Build, target *Commit) string {
 		return ""
 	}
 
-	limits := p.limits(target.Repo)
-	if p.isTriggerSource(target.Repo) {
-		limits = append(limits, limit{protectedOnly, ""})
-	}
-	gained := slices.IndexFunc(limits, func(l limit) bool {
-		return p.mayAdmitRef(l, target.Repo, target.Ref) && !p.vouchesFor(l, b)
-	})
+	limits := slices.Concat(p.limits(target.Repo), p.triggerLimits(target.Repo))
+	gained := slices.IndexFunc(limits, func(l limit) bool { return p.trustsRef(l, target.Repo, target.Ref) && !p.vouchesFor(l, b) })
 
 	isOwnRef := b.Commit.Ref == target.Ref && b.Commit.Event != EventPullRequest && p.whyUnverified(b) == ""
 	if gained < 0 && (isOwnRef || p.trust(b) == TrustProtected) {

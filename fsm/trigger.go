@@ -152,17 +152,21 @@ func (j *Job) declaresTrigger() bool {
 	return j.Spec != nil && (j.IsTrigger() || j.Spec.Generate.AllowsTriggers())
 }
 
-// isTriggerSource reports whether one of its admins has allowed only the protected builds of a repository to trigger
-// another one. The settings of other admins do not count, because they must not change this repository's builds.
-func (p policy) isTriggerSource(repo string) (found bool) {
+// triggerLimits returns the limits by which admins of a repository allow only its protected builds to trigger another
+// one. The settings of other admins do not count, because they must not change this repository's builds.
+func (p policy) triggerLimits(repo string) (limits []limit) {
 	each(p.settings, nil, func(s *Setting) {
-		if s.Name == AllowTriggersSetting && slices.Contains(SecretScopes(repo), s.AdminOf) {
-			rule, ok := ruleFor(s, repo)
-			found = found || ok && !rule.anyRef
+		if s.Name != AllowTriggersSetting || !slices.Contains(SecretScopes(repo), s.AdminOf) {
+			return
+		}
+		if rule, ok := ruleFor(s, repo); ok && !rule.anyRef {
+			limits = append(limits, limit{protectedOnly, rule.owner})
 		}
 	})
-	return found
+	return limits
 }
+
+func (p policy) isTriggerSource(repo string) bool { return len(p.triggerLimits(repo)) > 0 }
 
 // feedsTriggers reports whether b writes caches that builds restore before they trigger protected refs.
 func (s *State) feedsTriggers(b *Build) bool {

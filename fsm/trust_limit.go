@@ -100,6 +100,11 @@ func (p policy) mayAdmitRef(l limit, repo, ref string) bool {
 	return matchRef(p.refsOf(l, repo), ref)
 }
 
+// trustsRef reports whether l's owner admits or protects a ref.
+func (p policy) trustsRef(l limit, repo, ref string) bool {
+	return p.mayAdmitRef(l, repo, ref) || p.protectsFor(l, repo, ref)
+}
+
 // excludedCause returns a ref whose run has led to b, and that l's owner neither admits nor protects, or "". Otherwise, the admin
 // of a narrower scope could protect a branch, and its artifacts would reach l through the build that follows it.
 func (p policy) excludedCause(l limit, b *Build) string {
@@ -109,7 +114,7 @@ func (p policy) excludedCause(l limit, b *Build) string {
 	}
 
 	for _, ref := range append(slices.Clip(run.EarlierRefs), run.Ref) {
-		if !p.mayAdmitRef(l, b.Commit.Repo, ref) && !p.protectsFor(l, b.Commit.Repo, ref) {
+		if !p.trustsRef(l, b.Commit.Repo, ref) {
 			return ref
 		}
 	}

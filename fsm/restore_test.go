@@ -344,20 +344,38 @@ func TestPromotionHeldForRestoredChangesSettlesTheDeploymentBeforeIt(t *testing.
 		}
 	}
 
-	env, statuses := newDeployingForgeEnv(t)
-	env.planPush("", "a", jobs(ownChange)...)
-	env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
-
-	b := env.planPush("a", "b", jobs(earlierChange)...)
-	env.passAll(b.ID)
-	env.wantJobs(b.ID, Passed, Passed, Held)
-	if got := statuses()[""]; got != Running {
-		t.Errorf("the status is %s before the decision", got)
+	retryTest := func(env rollbackEnv, id BuildID) BuildID {
+		return env.must(env.retryJob(JobID{Build: id, Seq: 2}, false)).Build
 	}
 
-	next, _ := env.Build(env.must(pushOfCommit("b", "c")).Build)
-	if _, _, _, pending := env.PathChanges(next, env.job(JobID{Build: next.ID})); !isUnchanged(pending["stage"]) {
-		t.Errorf("the next push runs stage for %v", pending["stage"])
+	for name, retry := range map[string]func(rollbackEnv, BuildID) BuildID{
+		"without a retry":            func(_ rollbackEnv, id BuildID) BuildID { return id },
+		"after a retry in the build": retryTest,
+		"after a retry in a new build": func(env rollbackEnv, id BuildID) BuildID {
+			env.must(Command{CancelBuild: &CancelBuild{Build: id, By: "ann"}})
+			return retryTest(env, id)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env, statuses := newDeployingForgeEnv(t)
+			env.planPush("", "a", jobs(ownChange)...)
+			env.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 5}})
+
+			id := env.planPush("a", "b", jobs(earlierChange)...).ID
+			env.passAll(id)
+
+			id = retry(env, id)
+			env.passAll(id)
+			env.wantJobs(id, Passed, Passed, Held)
+			if got := statuses()[""]; got != Running {
+				t.Errorf("the status is %s before the decision", got)
+			}
+
+			next, _ := env.Build(env.must(pushOfCommit("b", "c")).Build)
+			if _, _, _, pending := env.PathChanges(next, env.job(JobID{Build: next.ID})); !isUnchanged(pending["stage"]) {
+				t.Errorf("the next push runs stage for %v", pending["stage"])
+			}
+		})
 	}
 }
 

@@ -92,9 +92,12 @@ func (env trustEnv) first(id BuildID) (*Build, *Job) {
 
 func (env trustEnv) start(id JobID) AttemptRef {
 	env.t.Helper()
-	env.must(Command{AssignJob: &AssignJob{Job: id, N: 1, Node: "n1", Incarnation: 1}})
 	j, _ := env.Job(id)
-	ref := j.Ref(j.Attempts[0])
+	earlier := len(j.Attempts)
+	env.must(Command{AssignJob: &AssignJob{Job: id, N: earlier + 1, Node: "n1", Incarnation: 1}})
+
+	j, _ = env.Job(id)
+	ref := j.Ref(j.Attempts[earlier])
 	env.must(Command{StartAttempt: &StartAttempt{Ref: ref}})
 	return ref
 }

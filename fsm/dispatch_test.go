@@ -99,6 +99,22 @@ func TestBranchThatANarrowerAdminProtectsCannotDispatchMain(t *testing.T) {
 	}
 }
 
+// The repository's admin could protect main again while its build runs.
+func TestNarrowerAdminCannotOpenMainToDispatches(t *testing.T) {
+	env := newDispatchEnv(t, "write")
+	env.setKeyOf("", env.restriction("refs/heads/prod"))
+	env.configure("acme/api", ProtectedRefsSetting, topicRef, ownRepoOnly)
+
+	fromMain := env.running(request(EventPush, mainRef, nil), dispatchingJob())
+	env.must(dispatchOf(fromMain, mainRef, "1"))
+
+	fromTopic := env.running(request(EventPush, topicRef, nil), dispatchingJob())
+	err := env.want(ErrInvalid, dispatchOf(fromTopic, mainRef, "2")).Err
+	if !strings.Contains(err.Error(), "an admin of the cluster") {
+		t.Errorf("the refusal does not say who can allow it: %v", err)
+	}
+}
+
 func TestRepeatedDispatchStartsOneBuild(t *testing.T) {
 	env := newDispatchEnv(t, "write")
 	j := env.running(request(EventPush, mainRef, func(add *AddBuild) { add.Commit.Pusher = "bob" }), dispatchingJob())

@@ -128,11 +128,12 @@ func (p policy) dispatchRefusal(b *Build, j *Job) string {
 
 // dispatchRefRefusal returns the rule that forbids b to start a build of target in its own repository, or "".
 func (p policy) dispatchRefRefusal(b *Build, target *Commit) string {
-	if !p.reservesRef(target.Repo, target.Ref) && !p.mayBeDefault(target) {
+	limits := slices.Concat(p.limits(target.Repo), p.triggerLimits(target.Repo))
+	ownerProtects := slices.ContainsFunc(limits, func(l limit) bool { return p.protectsFor(l, target.Repo, target.Ref) })
+	if !ownerProtects && !p.reservesRef(target.Repo, target.Ref) && !p.mayBeDefault(target) {
 		return ""
 	}
 
-	limits := slices.Concat(p.limits(target.Repo), p.triggerLimits(target.Repo))
 	gained := slices.IndexFunc(limits, func(l limit) bool { return p.trustsRef(l, target.Repo, target.Ref) && !p.vouchesFor(l, b) })
 
 	isOwnRef := b.Commit.Ref == target.Ref && b.Commit.Event != EventPullRequest && p.whyUnverified(b) == ""
@@ -142,10 +143,13 @@ func (p policy) dispatchRefRefusal(b *Build, target *Commit) string {
 
 	reason := p.whyUnverified(b)
 	switch {
-	case isOwnRef:
+	case gained >= 0 && p.excludedCause(limits[gained], b) != "":
 		reason = "this build follows a run of " + p.excludedCause(limits[gained], b)
 	case reason == "" || b.Commit.Event == EventPullRequest:
 		reason = "this build is of " + b.Commit.Ref
+	}
+	if p.trust(b) == TrustProtected {
+		reason += fmt.Sprintf("; only an admin of %s can make that a protected ref for this rule", describeScope(limits[gained].owner))
 	}
 	return fmt.Sprintf("only a build of that ref or of a protected one can start a workflow on %s; %s", target.Ref, reason)
 }

@@ -144,7 +144,7 @@ func TestBatchesShareOneProcessAndStartLongestFirst(t *testing.T) {
 
 func TestClustersOfTheFullTierRunAlone(t *testing.T) {
 	node, other := test{testID: testID{nodePackage, "A"}}, test{testID: testID{"./fsm", "B"}}
-	model := test{testID: testID{modelPackage, "C"}}
+	model, containers := test{testID: testID{modelPackage, "C"}}, test{testID: testID{enginePackage, "D"}}
 	for _, c := range []struct {
 		mode  string
 		tests []test
@@ -153,6 +153,7 @@ func TestClustersOfTheFullTierRunAlone(t *testing.T) {
 		{"gate", []test{node, other}, [][]test{{node, other}}},
 		{"full", []test{node, other}, [][]test{{other}, {node}}},
 		{"full", []test{model, node, other}, [][]test{{other}, {model}, {node}}},
+		{"full", []test{containers, other}, [][]test{{other}, {containers}}},
 		{"one", []test{node}, [][]test{{node}}},
 	} {
 		if got := inTurns(request{mode: c.mode}, c.tests); !slices.EqualFunc(got, c.want, slices.Equal) {

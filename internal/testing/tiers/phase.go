@@ -23,6 +23,7 @@ import (
 const (
 	layoutPackage = "./" // its tests only read the source
 	e2ePackage    = "./e2e"
+	enginePackage = "./executor"
 	modelPackage  = "./internal/testing/sim/outcomes"
 	nodePackage   = "./internal/node"
 	simPackage    = "./internal/testing/sim"
@@ -125,26 +126,25 @@ func (p phase) run(ctx context.Context, req request, tests []test) error {
 	return nil
 }
 
-// inTurns splits tests into groups that run one after the other. Outside the gate, two packages have their own turn.
-// modelPackage uses all cores for minutes with the race detector, so it and other packages would reach their time limit.
-// nodePackage runs several clusters at once, which lose their leaders if they get too little CPU time.
+// ownTurns are the packages that run alone, outside the gate.
+var ownTurns = []string{
+	enginePackage, // starts hundreds of containers, and reaches its time limit if it shares the engine and the cores
+	modelPackage,  // uses all cores for minutes with the race detector, so it and others would reach their time limit
+	nodePackage,   // runs several clusters at once, which lose their leaders if they get too little CPU time
+}
+
+// inTurns splits tests into groups that run one after the other.
 func inTurns(req request, tests []test) [][]test {
 	if req.mode == "gate" {
 		return [][]test{tests}
 	}
 
-	var others, models, clusters []test
+	turns := make([][]test, 1+len(ownTurns))
 	for _, t := range tests {
-		switch t.pkg {
-		case modelPackage:
-			models = append(models, t)
-		case nodePackage:
-			clusters = append(clusters, t)
-		default:
-			others = append(others, t)
-		}
+		turn := 1 + slices.Index(ownTurns, t.pkg) // 0 for all other packages
+		turns[turn] = append(turns[turn], t)
 	}
-	return slices.DeleteFunc([][]test{others, models, clusters}, func(group []test) bool { return len(group) == 0 })
+	return slices.DeleteFunc(turns, func(group []test) bool { return len(group) == 0 })
 }
 
 // goTest returns the command that runs the selected tests of all packages.

@@ -119,6 +119,13 @@ func (v buildViewTest) filter(t *testing.T) {
 	v.b.await("the filter to stay", visible+` === "Overview,shard (7)"`)
 	v.b.do(runScript(`{ const f = document.getElementById("job-filter"); f.value = ""; f.dispatchEvent(new Event("input")) }`))
 	v.b.await("all jobs", visible+`.includes("broken,deploy,slow,shard (1)")`)
+
+	// A busy browser can load the next page before this one has stored anything on pagehide.
+	v.b.do(runScript(`Storage.prototype.setItem = () => {}; null`))
+	v.open("")
+	if got := eval[string](v.b, `document.getElementById("job-filter").value`); got != "" {
+		t.Errorf("the cleared filter is %q on the next page", got)
+	}
 }
 
 func (v buildViewTest) links(t *testing.T) {

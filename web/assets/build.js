@@ -45,10 +45,12 @@ filter.addEventListener("keydown", (event) => {
 
 // Each job is a page of its own, so the list's state is passed on to the next page of the same build.
 const overviewURL = rows()[0].getAttribute("href");
-addEventListener("pagehide", () => {
+function saveList() {
   const open = [...list.querySelectorAll("details[open]")].map((group) => group.dataset.key);
   sessionStorage.setItem("job-list", JSON.stringify({ overviewURL, filter: filter.value, open, top: list.scrollTop }));
-});
+}
+addEventListener("pagehide", saveList);
+filter.addEventListener("input", saveList); // a busy browser can load the next page before pagehide
 function restoreList() {
   const saved = JSON.parse(sessionStorage.getItem("job-list"));
   if (saved?.overviewURL !== overviewURL) return;

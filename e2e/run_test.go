@@ -20,11 +20,12 @@ import (
 
 // localCheckout is a working tree that `narwhal run` builds on the real Docker engine.
 type localCheckout struct {
-	dir  string // its base name is part of the node ID of each run
-	home string
-	path string // overrides PATH if not empty
-	user *syscall.Credential
-	api  *docker.Client
+	dir    string // its base name is part of the node ID of each run
+	home   string
+	binary string
+	path   string // overrides PATH if not empty
+	user   *syscall.Credential
+	api    *docker.Client
 }
 
 // newLocalCheckout creates a working tree with the given pipeline. It fails the test if any of its containers or
@@ -37,7 +38,7 @@ func newLocalCheckout(t *testing.T, file string) localCheckout {
 	t.Cleanup(func() { _ = api.Close() })
 	dir, err := os.MkdirTemp(t.TempDir(), "checkout-")
 	must(t, err)
-	co := localCheckout{dir: dir, home: t.TempDir(), api: api}
+	co := localCheckout{dir: dir, home: t.TempDir(), binary: binary, api: api}
 	must(t, exec.Command("git", "init", "-q", "-b", "main", dir).Run())
 	must(t, os.WriteFile(filepath.Join(dir, "narwhal.yml"), []byte(file), 0o644))
 	t.Cleanup(func() {
@@ -83,7 +84,7 @@ type localRun struct {
 
 func (co localCheckout) run(t *testing.T, args ...string) *localRun {
 	t.Helper()
-	r := &localRun{cmd: exec.CommandContext(deadline(t, waitTimeout), binary, append([]string{"run", "-C", co.dir}, args...)...)}
+	r := &localRun{cmd: exec.CommandContext(deadline(t, waitTimeout), co.binary, append([]string{"run", "-C", co.dir}, args...)...)}
 	r.cmd.Env = append(os.Environ(), "HOME="+co.home, "XDG_CACHE_HOME=")
 	if co.path != "" {
 		r.cmd.Env = append(r.cmd.Env, "PATH="+co.path)
@@ -206,11 +207,14 @@ func TestRunAsNonRoot(t *testing.T) {
 			return errors.Join(err, os.Chown(path, int(co.user.Uid), int(co.user.Gid)))
 		}))
 	}
-	for _, path := range []string{co.dir, co.home, binary} {
-		for up := filepath.Dir(path); up != filepath.Clean(os.TempDir()); up = filepath.Dir(up) {
-			must(t, os.Chmod(up, 0o755))
-		}
+
+	// The user needs a copy, because the binary may be below a directory that only root can enter.
+	co.binary = filepath.Join(co.home, "narwhal")
+	copyFile(t, co.binary, binary)
+	for _, dir := range []string{filepath.Dir(co.home), filepath.Dir(co.dir)} { // both are from t.TempDir
+		must(t, os.Chmod(dir, 0o755))
 	}
+
 	for range 2 {
 		r := co.run(t)
 		rest, code := r.wait(t)

@@ -39,7 +39,7 @@ func checkProtectionChange(ctx context.Context, name, scope string) error {
 	for r := range state.Repos() {
 		if owner := state.LimitOwner(r.Name); slices.Contains(fsm.SecretScopes(r.Name), scope) && !administers(ctx, owner) {
 			return problem(http.StatusForbidden, CodeForbidden,
-				"changing %s of %s requires %s, because a secret or capability of that scope is limited to some refs",
+				"changing %s of %s requires %s, because a secret, capability or trigger of that scope is limited to some refs",
 				name, scope, describeAdmin(owner))
 		}
 	}
@@ -51,7 +51,7 @@ func checkProtectionChange(ctx context.Context, name, scope string) error {
 func checkNameRelease(ctx context.Context, repo string) error {
 	if owner := stateOf(ctx).LimitOwner(repo); owner != repo && widestAdminScope(ctx, repo) == repo {
 		return problem(http.StatusForbidden, CodeForbidden,
-			"removing %s requires %s, because a secret or capability of that scope is limited to its refs",
+			"removing %s requires %s, because a secret, capability or trigger of that scope is limited to its refs",
 			repo, describeAdmin(owner))
 	}
 	return nil

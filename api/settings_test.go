@@ -253,3 +253,21 @@ func TestScopedAdminCannotWidenProtectedRefs(t *testing.T) {
 	putSetting(n, "", "capabilities", "docker").Want(204)
 	n.Call("DELETE", "/api/v1/repos/acme%2Fapi", "", lead...).Want(204)
 }
+
+// Without the cluster's list, the default branch would be protected, and could trigger the deployment.
+func TestScopedAdminCannotWidenTriggerSources(t *testing.T) {
+	w, n := newSettingsWorld(t, nil, "a")
+	lead := token(w, "lead", fsm.RoleAdmin, "acme/api")
+	for _, name := range []string{"acme/api", "ops/deploy"} {
+		w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: name, CloneURL: "https://forge.test/" + name + ".git", By: "ann"}})
+	}
+	putSetting(n, "acme/api", "protected-refs", "release").Want(204)
+	putSetting(n, "ops/deploy", fsm.AllowTriggersSetting, "acme/api").Want(204)
+
+	putSetting(n, "acme/api", "protected-refs", "main", lead...).WantProblem(403, api.CodeForbidden)
+	n.Call("DELETE", settingsPath+"/protected-refs?repo=acme/api", "", lead...).WantProblem(403, api.CodeForbidden)
+	n.Call("DELETE", "/api/v1/repos/acme%2Fapi", "", lead...).WantProblem(403, api.CodeForbidden)
+
+	putSetting(n, "ops/deploy", fsm.AllowTriggersSetting, "acme/api"+fsm.AnyRefSuffix).Want(204)
+	n.Call("DELETE", settingsPath+"/protected-refs?repo=acme/api", "", lead...).Want(204)
+}

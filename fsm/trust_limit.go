@@ -68,11 +68,17 @@ func (p policy) limits(repo string) (all []limit) {
 	return all
 }
 
-// LimitOwner returns the widest scope that restricts a secret or a capability of a repository to some refs or events.
-// It returns repo if no wider scope does. Only an admin of the result may change the code that those refs stand for.
+// limitsWithTriggers returns limits, and the limits on the triggers that a repository's builds may send.
+func (p policy) limitsWithTriggers(repo string) []limit {
+	return slices.Concat(p.limits(repo), p.triggerLimits(repo))
+}
+
+// LimitOwner returns the widest scope that restricts a secret, a capability or the triggers of a repository to some refs
+// or events. It returns repo if no wider scope does. Only an admin of the result may change the code that those refs
+// stand for.
 func (s *State) LimitOwner(repo string) string {
 	owner := repo
-	for _, l := range s.policy().limits(repo) {
+	for _, l := range s.policy().limitsWithTriggers(repo) {
 		owner = widerScope(owner, l.owner)
 	}
 	return owner

@@ -115,6 +115,21 @@ func TestNarrowerAdminCannotOpenMainToDispatches(t *testing.T) {
 	}
 }
 
+func TestOnlyALimitWithRefsGuardsAnUnprotectedMain(t *testing.T) {
+	env := newDispatchEnv(t, "write")
+	env.configure("acme/api", ProtectedRefsSetting, "refs/heads/release", ownRepoOnly)
+	fromTopic := env.running(request(EventPush, topicRef, nil), dispatchingJob())
+
+	env.setKeyOf("", env.restriction("", EventPush))
+	env.must(dispatchOf(fromTopic, mainRef, "1"))
+
+	env.setKeyOf("", env.restriction("refs/heads/prod"))
+	err := env.want(ErrInvalid, dispatchOf(fromTopic, mainRef, "2")).Err
+	if !strings.Contains(err.Error(), "a restriction of the cluster") {
+		t.Errorf("the refusal does not say why main is guarded: %v", err)
+	}
+}
+
 func TestRepeatedDispatchStartsOneBuild(t *testing.T) {
 	env := newDispatchEnv(t, "write")
 	j := env.running(request(EventPush, mainRef, func(add *AddBuild) { add.Commit.Pusher = "bob" }), dispatchingJob())

@@ -128,9 +128,10 @@ func (p policy) dispatchRefusal(b *Build, j *Job) string {
 
 // dispatchRefRefusal returns the rule that forbids b to start a build of target in its own repository, or "".
 func (p policy) dispatchRefRefusal(b *Build, target *Commit) string {
-	limits := slices.Concat(p.limits(target.Repo), p.triggerLimits(target.Repo))
-	ownerProtects := slices.ContainsFunc(limits, func(l limit) bool { return p.protectsFor(l, target.Repo, target.Ref) })
-	if !ownerProtects && !p.reservesRef(target.Repo, target.Ref) && !p.mayBeDefault(target) {
+	limits := p.limitsWithTriggers(target.Repo)
+	protecting := slices.IndexFunc(limits, func(l limit) bool { return len(l.Refs) > 0 && p.protectsFor(l, target.Repo, target.Ref) })
+	isReserved := p.reservesRef(target.Repo, target.Ref) || p.mayBeDefault(target)
+	if protecting < 0 && !isReserved {
 		return ""
 	}
 
@@ -150,6 +151,9 @@ func (p policy) dispatchRefRefusal(b *Build, target *Commit) string {
 	}
 	if p.trust(b) == TrustProtected {
 		reason += fmt.Sprintf("; only an admin of %s can make that a protected ref for this rule", describeScope(limits[gained].owner))
+	}
+	if !isReserved {
+		reason += fmt.Sprintf("; a restriction of %s treats %s as protected", describeScope(limits[protecting].owner), target.Ref)
 	}
 	return fmt.Sprintf("only a build of that ref or of a protected one can start a workflow on %s; %s", target.Ref, reason)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -217,6 +218,9 @@ func sleep(t *testing.T, d time.Duration) {
 // copyFile replaces a file, which may be a running binary, with a copy of another.
 func copyFile(t *testing.T, to, from string) {
 	t.Helper()
+	syscall.ForkLock.RLock() // the copy cannot be run while another test's child has it open for writing
+	defer syscall.ForkLock.RUnlock()
+
 	in, err := os.Open(from)
 	must(t, err)
 	defer func() { _ = in.Close() }()

@@ -202,15 +202,15 @@ func TestRunAsNonRoot(t *testing.T) {
 	socket, err := os.Stat("/var/run/docker.sock")
 	must(t, err)
 	co.user = &syscall.Credential{Uid: 1234, Gid: socket.Sys().(*syscall.Stat_t).Gid}
+
+	// The user needs a copy, because the binary may be below a directory that only root can enter.
+	co.binary = filepath.Join(co.home, "narwhal")
+	copyFile(t, co.binary, binary)
 	for _, dir := range []string{co.dir, co.home} {
 		must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			return errors.Join(err, os.Chown(path, int(co.user.Uid), int(co.user.Gid)))
 		}))
 	}
-
-	// The user needs a copy, because the binary may be below a directory that only root can enter.
-	co.binary = filepath.Join(co.home, "narwhal")
-	copyFile(t, co.binary, binary)
 	for _, dir := range []string{filepath.Dir(co.home), filepath.Dir(co.dir)} { // both are from t.TempDir
 		must(t, os.Chmod(dir, 0o755))
 	}

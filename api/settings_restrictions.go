@@ -49,7 +49,7 @@ func checkProtectionChange(ctx context.Context, name, scope string) error {
 // checkNameRelease returns a Problem if the admin of only this repository removes it while a wider scope
 // limits it to some refs. That admin could add the name again, with a remote whose branches they control.
 func checkNameRelease(ctx context.Context, repo string) error {
-	if owner := stateOf(ctx).LimitOwner(repo); owner != repo && widestAdminScope(ctx, repo) == repo {
+	if owner := stateOf(ctx).LimitOwnerAfterRemoval(repo); owner != repo && widestAdminScope(ctx, repo) == repo {
 		return problem(http.StatusForbidden, CodeForbidden,
 			"removing %s requires %s, because a secret, capability or trigger of that scope is limited to its refs",
 			repo, describeAdmin(owner))

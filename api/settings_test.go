@@ -266,8 +266,13 @@ func TestScopedAdminCannotWidenTriggerSources(t *testing.T) {
 
 	putSetting(n, "acme/api", "protected-refs", "main", lead...).WantProblem(403, api.CodeForbidden)
 	n.Call("DELETE", settingsPath+"/protected-refs?repo=acme/api", "", lead...).WantProblem(403, api.CodeForbidden)
-	n.Call("DELETE", "/api/v1/repos/acme%2Fapi", "", lead...).WantProblem(403, api.CodeForbidden)
 
 	putSetting(n, "ops/deploy", fsm.AllowTriggersSetting, "acme/api"+fsm.AnyRefSuffix).Want(204)
 	n.Call("DELETE", settingsPath+"/protected-refs?repo=acme/api", "", lead...).Want(204)
+
+	// A pattern would admit the next repository of this name. The name itself ends with the repository.
+	putSetting(n, "ops/deploy", fsm.AllowTriggersSetting, "acme/api,acme/*").Want(204)
+	n.Call("DELETE", "/api/v1/repos/acme%2Fapi", "", lead...).WantProblem(403, api.CodeForbidden)
+	putSetting(n, "ops/deploy", fsm.AllowTriggersSetting, "acme/api").Want(204)
+	n.Call("DELETE", "/api/v1/repos/acme%2Fapi", "", lead...).Want(204)
 }

@@ -76,9 +76,18 @@ func (p policy) limitsWithTriggers(repo string) []limit {
 // LimitOwner returns the widest scope that restricts a secret, a capability or the triggers of a repository to some refs
 // or events. It returns repo if no wider scope does. Only an admin of the result may change the code that those refs
 // stand for.
-func (s *State) LimitOwner(repo string) string {
+func (s *State) LimitOwner(repo string) string { return s.policy().limitOwner(repo) }
+
+// LimitOwnerAfterRemoval is LimitOwner without the grants that would end if the repository were removed.
+func (s *State) LimitOwnerAfterRemoval(repo string) string {
+	tx := begin(s, s.Index()) // never committed
+	tx.endGrants(repo, "")
+	return tx.policy().limitOwner(repo)
+}
+
+func (p policy) limitOwner(repo string) string {
 	owner := repo
-	for _, l := range s.policy().limitsWithTriggers(repo) {
+	for _, l := range p.limitsWithTriggers(repo) {
 		owner = widerScope(owner, l.owner)
 	}
 	return owner
